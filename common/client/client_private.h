@@ -123,12 +123,14 @@ struct client_calls {
 struct client_queue {
     struct list items;        /* struct queued, in order */
     uint64_t added, answered; /* so many so far */
+    uint64_t awaited;         /* somebody waits until so many are answered */
     unsigned under_way;       /* of the first items */
     struct meta_op *sent;     /* the message with them */
     uint64_t losses;          /* times that something in it was lost, */
     uint64_t losses_told;     /* and those that somebody was told of */
     struct list waiters;
-    struct loop_timer timer;
+    struct loop_timer timer; /* ends places that are not filled */
+    struct loop_timer pause; /* runs for a moment after each message */
 };
 
 /* ---- own.c
@@ -378,6 +380,9 @@ void file_data_release(struct client_file *f);
  * file_fail. `sync` = fsync. Holds the file itself. */
 void file_data_flush(struct client_file *f, bool sync, uint64_t deadline_ms, client_done_fn *done,
                      void *arg);
+/* As its `done` (file.c): there is no hurry. An error is kept with file_fail, or told by
+ * client_close. */
+void flush_nobody_waits(void *arg, int status);
 /* The session is lost: unflushed data is dropped (the caller has set the error), requests in flight
  * are abandoned, waiting callbacks end with `status`, the file is clean. */
 void file_data_abandon(struct client_file *f, int status);

@@ -217,10 +217,9 @@ void file_handle_drop(struct client_handle *h)
         handle_free(h);
 }
 
-static void on_background_flush(void *arg, int status)
+void flush_nobody_waits(void *arg, int status)
 {
-    (void)status; /* kept with file_fail, or told by client_close */
-    file_drop(arg);
+    (void)arg, (void)status;
 }
 
 void client_release(struct client_handle *h)
@@ -232,7 +231,7 @@ void client_release(struct client_handle *h)
     list_remove(&h->node);
     locks_release(h);
     if (f->dirty && list_empty(&f->handles))
-        file_data_flush(f, false, client_deadline(f->c), on_background_flush, file_hold(f));
+        file_data_flush(f, false, client_deadline(f->c), flush_nobody_waits, NULL);
     if (h->uses == 0)
         handle_free(h);
 }

@@ -55,11 +55,6 @@ void client_data_destroy(struct client *c)
 
 /* ---- of a file ---- */
 
-static void no_callback(void *arg, int status)
-{
-    (void)arg, (void)status; /* kept with file_fail */
-}
-
 static void on_idle(void *arg)
 {
     struct file_data *fd = arg;
@@ -90,7 +85,7 @@ static void on_commit_time(void *arg)
     struct file_data *fd = arg;
     loop_timer_start_ms(&fd->commit_timer, COMMIT_MS);
     if (!fd->gate_closed && list_empty(&fd->flushes))
-        flush_start(fd, false, client_deadline(fd->f->c), no_callback, NULL);
+        flush_start(fd, false, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 
 struct file_data *file_data_get(struct client_file *f)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/client/file_data.h"
+#include "common/client/queue.h"
 
 #include "common/base/banned.h"
 
@@ -321,6 +322,8 @@ void flush_start(struct file_data *fd, bool sync, uint64_t deadline_ms, client_d
     list_init(&flush->syncs);
     loop_timer_init(&flush->timer, f->c->loop, on_late, flush);
     loop_timer_start_at_ms(&flush->timer, deadline_ms + LATE_MS);
+    if (!list_empty(&fd->flushes) && done != flush_nobody_waits)
+        queue_hurry(f->c); /* the commit of the one before may be there */
     list_append(&fd->flushes, &flush->node);
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/client/own.h"
+#include "common/client/queue.h"
 #include "common/wire/codec.h"
 
 #include "common/base/banned.h"
@@ -291,8 +292,10 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
         return;
     }
     list_append(&c->calls.queued[kind], &call->node);
-    if (is_behind)
+    if (is_behind) {
         loop_timer_start_at_ms(&call->timer, call->deadline_ms);
+        queue_hurry(c);
+    }
 }
 
 uint64_t client_deadline(const struct client *c)

@@ -12,6 +12,9 @@ enum {
     MANY_BYTES = 256 << 10, /* in a message, about */
     NEVER_MS = 1u << 30,    /* L20: what was answered with success has no deadline */
     PLACE_MS = 20000,       /* the leader ends who holds others up for 30 s */
+    /* Between two messages that nobody waits for. Each one costs all metaservers a flush, however
+     * little is in it. */
+    PAUSE_MS = 10,
 };
 
 struct queued {
@@ -171,7 +174,15 @@ static void send_many(struct client *c, const struct rec_change *changes, uint32
                      &(struct msg_meta_many){.changes = {.count = count, .items = changes}});
     op->call.deadline_ms = queue_deadline();
     c->queue.sent = op;
+    loop_timer_start_ms(&c->queue.pause, PAUSE_MS);
     meta_op_start(op, META_CHANGE, MSG_meta_many);
+}
+
+/* More changes may gather before the next message. */
+static bool has_time(const struct client_queue *q)
+{
+    return loop_timer_is_running(&q->pause) && q->answered >= q->awaited &&
+           q->added - q->answered < MANY_MAX;
 }
 
 static void send(struct client *c)
@@ -179,7 +190,7 @@ static void send(struct client *c)
     struct client_queue *q = &c->queue;
     struct rec_change changes[MANY_MAX];
     uint32_t count = 0;
-    while (!q->sent && !c->closing && c->session.state == SESSION_UP) {
+    while (!q->sent && !c->closing && c->session.state == SESSION_UP && !has_time(q)) {
         unsigned taken = gather(q, changes, &count);
         if (count != 0) {
             q->under_way = taken;
@@ -191,6 +202,18 @@ static void send(struct client *c)
         end_items(c, taken, (struct many_answer){0});
         wake(c, 0);
     }
+}
+
+static void on_pause_over(void *arg)
+{
+    send(arg);
+}
+
+void queue_hurry(struct client *c)
+{
+    c->queue.awaited = c->queue.added;
+    if (loop_timer_is_running(&c->queue.pause))
+        loop_timer_start_ms(&c->queue.pause, 0); /* out of the caller's own frames */
 }
 
 /* Until then names wait for contents. What waits behind them has not run out of its time yet. */
@@ -290,6 +313,7 @@ void queue_wait(struct client *c, uint64_t deadline_ms, client_done_fn *done, vo
     if (deadline_ms != 0)
         loop_timer_start_at_ms(&w->timer, deadline_ms);
     list_append(&q->waiters, &w->node);
+    queue_hurry(c);
 }
 
 void client_sync(struct client *c, client_done_fn *done, void *arg)
@@ -340,12 +364,14 @@ void queue_init(struct client *c)
     list_init(&c->queue.items);
     list_init(&c->queue.waiters);
     loop_timer_init(&c->queue.timer, c->loop, on_timer, c);
+    loop_timer_init(&c->queue.pause, c->loop, on_pause_over, c);
 }
 
 void queue_release(struct client *c)
 {
     queue_abandon(c, -ERR_CANCELLED);
     loop_timer_stop(&c->queue.timer);
+    loop_timer_stop(&c->queue.pause);
     while (!list_empty(&c->queue.waiters))
         end_waiter(CONTAINER_OF(c->queue.waiters.next, struct queue_waiter, node), -ERR_CANCELLED);
 }

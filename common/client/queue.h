@@ -34,6 +34,8 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
                 struct bytes *take_body, queued_fn *done, void *arg);
 void queue_leave(struct client *c, struct queued *place);
 
+/* Somebody waits for what is in it now. Else changes gather for some ms before they are sent. */
+void queue_hurry(struct client *c);
 /* `done` runs when all that is in it now is answered; at once when it is empty. 0 = no deadline:
  * the changes themselves have none. */
 void queue_wait(struct client *c, uint64_t deadline_ms, client_done_fn *done, void *arg);

@@ -48,6 +48,19 @@ static void contents_have_no_deadline(void)
     client_release(df.handle);
 }
 
+/* A close is in no hurry with its commit. But an fsync behind it is. */
+static void only_who_waits_ends_the_pause(void)
+{
+    close_one(20000, 0, 0);
+    loop_timer_start_ms(&df.client->queue.pause, 60000);
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(df.client->queue.awaited, 0);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, WINDOW_SIZE + LAST);
+    client_release(df.handle);
+}
+
 static void set_mode_of_root(void)
 {
     data_begin();
@@ -144,6 +157,7 @@ static void later_writes_have_a_deadline(void)
 
 #define TESTS(T)                        \
     T(contents_have_no_deadline)        \
+    T(only_who_waits_ends_the_pause)    \
     T(names_wait_for_contents)          \
     T(a_read_behind_it_is_noted)        \
     T(nobody_waits_for_the_dead)        \

@@ -104,6 +104,36 @@ static void others_wait_for_the_queue(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_mkdir], 3);
 }
 
+/* As right behind a message, but for longer than a test waits. */
+static void pause_queue(void)
+{
+    loop_timer_start_ms(&fx.client->queue.pause, 60000);
+}
+
+/* Changes gather until a message is full, or somebody waits for them. */
+static void changes_gather(void)
+{
+    uint64_t d = begin("d");
+    pause_queue();
+    for (unsigned i = 0; i < MANY_MAX; i++) {
+        CU_ASSERT_PTR_NULL(fx.client->queue.sent);
+        CU_ASSERT_EQUAL(set_mode(d, 0700), 0);
+    }
+    CU_ASSERT_PTR_NOT_NULL(fx.client->queue.sent);
+    sync_all();
+    CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_many], 1);
+    pause_queue();
+    CU_ASSERT_EQUAL(fx_mkdir(d, "synced"), 0);
+    sync_all();
+    pause_queue();
+    CU_ASSERT_EQUAL(fx_mkdir(d, "before"), 0);
+    CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "elsewhere"), 0);
+    CU_ASSERT_EQUAL(fx_mkdir(d, "by itself"), 0);
+    for (unsigned i = 0; i < WAITS_MAX && fake_meta_find(fx.meta, d, "by itself") == 0; i++)
+        fx_sleep_ms(1);
+    CU_ASSERT_NOT_EQUAL(fake_meta_find(fx.meta, d, "by itself"), 0);
+}
+
 /* The leader tells of an own folder without what was changed here since. */
 static void what_is_known_here_is_newer(void)
 {
@@ -353,6 +383,7 @@ static void removes_what_is_closed(void)
 CU_TestInfo tests_own[] = {
     {"the leader hears behind", the_leader_hears_behind},
     {"others wait for the queue", others_wait_for_the_queue},
+    {"changes gather", changes_gather},
     {"what is known here is newer", what_is_known_here_is_newer},
     {"a list is put right", a_list_is_put_right},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
