@@ -110,6 +110,8 @@ void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code)
     }
     op->asked_at = c->cache.moment;
     op->reclaims = c->session.reclaims;
+    op->own_from = c->own.from;
+    op->own_next = c->own.next;
     meta_call_start(&op->call, c, kind, code, on_call);
 }
 

@@ -485,8 +485,12 @@ void own_lost(struct client *c)
     c->own = (struct client_own){.is_asked = c->own.is_asked};
 }
 
+/* Also of what was given up meanwhile: the leader lends what it has read before our changes came.
+ */
 bool own_is_newer(const struct meta_op *op, uint64_t inode)
 {
+    uint64_t number = number_of_inode(inode);
+    bool was_own = number >= op->own_from && number < op->own_next;
     bool has_changed = op->call.after != op->c->queue.added; /* something own, since it was asked */
-    return own_has(op->c, inode) && has_changed;
+    return (was_own || own_has(op->c, inode)) && has_changed;
 }

@@ -17,6 +17,14 @@ static void send(struct rpc_request *req, struct fake_reply *a)
         rpc_reply(req, a->code, bytes_slice(&a->body), NULL, 0);
 }
 
+void fake_meta_answer(struct fake_meta *m)
+{
+    struct fake_answer *late = &m->late_answer;
+    send(m->late, &(struct fake_reply){late->status, late->code, late->body});
+    bytes_release(&late->body);
+    m->late = NULL;
+}
+
 static void answer_lock_wait(struct fake_meta *m, int status)
 {
     struct bytes body = {0};
@@ -80,6 +88,12 @@ static void with_caller(struct fake_meta *m, struct rpc_request *req)
     struct fake_reply a = {0};
     fake_execute(m, &a, req);
     req->is_lent = true;
+    if (sequence == 0 && m->is_slow) {
+        m->is_slow = false;
+        m->late = req;
+        m->late_answer = (struct fake_answer){session, sequence, a.code, a.status, a.body};
+        return;
+    }
     if (sequence == 0) {
         send(req, &a);
         bytes_release(&a.body);

@@ -82,6 +82,9 @@ struct fake_meta {
         lose_answers; /* executes the next changes and cuts the connection instead of answering */
     bool mute;        /* answers nothing at all */
     int64_t ahead_ns; /* its clock before ours */
+    bool is_slow;     /* the next question is looked up at once, and answered by fake_meta_answer */
+    struct rpc_request *late;
+    struct fake_answer late_answer;
     bool want_reclaim;
     bool put_back;             /* to a state older than what clients know */
     unsigned chunks_first_max; /* slots in the answer to open; 0 = all */
@@ -93,6 +96,8 @@ void fake_meta_destroy(struct fake_meta *m);
 void fake_meta_expire(struct fake_meta *m);
 /* Asks an inode back. Carried out when recalls_done is recall_count. */
 void fake_meta_recall(struct fake_meta *m, uint64_t inode);
+/* The question that is_slow has held back gets the answer that was true when it came. */
+void fake_meta_answer(struct fake_meta *m);
 /* The other client takes its locks back. */
 void fake_meta_unlock(struct fake_meta *m);
 /* Changes made behind the client's back; a touch recalls the inode. */

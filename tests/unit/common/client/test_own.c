@@ -151,6 +151,27 @@ static void what_is_known_here_is_newer(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_lookup], 1);
 }
 
+/* The same answer comes so late that the folder is not our own any more. */
+static void a_late_answer_stays_old(void)
+{
+    uint64_t d = begin("d");
+    fx_recall(ROOT_INODE);
+    pause_queue();
+    CU_ASSERT_EQUAL(set_mode(d, 0700), 0);
+    fx.meta->is_slow = true;
+    client_lookup(fx.client, &root, ROOT_INODE, slice_str("d"), fx_on_attr, NULL);
+    for (unsigned i = 0; i < WAITS_MAX && !fx.meta->late; i++)
+        fx_sleep_ms(1);
+    fake_meta_recall(fx.meta, 0);
+    for (unsigned i = 0; i < WAITS_MAX && fx.meta->own_from <= d; i++)
+        fx_sleep_ms(1);
+    fake_meta_answer(fx.meta);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_EQUAL(fx.attr.mode, S_IFDIR | 0700);
+    CU_ASSERT_EQUAL(fx_getattr(d), 0);
+    CU_ASSERT_EQUAL(fx.attr.mode, S_IFDIR | 0700);
+}
+
 /* A list of the folder was fetched before, and is handed on now. */
 static void a_list_is_put_right(void)
 {
@@ -385,6 +406,7 @@ CU_TestInfo tests_own[] = {
     {"others wait for the queue", others_wait_for_the_queue},
     {"changes gather", changes_gather},
     {"what is known here is newer", what_is_known_here_is_newer},
+    {"a late answer stays old", a_late_answer_stays_old},
     {"a list is put right", a_list_is_put_right},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
