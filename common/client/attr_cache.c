@@ -267,6 +267,12 @@ bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t folder)
     return is_whole(cache, e) && e->present == 0;
 }
 
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t folder, uint64_t moment)
+{
+    const struct attr_entry *e = attr_find(cache, folder);
+    return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
+}
+
 /* The one used longest ago goes. If it led somewhere, its folder is not known whole any more. */
 static void name_evict(struct attr_cache *cache)
 {

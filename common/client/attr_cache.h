@@ -85,6 +85,8 @@ void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct sl
 void attr_cache_is_new(struct attr_cache *cache, uint64_t folder, uint64_t lent_at);
 /* False: something is, or may be. */
 bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t folder);
+/* The folder is known whole, and no own change of it, or of a name in it, came after `moment`. */
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t folder, uint64_t moment);
 /* Another number after each own change of names in the directory. */
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent);
 

@@ -124,6 +124,7 @@ struct client_queue {
     struct list items;        /* struct queued, in order */
     uint64_t added, answered; /* so many so far */
     uint64_t awaited;         /* somebody waits until so many are answered */
+    uint64_t moment;          /* what was changed in the cache up to this one is answered */
     unsigned under_way;       /* of the first items */
     struct meta_op *sent;     /* the message with them */
     uint64_t losses;          /* times that something in it was lost, */

@@ -201,9 +201,12 @@ static void begin(struct meta_call *call)
 
 /* ---- behind what was answered before it was told (queue.h) ---- */
 
-static bool is_not_own(void *arg, uint64_t *inode)
+/* `rm -r` lists each folder while the removals of the one before are on their way. What has changed
+ * of the files in such a folder is put right when the list is here (own_is_newer). */
+static bool is_told(void *arg, uint64_t *inode)
 {
-    return !own_has(arg, *inode);
+    const struct client *c = arg;
+    return !own_has(c, *inode) || attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment);
 }
 
 /* Changes always wait: else a power cut could leave this one and not those before. A question does
@@ -214,8 +217,8 @@ static uint64_t after_of(const struct meta_call *call)
     bool is_behind = c->queue.added != c->queue.answered && call->code != MSG_meta_many &&
                      call->kind != META_PLAIN;
     if (is_behind && call->kind != META_CHANGE)
-        is_behind = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, is_not_own,
-                                   c, NULL) == -ERR_REFUSED;
+        is_behind = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, is_told, c,
+                                   NULL) == -ERR_REFUSED;
     return is_behind ? c->queue.added : c->queue.answered;
 }
 

@@ -23,6 +23,7 @@ struct queued {
     bool is_ready;
     struct queued **owner; /* of a place: he has this pointer to it, as long as it is one */
     uint64_t since_ms;     /* of a place */
+    uint64_t moment;       /* of the cache, when it was added */
     int64_t time_ns;
     struct bytes body;
     uint64_t files[2]; /* that it changes */
@@ -112,6 +113,7 @@ static void end_items(struct client *c, unsigned count, struct many_answer answe
         struct list *node = q->items.next;
         list_remove(node);
         list_append(&ended, node);
+        q->moment = CONTAINER_OF(node, struct queued, node)->moment;
     }
     q->answered += count;
     while (!list_empty(&ended)) {
@@ -252,6 +254,7 @@ static struct queued *append(struct client *c)
 {
     struct queued *item = calloc(1, sizeof *item);
     CHECK(item);
+    item->moment = c->cache.moment;
     list_append(&c->queue.items, &item->node);
     c->queue.added++;
     return item;

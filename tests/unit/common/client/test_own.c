@@ -183,6 +183,40 @@ static void a_list_is_put_right(void)
     CU_ASSERT_EQUAL(listed.mode, S_IFDIR | 0700);
 }
 
+static void on_list(void *arg, int status, const struct client_dirent *entries, unsigned count,
+                    bool end)
+{
+    (void)end;
+    *(unsigned *)arg = count;
+    fx_on_attr(NULL, status, count != 0 ? &entries[0].attr : NULL);
+}
+
+/* How many names it has; fx.attr is of the first. */
+static unsigned list(uint64_t folder)
+{
+    unsigned count = 0;
+    client_readdir(fx.client, &root, folder, 0, 8192, on_list, &count);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    return count;
+}
+
+/* A list waits for changes of its folder, and for no others. */
+static void a_list_waits_for_its_folder(void)
+{
+    uint64_t d = begin("d");
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    uint64_t a = fx.attr.inode;
+    sync_all();
+    pause_queue();
+    CU_ASSERT_EQUAL(fx_mkdir(a, "b"), 0);
+    CU_ASSERT_EQUAL(set_mode(a, 0700), 0);
+    CU_ASSERT_EQUAL(list(d), 1);
+    CU_ASSERT_EQUAL(fx.attr.mode, S_IFDIR | 0700);
+    CU_ASSERT_EQUAL(fx.meta->changes_seen, 1);
+    CU_ASSERT_EQUAL(list(a), 1);
+    CU_ASSERT_EQUAL(fx.meta->changes_seen, 3);
+}
+
 /* A close whose commit goes through the queue. */
 static void close_behind(void)
 {
@@ -408,6 +442,7 @@ CU_TestInfo tests_own[] = {
     {"what is known here is newer", what_is_known_here_is_newer},
     {"a late answer stays old", a_late_answer_stays_old},
     {"a list is put right", a_list_is_put_right},
+    {"a list waits for its folder", a_list_waits_for_its_folder},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
     {"the leader knows full disks", the_leader_knows_full_disks},
