@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include "common/client/own.h"
 #include "common/client/queue.h"
 
 enum { WAITS_MAX = 5000 };
@@ -274,6 +275,17 @@ static void the_leader_decides(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_create], 1);
 }
 
+/* L14: chunkservers go by the number to tell whether a client may touch a file. */
+static void a_number_says_its_closed_folder(void)
+{
+    uint64_t d = begin("d"), closed = (uint64_t)3 << CLOSED_SHIFT | d;
+    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, d)), 0);
+    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, closed)), 3);
+    fx.client->session.root = closed; /* the client is bound to it */
+    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, ROOT_INODE)), 3);
+    fx.client->session.root = 0;
+}
+
 /* Where a file lies follows from its number. While a disk is full the leader chooses one. */
 static void the_leader_knows_full_disks(void)
 {
@@ -445,6 +457,7 @@ CU_TestInfo tests_own[] = {
     {"a list waits for its folder", a_list_waits_for_its_folder},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
+    {"a number says its closed folder", a_number_says_its_closed_folder},
     {"the leader knows full disks", the_leader_knows_full_disks},
     {"a refusal ends the session", a_refusal_ends_the_session},
     {"a size ends with its session", a_size_ends_with_its_session},

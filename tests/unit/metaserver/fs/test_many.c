@@ -114,6 +114,19 @@ static void release(void)
         bytes_release(&bodies[i]);
 }
 
+/* L14: else its chunks would be open to the clients of another folder. */
+static void numbers_say_their_closed_folder(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    uint64_t n = numbers();
+    CU_ASSERT_EQUAL(make_folder("d", n), 0);
+    uint64_t elsewhere = (uint64_t)1 << CLOSED_SHIFT | (n + 1);
+    struct rec_change change = CHANGE(0, meta_create, n, S("f"), .mode = 0644, .number = elsewhere);
+    CU_ASSERT_EQUAL(many(1, &change), -ERR_INVALID);
+    release();
+}
+
 /* In order, at the client's times, once; and nothing behind the first that fails. With that its
  * session is lost, and what it has written may be on its way (L16). */
 static void many_are_one(void)
@@ -220,6 +233,7 @@ static void names_of_an_enemy(void)
 CU_TestInfo many_tests[] = {
     {"numbers have an owner", numbers_have_an_owner},
     {"numbers never run out", numbers_never_run_out},
+    {"numbers say their closed folder", numbers_say_their_closed_folder},
     {"many changes are one", many_are_one},
     {"many changes touch their own", many_touch_their_own},
     {"names of an enemy", names_of_an_enemy},
