@@ -53,12 +53,12 @@ static void only_who_waits_ends_the_pause(void)
 {
     close_one(20000, 0, 0);
     loop_timer_start_ms(&df.client->queue.pause, 60000);
-    client_release(df.handle);
-    CU_ASSERT_EQUAL(df.client->queue.awaited, 0);
-    data_open(2);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, WINDOW_SIZE + LAST);
     client_release(df.handle);
+    close_one(20000, 0, 0);
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(df.client->queue.awaited, 0);
 }
 
 static void set_mode_of_root(void)
