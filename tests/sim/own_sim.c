@@ -12,6 +12,7 @@ enum {
     REST_MS = 10000,  /* all that was closed is written */
     ENTRIES = 600,
     SETTLE = 60, /* rounds */
+    TRIES = 8,
 };
 
 /* A call that was made since all was known to be in the log. */
@@ -291,6 +292,18 @@ static struct task make_task(unsigned tree, bool is_own)
     return task;
 }
 
+/* Most calls by chance name what is not there. */
+static struct task make_good_task(unsigned tree)
+{
+    struct task task;
+    unsigned tries = 0;
+    do {
+        task = make_task(tree, true);
+        wanted = now;
+    } while (!tree_run(&wanted, &task).is_good && ++tries < TRIES);
+    return task;
+}
+
 static void kill_one(void)
 {
     unsigned mount = (unsigned)between(0, MOUNTS - 1);
@@ -325,12 +338,15 @@ static bool is_in_trouble(void)
     return is_lost;
 }
 
-static void play_round(void)
+/* `is_apart`: nobody looks at what others make, so it stays their own, and much is answered first.
+ */
+static void play_round(bool is_apart)
 {
-    unsigned shift = one_in(4) ? (unsigned)between(1, MOUNTS - 1) : 0, first = work.count;
+    unsigned shift = !is_apart && one_in(4) ? (unsigned)between(1, MOUNTS - 1) : 0,
+             first = work.count;
     for (unsigned i = 0; i < MOUNTS; i++) {
         has_run[i] = is_busy[i] = !one_in(3);
-        tasks[i] = make_task((i + shift) % MOUNTS, shift == 0);
+        tasks[i] = is_apart ? make_good_task(i) : make_task((i + shift) % MOUNTS, shift == 0);
         results[i] = (struct result){.is_good = false};
         if (has_run[i])
             mount_run(i, &tasks[i]);
@@ -346,6 +362,8 @@ static void play_round(void)
     for (unsigned i = 0; i < MOUNTS; i++)
         if (has_run[i])
             note(i, work.lost_session[i] && !results[i].is_good);
+    if (one_in(10))
+        net_check_chunks(); /* L11: right behind a close */
     if (is_lost) {
         settle();
         return;
@@ -456,7 +474,7 @@ int main(void)
     for (the_seed = first; the_seed < first + seeds; the_seed++) {
         start();
         for (uint64_t i = 1; i <= rounds && !is_bad; i++) {
-            play_round();
+            play_round(i % (2 * SETTLE) > SETTLE / 2 && i % (2 * SETTLE) < 3 * SETTLE / 2);
             if (i % SETTLE == 0)
                 settle();
         }
