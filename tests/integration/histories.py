@@ -6,6 +6,7 @@ Each worker has a folder of its own. It writes, appends, cuts, renames, links an
 other, and knows what must be there. What was not synced when its mount was lost may be gone: then the file has to be a mixture
 of what it was since then. Nothing else is lost, torn or old, and no call waits for a minute.
 """
+import errno
 import os
 import random
 import signal
@@ -27,10 +28,11 @@ class Mount:
 
 
 class File:
-    """`olds`: what it was since all of it was at the servers; `by`: the mounts that have changed it since, and in which life."""
+    """`olds`: what it was since all of it was at the servers; `by`: the mounts that have changed it since, and in which life;
+    `unsynced`: the same since the last fsync of each."""
 
     def __init__(self):
-        self.data, self.olds, self.by = b"", [], set()
+        self.data, self.olds, self.by, self.unsynced = b"", [], set(), set()
 
     def settled(self):
         self.olds, self.by = [], set()
@@ -44,6 +46,7 @@ class File:
         self.olds = self.olds + [before] + [how(old) for old in self.olds if is_new]
         self.data = how(before)
         self.by.add((mount, lives))
+        self.unsynced.add((mount, lives))
         call()
         if is_new and not self.is_doubtful():
             self.olds, self.by = [before], {(mount, lives)}
@@ -140,8 +143,16 @@ class Worker(threading.Thread):
             self.expect(file, self.whole(mount, name), mount)
 
     def sync(self, mount, name):
+        """What a mount has lost with its session is told once, also through a descriptor that was opened since."""
         file, lives = self.files[name], mount.lives
-        os.fsync(self.fd(mount, name, os.O_RDWR))
+        fd, own = self.fd(mount, name, os.O_RDWR), {(by, life) for by, life in file.unsynced if by is mount}
+        try:
+            os.fsync(fd)
+        except OSError as error:
+            if error.errno != errno.EIO or own <= {(mount, lives)}:
+                raise
+            os.fsync(fd)
+        file.unsynced -= own
         if file.by == {(mount, lives)} and not file.is_doubtful():
             file.settled()
 
