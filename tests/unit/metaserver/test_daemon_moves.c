@@ -400,6 +400,8 @@ static void job_over_leader_change(void)
         (void)snprintf(name, sizeof name, "o%u", i);
         files[i] = make_file(name);
     }
+    /* It is left for the next leader, however far this one gets. tell_sets closes it. */
+    CU_ASSERT_EQUAL(open_as(&one, files[0], OPEN_WRITE), 0);
     is_idle = true;
     CU_ASSERT_EQUAL(start_job(ROOT_INODE, 2, true, &job), 0);
     struct rec_copy_task before = task_given();
