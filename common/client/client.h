@@ -316,7 +316,7 @@ void client_read(struct client_handle *h, uint64_t offset, size_t size, client_r
 
 /* Takes the caller's reference of `take_block` and the bytes [at, at + size) in it, which nobody
  * may change any more: no copy is made. `done` runs when the data is buffered (at once unless
- * write_buffer_bytes are waiting) and size and times of the file include it. An error found later
+ * the write buffer is full) and size and times of the file include it. An error found later
  * is reported by client_flush or client_fsync. 0 < size <= CLIENT_IO_MAX; -ERR_FILE_TOO_BIG past
  * the largest file, -ERR_BAD_HANDLE without OPEN_WRITE. */
 void client_write(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,

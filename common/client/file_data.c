@@ -46,7 +46,8 @@ void client_data_destroy(struct client *c)
     }
     free(files);
     chunk_peers_release(&data->peers);
-    CHECK(data->buffered_bytes == 0 && data->flying_bytes == 0 && data->fetched_bytes == 0);
+    CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
+          data->fetched_bytes == 0);
     unsynced_release(data);
     buf_unref(data->zeros);
     free(data);

@@ -27,6 +27,7 @@ enum {
                                          requests never share a block */
     FILE_FLYING_MAX = 8 << 20,        /* bytes of writes under way per file */
     ALL_FLYING_MAX = 64 << 20,        /* and over all files */
+    PIECES_MAX = 2048,                /* over all files: each may be a request, however small */
     GATHER_SIZE = 128 << 10,          /* small writes that follow one another are copied together */
     IDLE_SEND_MS = 1000,              /* unsent data of a file nobody writes to any more leaves */
     COMMIT_MS = 5000,                 /* a long writer's data is flushed this often (D11) */
@@ -40,6 +41,7 @@ struct client_data {
     struct chunk_peers peers;
     uint64_t next_op;
     uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
+    unsigned piece_count;    /* of those that have data; bounded by PIECES_MAX */
     uint64_t flying_bytes;
     struct list senders;      /* files that wait for room in ALL_FLYING_MAX */
     struct list dirty_files;  /* files with unsent pieces */
@@ -68,13 +70,14 @@ struct window {
     struct list pieces, requests;
     struct list node;      /* in fd->windows_unsent while it has pieces */
     struct list full_node; /* in fd->windows_full while they reach its end */
+    /* By block: 1 while a request under way touches it. */
+    uint8_t is_flying[WINDOW_SIZE / BLOCK_SIZE];
 };
 
 struct write_request {
     struct list node; /* window->requests */
     struct window *window;
     struct list pieces;
-    uint32_t first_block, last_block; /* of the chunk, both touched */
     struct chunk_io io;
 };
 
@@ -169,12 +172,13 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
  * contiguous, at most NET_SLICES_MAX, or one of zeros; sharing no block with a request under way.
  * False when there is none. */
 bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces);
+/* The request of such a run has ended: frees its pieces, and its blocks may be sent again. */
+void write_buf_end_run(struct window *w, struct list *pieces);
 /* True when all pieces of the file are one unsent run of data: what an fsync sends with
  * CHUNK_WRITE_SYNC. */
 bool write_buf_is_one_run(struct file_data *fd);
 bool write_buf_is_full(const struct window *w); /* its last run reaches its end */
-void piece_free(struct file_data *fd, struct piece *piece);
-void window_tidy(struct window *w); /* frees it when it is empty */
+void window_tidy(struct window *w);             /* frees it when it is empty */
 void write_buf_drop_all(struct file_data *fd);
 
 /* ---- write_send.c ---- */

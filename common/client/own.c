@@ -19,6 +19,7 @@ enum {
     /* Bytes written behind closes. Who else looks waits for them; and they have no deadline, so
      * they must not take all room of a file's requests. */
     BEHIND_MAX = FILE_FLYING_MAX / 2,
+    BEHIND_PIECES_MAX = PIECES_MAX / 2,
     CALM_MS = 1000, /* until who asked has his answer, and those of all others */
     VICTIM_BYTES = 1 << 30,
 };
@@ -435,7 +436,7 @@ bool own_close(struct client_handle *h)
     struct client *c = f->c;
     if (!may_answer(c) || !own_has(c, f->inode) || f->attr.nlink == 0 || !f->dirty || f->place ||
         f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
-        c->data->buffered_bytes > BEHIND_MAX)
+        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
         return false;
     queue_place(c, &f->place);
     promise(f);

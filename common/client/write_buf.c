@@ -15,13 +15,14 @@ static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t s
     list_init(&piece->node);
     fd->piece_count++;
     fd->f->c->data->buffered_bytes += take_buf ? size : 0;
+    fd->f->c->data->piece_count += take_buf != NULL;
     return piece;
 }
 
-void piece_free(struct file_data *fd, struct piece *piece)
+static void piece_free(struct file_data *fd, struct piece *piece)
 {
-    if (piece->buf)
-        fd->f->c->data->buffered_bytes -= piece->size;
+    fd->f->c->data->buffered_bytes -= piece->buf ? piece->size : 0;
+    fd->f->c->data->piece_count -= piece->buf != NULL;
     fd->piece_count--;
     list_remove(&piece->node);
     buf_unref(piece->buf);
@@ -223,17 +224,16 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
 
 /* ---- taking out ---- */
 
-static bool touches_request(const struct window *w, uint64_t from, uint64_t end)
+/* The blocks of its window that a run touches. */
+struct blocks {
+    size_t first, count;
+};
+
+static struct blocks blocks_of(const struct piece *first, const struct piece *last)
 {
-    uint32_t first = (uint32_t)(from % CHUNK_SIZE / BLOCK_SIZE);
-    uint32_t last = (uint32_t)((end - 1) % CHUNK_SIZE / BLOCK_SIZE);
-    LIST_EACH(node, &w->requests)
-    {
-        const struct write_request *r = CONTAINER_OF(node, struct write_request, node);
-        if (first <= r->last_block && r->first_block <= last)
-            return true;
-    }
-    return false;
+    size_t from = first->offset % WINDOW_SIZE / BLOCK_SIZE;
+    size_t to = (last->offset + last->size - 1) % WINDOW_SIZE / BLOCK_SIZE;
+    return (struct blocks){from, to - from + 1};
 }
 
 /* The run that begins with `first`: its last piece. */
@@ -292,13 +292,24 @@ bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces)
     for (struct list *node = push ? w->pieces.next : full_run(w); node != &w->pieces;) {
         struct piece *first = CONTAINER_OF(node, struct piece, node);
         struct piece *last = run_end(w, first);
-        if (!touches_request(w, first->offset, last->offset + last->size)) {
+        struct blocks blocks = blocks_of(first, last);
+        if (!memchr(w->is_flying + blocks.first, 1, blocks.count)) {
+            memset(w->is_flying + blocks.first, 1, blocks.count);
             take(first, last, ret_pieces);
             return true;
         }
         node = last->node.next;
     }
     return false;
+}
+
+void write_buf_end_run(struct window *w, struct list *pieces)
+{
+    struct blocks blocks = blocks_of(CONTAINER_OF(pieces->next, struct piece, node),
+                                     CONTAINER_OF(pieces->previous, struct piece, node));
+    memset(w->is_flying + blocks.first, 0, blocks.count);
+    LIST_EACH(node, pieces)
+    piece_free(w->fd, CONTAINER_OF(node, struct piece, node));
 }
 
 bool write_buf_is_one_run(struct file_data *fd)

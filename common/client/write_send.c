@@ -44,7 +44,7 @@ struct room_waiter {
 
 static bool is_full(const struct client_data *data)
 {
-    return data->buffered_bytes > data->c->write_buffer_bytes;
+    return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
 }
 
 static void give_room(struct client_data *data)
@@ -93,13 +93,9 @@ void write_send_others(struct client_data *data)
 
 static void free_request(struct write_request *r)
 {
-    struct window *w = r->window;
-    struct file_data *fd = w->fd;
-    LIST_EACH(node, &r->pieces)
-    piece_free(fd, CONTAINER_OF(node, struct piece, node));
+    write_buf_end_run(r->window, &r->pieces);
     list_remove(&r->node);
-    fd->request_count--;
-    window_tidy(w);
+    r->window->fd->request_count--;
     free(r);
 }
 
@@ -145,7 +141,8 @@ static uint64_t file_offset(const struct write_request *r)
 
 static void request_end(struct write_request *r, int status)
 {
-    struct file_data *fd = r->window->fd;
+    struct window *w = r->window;
+    struct file_data *fd = w->fd;
     struct client_file *f = file_hold(fd->f);
     struct client_data *data = f->c->data;
     uint64_t offset = file_offset(r);
@@ -161,6 +158,7 @@ static void request_end(struct write_request *r, int status)
     }
     read_ahead_drop(fd, offset, offset + r->io.length);
     free_request(r);
+    window_tidy(w);
     write_send(fd);
     flush_check(fd);
     file_drop(f);
@@ -219,8 +217,6 @@ static void start_request(struct write_request *r)
         .deadline_ms = f->is_promised ? queue_deadline() : 0,
         .done = on_written,
     };
-    r->first_block = offset / BLOCK_SIZE;
-    r->last_block = (offset + r->io.length - 1) / BLOCK_SIZE;
     if (first->buf) {
         r->io.flags = exists ? 0 : CHUNK_WRITE_CREATE;
         if (fd->sync_next)
@@ -251,7 +247,7 @@ static void send_window(struct window *w)
     struct list pieces;
     while (has_room(fd) && write_buf_take_run(w, fd->push, &pieces)) {
         if (needs_nothing(fd, &pieces)) {
-            piece_free(fd, CONTAINER_OF(pieces.next, struct piece, node));
+            write_buf_end_run(w, &pieces);
             continue;
         }
         struct write_request *r = calloc(1, sizeof *r);
@@ -307,11 +303,7 @@ void write_send_abandon(struct file_data *fd, int status)
             struct write_request *r = CONTAINER_OF(w->requests.next, struct write_request, node);
             account(r, false);
             chunk_io_cancel(&r->io);
-            LIST_EACH(node, &r->pieces)
-            piece_free(fd, CONTAINER_OF(node, struct piece, node));
-            list_remove(&r->node);
-            fd->request_count--;
-            free(r);
+            free_request(r);
         }
         map_remove(&fd->windows, w->index);
         free(w);

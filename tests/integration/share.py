@@ -237,9 +237,23 @@ def busy_readers(here, there):
     together((write_beside, here, end), *[(read_much, there, end)] * 6)
 
 
+def scattered(here, there):
+    """A few bytes at each of many places: the mount is still heard, and gives the file back."""
+    wanted = bytearray(16 << 20)
+    file = opened(here)
+    os.ftruncate(file, len(wanted))
+    for _ in range(20000):
+        at, data = random.randrange(len(wanted) - 5), os.urandom(5)
+        wanted[at:at + 5] = data
+        os.pwrite(file, data, at)
+    with open(there, "rb") as other:
+        equal(other.read(), bytes(wanted))
+    os.fsync(file)
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, mapped, mapped_and_read_beside, write_at_the_end, one_page, followers,
-                                          many_files, busy_readers)}
+                                          many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

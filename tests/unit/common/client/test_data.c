@@ -1,6 +1,7 @@
 /* The data path without faults: cost of operations, contents, order. */
 #include <string.h>
 
+#include "common/client/file_data.h"
 #include "tests/unit/common/client/data_fixture.h"
 
 static const struct client_caller root;
@@ -184,6 +185,28 @@ static void budget_holds_writers_back(void)
     client_release(df.handle);
 }
 
+/* Scattered bytes are little data and much work: each is a request, and those in one block go one
+ * after the other. They must not pile up, or a close and other mounts wait for minutes. */
+static void scattered_writers_are_held_back(void)
+{
+    enum { MORE = 10, STEP = 500, SIZE = 5 };
+    df.cluster->hold = true;
+    data_create("a");
+    for (unsigned i = 0; i < PIECES_MAX + MORE; i++) {
+        data_begin();
+        client_write(df.handle, i * STEP, data_pattern(SIZE, i), 0, SIZE, data_on_done, NULL);
+    }
+    CU_ASSERT_EQUAL(df.pending, MORE);
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->overlaps, 0);
+    CU_ASSERT_EQUAL(data_read(0, 1 << 20), 0);
+    for (unsigned i = 0; i < PIECES_MAX + MORE; i++)
+        CU_ASSERT(data_is_pattern(i * STEP, SIZE, i));
+    client_release(df.handle);
+}
+
 /* Data of a writer that stops leaves within a second and is committed within five. */
 static void idle_data_leaves(void)
 {
@@ -199,16 +222,17 @@ static void idle_data_leaves(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                     \
-    T(small_file_costs_two_rpcs)     \
-    T(small_writes_are_gathered)     \
-    T(fsync_syncs_before_it_commits) \
-    T(fsync_after_reopen_syncs)      \
-    T(reads_see_unsent_writes)       \
-    T(grown_file_shows_no_old_bytes) \
-    T(punched_ranges_are_zeros)      \
-    T(sequential_reads_fetch_ahead)  \
-    T(budget_holds_writers_back)     \
+#define TESTS(T)                       \
+    T(small_file_costs_two_rpcs)       \
+    T(small_writes_are_gathered)       \
+    T(fsync_syncs_before_it_commits)   \
+    T(fsync_after_reopen_syncs)        \
+    T(reads_see_unsent_writes)         \
+    T(grown_file_shows_no_old_bytes)   \
+    T(punched_ranges_are_zeros)        \
+    T(sequential_reads_fetch_ahead)    \
+    T(budget_holds_writers_back)       \
+    T(scattered_writers_are_held_back) \
     T(idle_data_leaves)
 
 CU_TestInfo tests_data[] = {

@@ -15,8 +15,8 @@ static void servers_fail(int status, unsigned count)
     }
 }
 
-/* All files are our own, and this one is written and closed. */
-static void close_one(unsigned deadline_ms, int status, unsigned count)
+/* All files are our own, and this one is open. */
+static void create_one(unsigned deadline_ms)
 {
     unsigned waits = 0;
     data_teardown();
@@ -25,6 +25,12 @@ static void close_one(unsigned deadline_ms, int status, unsigned count)
     while (!df.client->own.has_room && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     data_create("a");
+}
+
+/* And it is written and closed. */
+static void close_one(unsigned deadline_ms, int status, unsigned count)
+{
+    create_one(deadline_ms);
     servers_fail(status, count);
     CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0); /* leaves at once */
     CU_ASSERT_EQUAL(data_write(WINDOW_SIZE, LAST, 2), 0);
@@ -155,9 +161,21 @@ static void later_writes_have_a_deadline(void)
     client_release(df.handle);
 }
 
+/* What is written behind a close leaves room for other writers, also when it is few bytes. */
+static void a_close_waits_for_many_pieces(void)
+{
+    create_one(20000);
+    for (unsigned i = 0; i < PIECES_MAX; i++)
+        CU_ASSERT_EQUAL(data_write(i * 500, 5, i), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->commits, 1);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                        \
     T(contents_have_no_deadline)        \
     T(only_who_waits_ends_the_pause)    \
+    T(a_close_waits_for_many_pieces)    \
     T(names_wait_for_contents)          \
     T(a_read_behind_it_is_noted)        \
     T(nobody_waits_for_the_dead)        \
