@@ -288,12 +288,13 @@ class Lone:
         lane.clear()
         if self.prepare:
             self.prepare(base)
-        self.lines, model = [], dict(self.model)
+        all_lines, model = [], dict(self.model)
         for part in self.during:
             lines = operations(model, chance, part)
             for line in lines:
                 apply(model, line)
-            self.lines += lines
+            all_lines += lines
+        self.lines = all_lines  # at once: the other lane makes the same meanwhile
 
     def kill(self, lane, moment, target):
         """Whether it was killed, the client, what that has still to do, and whether the first of it is under way."""
