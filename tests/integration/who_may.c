@@ -15,7 +15,7 @@
 #include "common/net/tls.h"
 #include "common/wire/codec.h"
 
-enum { BODY_SIZE = 256, CALL_MS = 5000, LINE_S = 3600 };
+enum { BODY_SIZE = 256, CALL_MS = 5000, LINE_S = 3600, ALIVE_MS = 5000 };
 
 static struct client_cluster cluster;
 static const char *chunkserver;
@@ -172,8 +172,20 @@ static char try(struct who *who, uint16_t code)
     return result;
 }
 
+/* On a busy machine the table takes longer than a silent session lives. */
+static void stay_alive(struct who *all, unsigned count, uint64_t *heard_ms)
+{
+    if (loop_now_ms() < *heard_ms + ALIVE_MS)
+        return;
+    for (unsigned i = 0; i < count; i++)
+        if (all[i].is_own)
+            (void)try(&all[i], MSG_session_alive);
+    *heard_ms = loop_now_ms();
+}
+
 static void print_table(struct who *all, unsigned count)
 {
+    uint64_t heard_ms = 0;
     (void)printf("\n%-18s", "");
     for (unsigned i = 0; i < count; i++)
         (void)printf("%11s", all[i].name);
@@ -183,6 +195,7 @@ static void print_table(struct who *all, unsigned count)
             msg_served_by(code) != SERVED_BY_REPLY && msg_served_by(code) != SERVED_BY_LOG;
         if (!is_request || code == MSG_hello || code == MSG_ping || code == MSG_reach)
             continue; /* these end or begin a connection */
+        stay_alive(all, count, &heard_ms);
         (void)printf("%-18s", msg_name(code));
         for (unsigned i = 0; i < count; i++)
             (void)printf("%11c", try(&all[i], code));
