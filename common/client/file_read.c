@@ -26,6 +26,7 @@ struct read {
     unsigned pending; /* segments that wait, and one while it is being set up */
     int status;
     bool refreshed, refreshing, abandoned;
+    bool is_short;          /* the file ends before all that was asked for */
     bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
     uint64_t tried_version; /* f->chunks_version before the last refresh */
     uint64_t deadline_ms;
@@ -134,20 +135,48 @@ static void answer(struct read *r)
     free(p.slices);
 }
 
+/* A read behind the end is answered after earlier ones in which the file ends. The kernel asks for
+ * several parts at once, and takes the size from the first short answer only. */
+static struct read *next_empty(const struct file_data *fd)
+{
+    LIST_EACH(node, &fd->reads)
+    {
+        struct read *r = CONTAINER_OF(node, struct read, node);
+        if (r->end == r->offset)
+            return r;
+        if (r->is_short)
+            break;
+    }
+    return NULL;
+}
+
+/* And the empty ones that have waited for it. */
+static void end_read(struct read *r, int status)
+{
+    struct client_file *f = file_hold(r->f);
+    for (; r; r = next_empty(f->data), status = 0) {
+        list_remove(&r->node);
+        if (status == 0)
+            answer(r);
+        else
+            r->done(r->arg, status, NULL, 0, 0);
+        free_read(r);
+    }
+    file_drop(f);
+}
+
 static void begin(struct read *r);
 
 static void on_refreshed(void *arg, int status)
 {
     struct read *r = arg;
     r->refreshing = false;
-    if (r->abandoned) {
+    if (r->abandoned)
         free_read(r);
-    } else if (status != 0) {
-        r->done(r->arg, status, NULL, 0, 0);
-        free_read(r);
-    } else {
+    else if (status != 0)
+        end_read(r, status);
+    else
         begin(r);
-    }
 }
 
 static void finish(struct read *r)
@@ -163,12 +192,7 @@ static void finish(struct read *r)
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;
     }
-    list_remove(&r->node);
-    if (r->status == 0)
-        answer(r);
-    else
-        r->done(r->arg, r->status, NULL, 0, 0);
-    free_read(r);
+    end_read(r, r->status);
 }
 
 struct segment *segment_of_waiter(struct list *node)
@@ -228,8 +252,12 @@ static void begin(struct read *r)
     struct client_file *f = r->f;
     struct file_data *fd = file_data_get(f);
     uint64_t size = file_size(f), until = 0, at = r->offset;
-    if (r->end > size)
+    if (r->end > size) {
         r->end = size > r->offset ? size : r->offset;
+        r->is_short = true;
+    }
+    if (r->end == r->offset && next_empty(fd) != r)
+        return;
     r->status = 0;
     r->is_map_old = false;
     r->pending = 1;

@@ -117,6 +117,18 @@ def cut_by_the_other(here, there):
         equal(file.read(), b"x" + b"\0" * 6999 + b"end")
 
 
+def cut_under_a_long_read(here, there):
+    """The kernel asks for it in several parts at once, and learns the new end only from their answers."""
+    writer, reader = opened(here), opened(there, os.O_RDONLY)
+    for size in 1, 5000, 1 << 20, (1 << 20) + 1:
+        data = os.urandom(4 << 20)
+        os.pwrite(writer, data, 0)
+        os.lseek(reader, 0, os.SEEK_END)
+        os.ftruncate(writer, size)
+        got = os.pread(reader, len(data), 0)
+        equal(got, data[:size], f"{len(got)} bytes of {size}:")
+
+
 def mapped(here, there):
     with open(here, "wb") as file:
         file.write(b"\0" * 16384)
@@ -252,8 +264,8 @@ def scattered(here, there):
 
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
-                                          cut_by_the_other, mapped, mapped_and_read_beside, write_at_the_end, one_page, followers,
-                                          many_files, busy_readers, scattered)}
+                                          cut_by_the_other, cut_under_a_long_read, mapped, mapped_and_read_beside, write_at_the_end,
+                                          one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
