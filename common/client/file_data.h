@@ -41,7 +41,7 @@ struct client_data {
     struct chunk_peers peers;
     uint64_t next_op;
     uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
-    unsigned piece_count;    /* of those that have data; bounded by PIECES_MAX */
+    unsigned piece_count;    /* of all files; bounded by PIECES_MAX */
     uint64_t flying_bytes;
     struct list senders;      /* files that wait for room in ALL_FLYING_MAX */
     struct list dirty_files;  /* files with unsent pieces */
@@ -59,8 +59,8 @@ struct piece {
     struct list node; /* window->pieces or request->pieces, in order of offset */
     uint64_t offset;
     uint32_t size;
-    uint32_t room;   /* bytes that may still be copied in behind: it is a gather buffer of ours */
-    struct buf *buf; /* NULL = zeros, sent as CHANGE_ZERO */
+    uint32_t room; /* bytes that may still be copied in behind: it is a gather buffer of ours */
+    struct buf *buf;
     size_t at;
 };
 
@@ -157,19 +157,18 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
 /* ---- write_buf.c ---- */
 
 /* Puts [offset, offset + size) in, over what is there; takes no reference of its own when it
- * copies. `buf` NULL = zeros. Splits at window bounds. */
+ * copies. Splits at window bounds. */
 void write_buf_put(struct file_data *fd, uint64_t offset, struct buf *buf, size_t at,
                    uint64_t size);
 /* The next stretch from `offset` on, at most up to `end`: buffered (unsent before sent) or not. */
 struct stretch {
     uint64_t size;
-    bool is_buffered;
-    struct buf *buf; /* NULL with is_buffered = zeros */
+    struct buf *buf; /* NULL = not buffered */
     size_t at;
 };
 void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct stretch *ret);
 /* Takes the next run of pieces of the window that may be sent now out of it, into `ret_pieces`:
- * contiguous, at most NET_SLICES_MAX, or one of zeros; sharing no block with a request under way.
+ * contiguous, at most NET_SLICES_MAX; sharing no block with a request under way.
  * False when there is none. */
 bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces);
 /* The request of such a run has ended: frees its pieces, and its blocks may be sent again. */

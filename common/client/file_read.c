@@ -267,9 +267,9 @@ static void begin(struct read *r)
         struct stretch stretch;
         write_buf_look(fd, at, r->end, &stretch);
         uint64_t stop = at + stretch.size;
-        if (stretch.is_buffered) {
+        if (stretch.buf) {
             struct segment *s = segment_new(r, at, stretch.size);
-            s->buf = stretch.buf ? buf_ref(stretch.buf) : NULL;
+            s->buf = buf_ref(stretch.buf);
             s->at = stretch.at;
         } else {
             add_stored(r, at, stop, until);

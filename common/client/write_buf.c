@@ -14,15 +14,15 @@ static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t s
     *piece = (struct piece){.offset = offset, .size = size, .buf = take_buf, .at = at};
     list_init(&piece->node);
     fd->piece_count++;
-    fd->f->c->data->buffered_bytes += take_buf ? size : 0;
-    fd->f->c->data->piece_count += take_buf != NULL;
+    fd->f->c->data->buffered_bytes += size;
+    fd->f->c->data->piece_count++;
     return piece;
 }
 
 static void piece_free(struct file_data *fd, struct piece *piece)
 {
-    fd->f->c->data->buffered_bytes -= piece->buf ? piece->size : 0;
-    fd->f->c->data->piece_count -= piece->buf != NULL;
+    fd->f->c->data->buffered_bytes -= piece->size;
+    fd->f->c->data->piece_count--;
     fd->piece_count--;
     list_remove(&piece->node);
     buf_unref(piece->buf);
@@ -31,8 +31,7 @@ static void piece_free(struct file_data *fd, struct piece *piece)
 
 static void piece_cut_size(struct file_data *fd, struct piece *piece, uint32_t size)
 {
-    if (piece->buf)
-        fd->f->c->data->buffered_bytes -= piece->size - size;
+    fd->f->c->data->buffered_bytes -= piece->size - size;
     piece->size = size;
     piece->room = 0;
 }
@@ -85,9 +84,8 @@ static struct list *cut(struct window *w, uint64_t from, uint64_t end)
             place = node;
         } else if (p->offset < from) {
             if (p_end > end) {
-                struct piece *tail =
-                    piece_new(fd, end, (uint32_t)(p_end - end), p->buf ? buf_ref(p->buf) : NULL,
-                              p->at + (size_t)(end - p->offset));
+                struct piece *tail = piece_new(fd, end, (uint32_t)(p_end - end), buf_ref(p->buf),
+                                               p->at + (size_t)(end - p->offset));
                 list_insert_before(node->next, &tail->node);
                 place = &tail->node;
             }
@@ -146,13 +144,13 @@ static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf
     struct piece *before = NULL, *piece;
     if (place->previous != &w->pieces)
         before = CONTAINER_OF(place->previous, struct piece, node);
-    bool small = buf && is_small(buf, size);
+    bool small = is_small(buf, size);
     if (!small || !append_copy(fd, before, offset, buf, at, size)) {
-        bool continues = before && before->buf && before->offset + before->size == offset;
+        bool continues = before && before->offset + before->size == offset;
         if (small)
             piece = copy_small(fd, continues, offset, buf, at, size);
         else
-            piece = piece_new(fd, offset, size, buf ? buf_ref(buf) : NULL, at);
+            piece = piece_new(fd, offset, size, buf_ref(buf), at);
         list_insert_before(place, &piece->node);
     }
     if (list_empty(&w->node))
@@ -213,7 +211,6 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
         }
     }
     if (p) {
-        ret->is_buffered = true;
         ret->buf = p->buf;
         ret->at = p->at + (size_t)(offset - p->offset);
         if (p->offset + p->size < next)
@@ -241,9 +238,9 @@ static struct piece *run_end(const struct window *w, struct piece *first)
 {
     struct piece *last = first;
     unsigned count = 1;
-    while (first->buf && count < NET_SLICES_MAX && last->node.next != &w->pieces) {
+    while (count < NET_SLICES_MAX && last->node.next != &w->pieces) {
         struct piece *next = CONTAINER_OF(last->node.next, struct piece, node);
-        if (!next->buf || next->offset != last->offset + last->size)
+        if (next->offset != last->offset + last->size)
             break;
         last = next;
         count++;
@@ -264,9 +261,9 @@ static struct list *full_run(const struct window *w)
 {
     struct list *node = w->pieces.previous;
     const struct piece *first = CONTAINER_OF(node, struct piece, node);
-    while (first->buf && node->previous != &w->pieces) {
+    while (node->previous != &w->pieces) {
         const struct piece *before = CONTAINER_OF(node->previous, struct piece, node);
-        if (!before->buf || before->offset + before->size != first->offset)
+        if (before->offset + before->size != first->offset)
             break;
         node = node->previous;
         first = before;
@@ -318,7 +315,7 @@ bool write_buf_is_one_run(struct file_data *fd)
         return false;
     const struct window *w = CONTAINER_OF(fd->windows_unsent.next, struct window, node);
     struct piece *first = CONTAINER_OF(w->pieces.next, struct piece, node);
-    return first->buf && run_end(w, first)->node.next == &w->pieces;
+    return run_end(w, first)->node.next == &w->pieces;
 }
 
 void write_buf_drop_all(struct file_data *fd)

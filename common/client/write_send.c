@@ -103,7 +103,7 @@ static void account(struct write_request *r, bool begins)
 {
     struct file_data *fd = r->window->fd;
     struct client_data *data = fd->f->c->data;
-    uint64_t bytes = r->io.kind == CHUNK_IO_WRITE ? r->io.length : 0;
+    uint64_t bytes = r->io.length;
     struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
     if (begins) {
         fd->flying_bytes += bytes;
@@ -191,8 +191,7 @@ static void fill_slices(struct write_request *r)
     }
 }
 
-/* A chunk the metadata does not know comes into being with its first write. Zeros in a chunk that
- * does not exist need nothing. */
+/* A chunk the metadata does not know comes into being with its first write. */
 static void start_request(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
@@ -208,8 +207,7 @@ static void start_request(struct write_request *r)
     state->generation = generation;
     r->io = (struct chunk_io){
         .c = f->c,
-        .kind = first->buf ? CHUNK_IO_WRITE : CHUNK_IO_CHANGE,
-        .change = CHANGE_ZERO,
+        .kind = CHUNK_IO_WRITE,
         .id = {.inode = f->inode, .index = index, .generation = generation},
         .copies = f->chunks_copies,
         .offset = offset,
@@ -217,23 +215,13 @@ static void start_request(struct write_request *r)
         .deadline_ms = f->is_promised ? queue_deadline() : 0,
         .done = on_written,
     };
-    if (first->buf) {
-        r->io.flags = exists ? 0 : CHUNK_WRITE_CREATE;
-        if (fd->sync_next)
-            r->io.flags |= CHUNK_WRITE_SYNC;
-        fill_slices(r);
-    }
+    r->io.flags = exists ? 0 : CHUNK_WRITE_CREATE;
+    if (fd->sync_next)
+        r->io.flags |= CHUNK_WRITE_SYNC;
+    fill_slices(r);
     fd->sync_next = false;
     account(r, true);
     chunk_io_start(&r->io);
-}
-
-static bool needs_nothing(struct file_data *fd, const struct list *pieces)
-{
-    const struct piece *p = CONTAINER_OF(pieces->next, struct piece, node);
-    uint32_t generation, index = (uint32_t)(p->offset / CHUNK_SIZE);
-    struct chunk_state *state = map_get(&fd->chunks, index);
-    return !p->buf && !file_chunk(fd->f, index, &generation) && (!state || !state->creating);
 }
 
 static bool has_room(const struct file_data *fd)
@@ -246,10 +234,6 @@ static void send_window(struct window *w)
     struct file_data *fd = w->fd;
     struct list pieces;
     while (has_room(fd) && write_buf_take_run(w, fd->push, &pieces)) {
-        if (needs_nothing(fd, &pieces)) {
-            write_buf_end_run(w, &pieces);
-            continue;
-        }
         struct write_request *r = calloc(1, sizeof *r);
         CHECK(r);
         r->window = w;
