@@ -129,6 +129,29 @@ def cut_under_a_long_read(here, there):
         equal(got, data[:size], f"{len(got)} bytes of {size}:")
 
 
+def cut_under_two_readers(here, there):
+    """One of them reads behind the new end. It fails: docs/leases.md, "A known fault"."""
+    writer, readers = opened(here), {at: opened(there, os.O_RDONLY) for at in (0, 3 << 20)}
+    data, both, got = os.urandom(4 << 20), threading.Barrier(2), {}
+
+    def read(at):
+        both.wait()
+        got[at] = os.pread(readers[at], 65536, at)
+
+    for _ in range(20):
+        os.pwrite(writer, data, 0)
+        os.lseek(readers[0], 0, os.SEEK_END)
+        os.ftruncate(writer, 100)
+        threads = [threading.Thread(target=read, args=(at,)) for at in readers]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        for at in readers:
+            part = got.pop(at)
+            equal(part, data[at:100], f"{len(part)} bytes at {at}:")
+
+
 def mapped(here, there):
     with open(here, "wb") as file:
         file.write(b"\0" * 16384)
@@ -264,8 +287,9 @@ def scattered(here, there):
 
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
-                                          cut_by_the_other, cut_under_a_long_read, mapped, mapped_and_read_beside, write_at_the_end,
-                                          one_page, followers, many_files, busy_readers, scattered)}
+                                          cut_by_the_other, cut_under_a_long_read, cut_under_two_readers, mapped,
+                                          mapped_and_read_beside, write_at_the_end, one_page, followers, many_files,
+                                          busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
