@@ -196,8 +196,10 @@ static void run_call(struct data_call *call)
         call->deadline_ms = client_deadline(call->f->c);
     switch (call->kind) {
     case CALL_READ:
-        read_start(call->f, call->offset, call->size, call->deadline_ms, call->read_done,
-                   call->arg);
+        if (turns_is_asked_anew(call))
+            call->read_done(call->arg, -ERR_IO, NULL, 0, 0);
+        else
+            read_start(call);
         return;
     case CALL_WRITE:
         write_run(call);

@@ -240,6 +240,7 @@ struct data_call {
     uint32_t uid, gid;
     bool sync, gap_zeroed;
     bool is_direct, is_writeback, has_waited;
+    uint64_t swept_size; /* of the file when it was given back while this call waited; or 0 */
     struct resize *resize;
     client_read_fn *read_done;
     client_done_fn *done;
@@ -312,8 +313,7 @@ void seek_abandon(struct file_data *fd, int status);
 /* ---- file_read.c, read_ahead.c ---- */
 
 struct segment; /* a part of a read that waits for a fetch */
-void read_start(struct client_file *f, uint64_t offset, size_t size, uint64_t deadline_ms,
-                client_read_fn *done, void *arg);
+void read_start(const struct data_call *call);
 void read_abandon(struct file_data *fd, int status);
 /* The fetch it waits for has ended. */
 void read_segment_ready(struct segment *segment, int status);

@@ -4,8 +4,11 @@
 #include <string.h>
 
 #include "common/client/file_data.h"
+#include "common/client/file_turn.h"
 
 #include "common/base/banned.h"
+
+enum { EMPTY_WAIT_MS = 10 }; /* on a busy machine a thread waits for a processor for some ms */
 
 struct segment {
     struct list node;   /* read->segments, in order */
@@ -26,7 +29,9 @@ struct read {
     unsigned pending; /* segments that wait, and one while it is being set up */
     int status;
     bool refreshed, refreshing, abandoned;
-    bool is_short;          /* the file ends before all that was asked for */
+    bool is_for_pages; /* of the kernel */
+    bool is_short;     /* the file ends before all that was asked for */
+    struct loop_timer timer;
     bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
     uint64_t tried_version; /* f->chunks_version before the last refresh */
     uint64_t deadline_ms;
@@ -52,6 +57,7 @@ static void free_read(struct read *r)
 {
     struct client_file *f = r->f;
     list_remove(&r->node);
+    loop_timer_stop(&r->timer);
     drop_segments(r);
     free(r);
     file_drop(f);
@@ -135,34 +141,42 @@ static void answer(struct read *r)
     free(p.slices);
 }
 
-/* A read behind the end is answered after earlier ones in which the file ends. The kernel asks for
- * several parts at once, and takes the size from the first short answer only. */
-static struct read *next_empty(const struct file_data *fd)
+/* The kernel takes the size from one short answer only, of all reads that are under way. That must
+ * be the one nearest to the begin of the file. So an empty answer waits for those, for others that
+ * may be on their way to us, and until the kernel has got their answers. */
+static bool goes_before(const struct read *r, const struct read *other)
 {
-    LIST_EACH(node, &fd->reads)
-    {
-        struct read *r = CONTAINER_OF(node, struct read, node);
-        if (r->end == r->offset)
-            return r;
-        if (r->is_short)
-            break;
-    }
-    return NULL;
+    return r->is_for_pages && r->is_short && r->offset < other->offset;
 }
 
-/* And the empty ones that have waited for it. */
-static void end_read(struct read *r, int status)
+static void end_read(struct read *r)
 {
-    struct client_file *f = file_hold(r->f);
-    for (; r; r = next_empty(f->data), status = 0) {
-        list_remove(&r->node);
-        if (status == 0)
-            answer(r);
-        else
-            r->done(r->arg, status, NULL, 0, 0);
-        free_read(r);
+    list_remove(&r->node);
+    if (r->is_short)
+        LIST_EACH(node, &r->f->data->reads)
+        {
+            struct read *other = CONTAINER_OF(node, struct read, node);
+            if (goes_before(r, other) && loop_timer_is_running(&other->timer))
+                loop_timer_start_ms(&other->timer, EMPTY_WAIT_MS);
+        }
+    if (r->status == 0)
+        answer(r);
+    else
+        r->done(r->arg, r->status, NULL, 0, 0);
+    free_read(r);
+}
+
+static void on_empty_timer(void *arg)
+{
+    struct read *r = arg;
+    LIST_EACH(node, &r->f->data->reads)
+    {
+        if (goes_before(CONTAINER_OF(node, struct read, node), r)) {
+            loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
+            return;
+        }
     }
-    file_drop(f);
+    end_read(r);
 }
 
 static void begin(struct read *r);
@@ -171,12 +185,14 @@ static void on_refreshed(void *arg, int status)
 {
     struct read *r = arg;
     r->refreshing = false;
-    if (r->abandoned)
+    if (r->abandoned) {
         free_read(r);
-    else if (status != 0)
-        end_read(r, status);
-    else
+    } else if (status != 0) {
+        r->done(r->arg, status, NULL, 0, 0);
+        free_read(r);
+    } else {
         begin(r);
+    }
 }
 
 static void finish(struct read *r)
@@ -192,7 +208,10 @@ static void finish(struct read *r)
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;
     }
-    end_read(r, r->status);
+    if (r->is_for_pages && r->end == r->offset)
+        loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
+    else
+        end_read(r);
 }
 
 struct segment *segment_of_waiter(struct list *node)
@@ -256,8 +275,6 @@ static void begin(struct read *r)
         r->end = size > r->offset ? size : r->offset;
         r->is_short = true;
     }
-    if (r->end == r->offset && next_empty(fd) != r)
-        return;
     r->status = 0;
     r->is_map_old = false;
     r->pending = 1;
@@ -282,21 +299,22 @@ static void begin(struct read *r)
         finish(r);
 }
 
-void read_start(struct client_file *f, uint64_t offset, size_t size, uint64_t deadline_ms,
-                client_read_fn *done, void *arg)
+void read_start(const struct data_call *call)
 {
     struct read *r = calloc(1, sizeof *r);
     CHECK(r);
-    *r = (struct read){.f = file_hold(f),
-                       .offset = offset,
-                       .end = offset + size,
-                       .deadline_ms = deadline_ms,
-                       .done = done,
-                       .arg = arg};
-    if (r->end < offset)
+    *r = (struct read){.f = file_hold(call->f),
+                       .offset = call->offset,
+                       .end = call->offset + call->size,
+                       .is_for_pages = turns_fills_pages(call),
+                       .deadline_ms = call->deadline_ms,
+                       .done = call->read_done,
+                       .arg = call->arg};
+    if (r->end < r->offset)
         r->end = UINT64_MAX;
     list_init(&r->segments);
-    list_append(&file_data_get(f)->reads, &r->node);
+    loop_timer_init(&r->timer, r->f->c->loop, on_empty_timer, r);
+    list_append(&file_data_get(r->f)->reads, &r->node);
     begin(r);
 }
 

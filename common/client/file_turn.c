@@ -2,6 +2,7 @@
 #include "common/client/file_turn_private.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "common/client/chunk_map.h"
 #include "common/client/file_data.h"
@@ -113,6 +114,32 @@ bool turns_overtakes(const struct data_call *call)
     return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);
 }
 
+bool turns_fills_pages(const struct data_call *call)
+{
+    return !needs_none(call) && call->kind == CALL_READ && !call->is_direct;
+}
+
+static uint64_t page_size(void)
+{
+    return (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* The kernel takes the file for longer than it is. It asks for no page behind the end. */
+static bool shows_cut(const struct data_call *call)
+{
+    uint64_t size = file_size(call->f), end = call->offset + call->size;
+    return turns_fills_pages(call) && end > size &&
+           (size < call->swept_size || end - size >= page_size());
+}
+
+/* A read of several pages is always asked anew, so it may be refused in case of doubt. One of a
+ * single page may be the kernel's last try. */
+bool turns_is_asked_anew(const struct data_call *call)
+{
+    bool is_doubtful = call->has_waited && call->size > page_size();
+    return (call->swept_size != 0 || is_doubtful) && shows_cut(call);
+}
+
 void turns_ran(const struct data_call *call)
 {
     struct file_turn *t = needs_none(call) ? NULL : turn_find(call->f->c, call->f->inode);
@@ -121,6 +148,8 @@ void turns_ran(const struct data_call *call)
         return;
     if (call->kind == CALL_WRITE && asked.end > t->told_size)
         t->told_size = asked.end;
+    if (shows_cut(call))
+        turn_shortened(&t->turn, loop_now_ms());
     turn_ran(&t->turn, &asked, loop_now_ms());
 }
 
@@ -283,6 +312,12 @@ static void on_written(void *arg, int status)
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
 }
 
+static void note_swept_size(const struct file_data *fd)
+{
+    LIST_EACH(node, &fd->waiting)
+    CONTAINER_OF(node, struct data_call, node)->swept_size = file_size(fd->f);
+}
+
 static void write_out(struct file_turn *t)
 {
     struct client_file *f = file_find(t->c, t->inode);
@@ -290,6 +325,8 @@ static void write_out(struct file_turn *t)
     if (t->is_writing || (fd && fd->gate_closed))
         return; /* its end comes back here */
     if (!fd || !f->dirty) {
+        if (fd)
+            note_swept_size(fd);
         turn_written(&t->turn);
         return;
     }
@@ -318,7 +355,7 @@ static void sweep(struct file_turn *t)
         LIST_EACH(node, &f->data->waiting)
         {
             const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
-            if (call->kind == CALL_READ && !call->is_direct)
+            if (turns_fills_pages(call))
                 locked[count++] = (struct turn_range){call->offset, call->offset + call->size};
         }
     qsort(locked, count, sizeof *locked, compare);

@@ -17,6 +17,11 @@ bool turns_may_run(const struct data_call *call);
 /* Though others wait in front of it. */
 bool turns_overtakes(const struct data_call *call);
 void turns_ran(const struct data_call *call);
+/* It is a read into the kernel's pages. */
+bool turns_fills_pages(const struct data_call *call);
+/* The file was cut, and this read must end with an error, upon which the kernel asks once more. It
+ * has dropped pages since it asked: so it would not believe a short answer, and show zeros. */
+bool turns_is_asked_anew(const struct data_call *call);
 /* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
 void turns_check(struct client *c, uint64_t inode);
 

@@ -107,15 +107,20 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static uint64_t cut_end(const struct turn *t)
+{
+    return t->cut_ms != 0 ? t->cut_ms + TURN_CUT_MS : 0;
+}
+
 static uint64_t linger_end(const struct turn *t)
 {
-    return earlier(t->served_ms + TURN_QUIET_MS, t->asked_ms + TURN_MOST_MS);
+    return later(earlier(t->served_ms + TURN_QUIET_MS, t->asked_ms + TURN_MOST_MS),
+                 earlier(cut_end(t), t->asked_ms + TURN_CUT_MS));
 }
 
 static uint64_t pause_end(const struct turn *t)
 {
-    uint64_t cut_end = t->cut_ms != 0 ? t->cut_ms + TURN_CUT_MS : 0;
-    return later(t->since_ms + TURN_PAUSE_MS, cut_end);
+    return later(t->since_ms + TURN_PAUSE_MS, cut_end(t));
 }
 
 static enum turn_duty claim(struct turn *t, uint8_t needs, uint64_t now_ms)

@@ -90,7 +90,7 @@ void turn_ran(struct turn *t, const struct turn_call *call, uint64_t now_ms);
 /* The leader has answered the claim: `hold` is what we have now. */
 void turn_granted(struct turn *t, uint8_t hold, uint64_t now_ms);
 /* The kernel is told that another mount has cut the file. It throws that away when a sweep begins
- * before the caller has it. */
+ * before the caller has it, and may have to ask once more. So calls run on for TURN_CUT_MS. */
 void turn_shortened(struct turn *t, uint64_t now_ms);
 /* An open says what the leader has given besides. While we give back or claim, that is void. */
 void turn_opened(struct turn *t, uint8_t hold);

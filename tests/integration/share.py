@@ -2,6 +2,7 @@
 
 usage: share.py MOUNT OTHER CASE    without a case: lists them. No step waits for time to pass.
 """
+import itertools
 import mmap
 import multiprocessing
 import os
@@ -129,27 +130,56 @@ def cut_under_a_long_read(here, there):
         equal(got, data[:size], f"{len(got)} bytes of {size}:")
 
 
-def cut_under_two_readers(here, there):
-    """One of them reads behind the new end. It fails: docs/leases.md, "A known fault"."""
-    writer, readers = opened(here), {at: opened(there, os.O_RDONLY) for at in (0, 3 << 20)}
-    data, both, got = os.urandom(4 << 20), threading.Barrier(2), {}
+def cut_before_several_readers(here, there):
+    """They read at once, most of them behind the new end."""
+    writer, readers = opened(here), {at << 20: opened(there, os.O_RDONLY) for at in range(4)}
+    data, together_now, got = os.urandom(4 << 20), threading.Barrier(len(readers)), {}
 
-    def read(at):
-        both.wait()
-        got[at] = os.pread(readers[at], 65536, at)
+    def read(at, count):
+        together_now.wait()
+        got[at] = os.pread(readers[at], count, at)
 
-    for _ in range(20):
+    for size, count in itertools.product((0, 100, 8192, 50000), (4096, 65536)):
         os.pwrite(writer, data, 0)
         os.lseek(readers[0], 0, os.SEEK_END)
-        os.ftruncate(writer, 100)
-        threads = [threading.Thread(target=read, args=(at,)) for at in readers]
+        os.ftruncate(writer, size)
+        threads = [threading.Thread(target=read, args=(at, count)) for at in readers]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
         for at in readers:
             part = got.pop(at)
-            equal(part, data[at:100], f"{len(part)} bytes at {at}:")
+            equal(part, data[at:size][:count], f"{len(part)} bytes at {at}:")
+
+
+def cut_under_a_busy_reader(here, there):
+    """Its reads wait while the file is cut. Nobody has written a zero."""
+    writer, reader = opened(here), opened(there, os.O_RDONLY)
+    data, passes, is_over = b"x" * (4 << 20), multiprocessing.RawValue("i"), multiprocessing.RawValue("b")
+
+    def read():
+        try:
+            while not is_over.value:
+                at = 0
+                while part := os.pread(reader, 65536, at):
+                    equal(part, data[:len(part)], f"at {at}:")
+                    at += len(part)
+                passes.value += 1
+        finally:
+            is_over.value = True
+
+    def cut():
+        for size in (0, 100, 8192, 50000) * 5:
+            os.pwrite(writer, data, 0)
+            os.fstat(reader)  # it has the turn, and begins to read
+            os.ftruncate(writer, size)
+            seen = passes.value
+            while passes.value < seen + 2 and not is_over.value:
+                time.sleep(0.001)
+        is_over.value = True
+
+    together((read,), (cut,))
 
 
 def mapped(here, there):
@@ -287,9 +317,9 @@ def scattered(here, there):
 
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
-                                          cut_by_the_other, cut_under_a_long_read, cut_under_two_readers, mapped,
-                                          mapped_and_read_beside, write_at_the_end, one_page, followers, many_files,
-                                          busy_readers, scattered)}
+                                          cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
+                                          cut_under_a_busy_reader, mapped, mapped_and_read_beside, write_at_the_end,
+                                          one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

@@ -99,31 +99,6 @@ static void reads_see_unsent_writes(void)
     client_release(df.handle);
 }
 
-static size_t sizes[2];
-
-static void note_size(void *arg, int status, const struct slice *pieces, unsigned count,
-                      size_t size)
-{
-    (void)pieces, (void)count;
-    sizes[2 - df.pending] = size;
-    data_on_done(arg, status);
-}
-
-/* The kernel would take the begin of the second read for the end of the file. */
-static void the_end_is_told_first(void)
-{
-    data_create("a");
-    CU_ASSERT_EQUAL(data_write(0, 100, 1), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    data_begin();
-    data_begin();
-    client_read(df.handle, 0, 8192, note_size, NULL);
-    client_read(df.handle, 8192, 8192, note_size, NULL);
-    CU_ASSERT_EQUAL(data_wait(), 0);
-    CU_ASSERT(sizes[0] == 100 && sizes[1] == 0);
-    client_release(df.handle);
-}
-
 /* Cut and grown again, a file shows zeros where old bytes were (D9). */
 static void grown_file_shows_no_old_bytes(void)
 {
@@ -253,7 +228,6 @@ static void idle_data_leaves(void)
     T(fsync_syncs_before_it_commits)   \
     T(fsync_after_reopen_syncs)        \
     T(reads_see_unsent_writes)         \
-    T(the_end_is_told_first)           \
     T(grown_file_shows_no_old_bytes)   \
     T(punched_ranges_are_zeros)        \
     T(sequential_reads_fetch_ahead)    \

@@ -133,11 +133,97 @@ static void a_new_number_gives_all_back(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                         \
-    T(pages_of_a_lost_session_stay_out)  \
-    T(a_recall_before_the_chunks_counts) \
-    T(opens_again_without_asking)        \
-    T(each_call_has_its_own_time)        \
+enum { FAR = 1 << 20 };
+
+static struct {
+    int status;
+    size_t size;
+} answers[2];
+
+static void note_answer(void *arg, int status, const struct slice *pieces, unsigned count,
+                        size_t size)
+{
+    (void)pieces, (void)count;
+    answers[2 - df.pending].status = status;
+    answers[2 - df.pending].size = size;
+    data_on_done(arg, status);
+}
+
+static void read_far_and_near(size_t near_size)
+{
+    client_read(df.handle, FAR, 4096, note_answer, NULL);
+    client_read(df.handle, 0, near_size, note_answer, NULL);
+}
+
+/* The kernel would take the begin of the far read for the end of the file. */
+static void the_end_is_told_first(void)
+{
+    write_one();
+    data_begin();
+    data_begin();
+    read_far_and_near(8192);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(answers[0].size == 4096 && answers[1].size == 0 && answers[1].status == 0);
+    client_release(df.handle);
+}
+
+static void read_again(void *arg, int status, const struct slice *pieces, unsigned count,
+                       size_t size)
+{
+    unsigned *left = arg;
+    (void)pieces, (void)count, (void)size;
+    if (df.pending == 1 || --*left == 0) {
+        data_on_done(NULL, status);
+        return;
+    }
+    file_data_forget_read(df.handle->file);
+    client_read(df.handle, 0, 4096, read_again, left);
+}
+
+/* Its page is locked: a sweep or a truncate would wait for as long as others read. */
+static void busy_readers_hold_up_no_empty_answer(void)
+{
+    unsigned left = 20000;
+    write_one();
+    data_begin();
+    data_begin();
+    client_read(df.handle, FAR, 4096, note_answer, NULL);
+    client_read(df.handle, 0, 4096, read_again, &left);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(left > 0);
+    client_release(df.handle);
+}
+
+static void read_in_sweep(void *arg, uint64_t inode, const struct turn_range *ranges,
+                          unsigned count)
+{
+    client_on_sweep(df.client, on_sweep, df.client);
+    read_far_and_near(4096);
+    on_sweep(arg, inode, ranges, count);
+}
+
+static void a_read_older_than_a_sweep_tells_no_end(void)
+{
+    write_one();
+    data_begin();
+    data_begin();
+    client_on_sweep(df.client, read_in_sweep, df.client);
+    df.cluster->recalled = client_handle_inode(df.handle);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(answers[0].status == -ERR_IO && answers[1].size == 4096);
+    CU_ASSERT_EQUAL(data_read(FAR, 4096), 0);
+    CU_ASSERT_EQUAL(df.read_size, 0);
+    client_release(df.handle);
+}
+
+#define TESTS(T)                              \
+    T(busy_readers_hold_up_no_empty_answer)   \
+    T(the_end_is_told_first)                  \
+    T(a_read_older_than_a_sweep_tells_no_end) \
+    T(pages_of_a_lost_session_stay_out)       \
+    T(a_recall_before_the_chunks_counts)      \
+    T(opens_again_without_asking)             \
+    T(each_call_has_its_own_time)             \
     T(a_new_number_gives_all_back)
 
 CU_TestInfo tests_data_turns[] = {

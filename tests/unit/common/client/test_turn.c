@@ -91,6 +91,21 @@ static void blocked(void)
     CU_ASSERT_EQUAL(next(HOLD_READ), TURN_WRITE_OUT);
 }
 
+/* The kernel may ask once more for the end of a cut file. But others do not wait for ever. */
+static void calls_run_on_after_a_cut(void)
+{
+    begin(HOLD_READ);
+    turn_asked_back(&t);
+    uint64_t asked_ms = now_ms;
+    for (; now_ms <= asked_ms + TURN_CUT_MS; now_ms++) {
+        CU_ASSERT_TRUE(call(TURN_READ, 0, 1));
+        turn_shortened(&t, now_ms);
+        CU_ASSERT_EQUAL(turn_next(&t, HOLD_NONE, now_ms), TURN_NOTHING);
+    }
+    CU_ASSERT_FALSE(call(TURN_READ, 0, 1));
+    CU_ASSERT_EQUAL(next(HOLD_READ), TURN_SWEEP);
+}
+
 static void locked_pages_stay(void)
 {
     const uint64_t page = TURN_PAGE;
@@ -143,6 +158,7 @@ static void appends_drop_the_last_page(void)
 
 CU_TestInfo tests_turn[] = {{"gives_back", gives_back},
                             {"blocked", blocked},
+                            {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
                             {"locked_pages_stay", locked_pages_stay},
                             {"from_reading_to_writing", from_reading_to_writing},
                             {"appends_drop_the_last_page", appends_drop_the_last_page},
