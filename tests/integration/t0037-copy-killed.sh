@@ -82,9 +82,24 @@ sessions() { [ "$("$cairn" fsck -o json | python3 -c 'import json, sys; print(js
 copy=$!
 check "a copy begins" wait_for 20 test -e "$M/frozen/d10"
 kill -STOP $copy
+# Others stand in the middle of a large file. A write that waits for room fails, and the file is given up without a flush.
+head -c 150M /dev/urandom > "$L/large"
+has_read() { awk '$1 == "rchar:" { exit $2 < 70 * 2 ^ 20 }' "/proc/$1/io"; }
+large=()
+for n in 0 1 2 3 4; do
+    "$cairn" cp "$L/large" cairn:/large$n > "$work/large$n" 2>&1 &
+    large[n]=$!
+    while kill -0 $! && ! has_read $!; do :; done
+    kill -STOP $!
+done
 check "the cluster forgets it" wait_for 90 sessions 1
 kill -CONT $copy; wait $copy
 check "it goes on to its end" test $? = 0
+for n in "${!large[@]}"; do
+    kill -CONT "${large[n]}"; wait "${large[n]}"
+    check "so does that of a large file" test $? = 0
+    check "which is equal" cmp "$L/large" "$M/large$n"
+done
 sleep 1.1
 check "all is equal" diff <(tree "$L/source") <(tree "$M/frozen")
 check "cluster stops" cluster_down
