@@ -41,7 +41,8 @@ struct mount {
     const uint8_t *request; /* the one being handled, and its size */
     size_t request_size;
     bool init_done, ready, ended;
-    bool notes_reads; /* files get an atime */
+    bool notes_reads;         /* files get an atime */
+    unsigned sizes_under_way; /* to the kernel: request_tell_size */
     struct group_cache groups;
     struct refusals refusals;
     struct found found;

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/client/turn.h"
+#include "fuse/raw.h"
 
 #include "common/base/banned.h"
 
@@ -14,9 +15,8 @@ struct notice {
     struct list node;
     uint64_t inode;
     off_t offset, size; /* size 0 = to the end */
-    bool is_end;        /* `last` stands at the offset, and nothing behind it */
-    char last;
-    loop_fn *done; /* or NULL */
+    bool is_end;        /* the last byte of the file is at the offset */
+    loop_fn *done;      /* or NULL */
     void *arg;
 };
 
@@ -132,11 +132,9 @@ static struct notice *take(struct worker *w)
 
 static void tell(const struct notify *n, struct notice *notice)
 {
-    struct fuse_bufvec last = FUSE_BUFVEC_INIT(1);
-    last.buf[0].mem = &notice->last;
     /* An inode the kernel does not know is an error that means: nothing to do. */
     if (notice->is_end)
-        (void)fuse_lowlevel_notify_store(n->session, notice->inode, notice->offset, &last, 0);
+        raw_store_nothing(fuse_session_fd(n->session), notice->inode, (uint64_t)notice->offset);
     else
         (void)fuse_lowlevel_notify_inval_inode(n->session, notice->inode, notice->offset,
                                                notice->size);
@@ -226,15 +224,12 @@ void notify_sweep(struct notify *n, uint64_t inode, const struct turn_range *ran
                                 .arg = arg});
 }
 
-void notify_end(struct notify *n, uint64_t inode, uint64_t offset, char last, loop_fn *done,
-                void *arg)
+void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg)
 {
-    add(n, &(struct notice){.inode = inode,
-                            .offset = (off_t)offset,
-                            .is_end = true,
-                            .last = last,
-                            .done = done,
-                            .arg = arg});
+    CHECK(size > 0);
+    add(n,
+        &(struct notice){
+            .inode = inode, .offset = (off_t)size - 1, .is_end = true, .done = done, .arg = arg});
 }
 
 void notify_invalidate(struct notify *n, uint64_t inode)

@@ -13,9 +13,8 @@ void notify_destroy(struct notify *n, loop_fn *refuse, void *arg);
 struct turn_range;
 void notify_sweep(struct notify *n, uint64_t inode, const struct turn_range *ranges, unsigned count,
                   loop_fn *done, void *arg);
-/* The file ends behind `offset`, where this byte is. Then done(arg) on the loop. */
-void notify_end(struct notify *n, uint64_t inode, uint64_t offset, char last, loop_fn *done,
-                void *arg);
+/* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */
+void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg);
 /* Pages and attributes of the inode, soon. */
 void notify_invalidate(struct notify *n, uint64_t inode);
 

@@ -79,9 +79,10 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         request_end_status(r, status);
         return;
     }
-    /* For a read the kernel goes by the size that it knows. */
+    /* For a read the kernel goes by the size that it knows. And none that is on its way may
+     * arrive after a truncate. */
     r->opened = *opened;
-    if (opened->is_elsewhere)
+    if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
         notify_sweep(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
     else
         answer_open(r);
@@ -100,6 +101,7 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     struct request *r = request_new(req);
     r->inode = inode;
     r->is_direct = wants_direct(fi);
+    r->truncates = (flags & OPEN_TRUNCATE) != 0;
     r->notes_read = notes_read(r->m, fi);
     if (refusals_take(&r->m->refusals, fuse_req_ctx(req)->pid, inode))
         flags |= OPEN_NAMELESS;

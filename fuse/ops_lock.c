@@ -15,6 +15,7 @@
 struct lock_request {
     fuse_req_t req;
     struct client *client;
+    uint64_t inode;              /* 0 for an unlock */
     struct loop_timer interrupt; /* libfuse does not let us answer from inside its call */
 };
 
@@ -31,14 +32,37 @@ static void on_interrupt(fuse_req_t req, void *arg)
     loop_timer_start_ms(&r->interrupt, 0);
 }
 
+static void answer_locked(void *arg)
+{
+    request_end_status(arg, 0);
+}
+
+/* The lock is held in any case. Without the turn, reads fail by themselves. */
+static void on_size(void *arg, int status)
+{
+    if (status == 0)
+        request_tell_size(arg, answer_locked);
+    else
+        answer_locked(arg);
+}
+
+/* The last holder may have made the file longer. For mappings and sendfile the kernel does not ask
+ * for the size. */
 static void on_locked(void *arg, int status)
 {
     struct lock_request *r = arg;
     fuse_req_t req = r->req;
+    uint64_t inode = r->inode;
     loop_timer_stop(&r->interrupt);
     fuse_req_interrupt_func(req, NULL, NULL);
     free(r);
-    fuse_reply_err(req, err_errno(status));
+    if (status != 0 || inode == 0) {
+        fuse_reply_err(req, err_errno(status));
+        return;
+    }
+    struct request *granted = request_new(req);
+    granted->inode = inode;
+    client_await_size(granted->m->client, inode, on_size, granted);
 }
 
 static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
@@ -48,6 +72,8 @@ static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
     struct lock_request *r = malloc(sizeof *r);
     CHECK(r);
     *r = (struct lock_request){.req = req, .client = m->client};
+    if (lock->type != LOCK_NONE)
+        r->inode = client_handle_inode(open_file_of(fi)->handle);
     loop_timer_init(&r->interrupt, m->loop, on_interrupt_timer, r);
     fuse_req_interrupt_func(req, on_interrupt, r);
     client_lock(open_file_of(fi)->handle, lock, waits, on_locked, r);

@@ -96,52 +96,14 @@ static void on_getattr(void *arg, int status, const struct wire_attr *attr)
     on_attr(r, status, attr);
 }
 
-/* The kernel throws away a size when it has dropped pages since it asked, and would go by the old
- * one. With the last byte it takes it in any case. */
-static void answer_size(void *arg)
+static void answer_attr(void *arg)
 {
     struct request *r = arg;
     struct wire_attr attr = r->opened.attr; /* the request goes first */
-    on_attr(r, 0, &attr);
-}
-
-static void on_end_told(void *arg)
-{
-    struct request *r = arg;
-    if (r->m->ended) { /* and perhaps the client */
+    if (r->m->ended)                        /* and perhaps the client */
         request_end_status(r, -ERR_CANCELLED);
-        return;
-    }
-    client_size_told(r->m->client, r->inode, r->opened.attr.size);
-    answer_size(r);
-}
-
-static void on_size(void *arg, int status);
-
-static void on_last_byte(void *arg, int status, const struct slice *pieces, unsigned count,
-                         size_t size)
-{
-    struct request *r = arg;
-    bool is_there = status == 0 && size == 1 && r->req;
-    (void)count;
-    if (is_there && client_shows_end(r->file->handle, r->offset))
-        notify_end(r->m->notify, r->inode, r->offset, (char)pieces[0].data[0], on_end_told, r);
-    else if (is_there) /* the turn has ended meanwhile */
-        client_await_size(r->m->client, r->inode, on_size, r);
     else
-        answer_size(r);
-}
-
-static void on_size_attr(void *arg, int status, const struct wire_attr *attr)
-{
-    struct request *r = arg;
-    if (status != 0 || !r->req || !client_size_is_news(r->file->handle, attr->size)) {
-        on_getattr(r, status, attr);
-        return;
-    }
-    r->opened.attr = *attr;
-    r->offset = attr->size - 1;
-    client_read_direct(r->file->handle, r->offset, 1, on_last_byte, r);
+        on_attr(r, 0, &attr);
 }
 
 static void on_size(void *arg, int status)
@@ -151,25 +113,45 @@ static void on_size(void *arg, int status)
         request_end_status(r, status);
         return;
     }
-    struct client_caller who = request_caller(r->req);
-    client_getattr(r->m->client, &who, r->inode, r->file ? on_size_attr : on_getattr, r);
+    client_newest_attr(r->m->client, &r->opened.attr);
+    request_tell_size(r, answer_attr);
 }
 
-/* With a file it is about the end of that: for a read there, or a seek. fstat comes without one:
- * who has locked a file and asks how long it is must hear of all that was written before. */
+/* The size comes last, when the turn is here: it could end while the leader is asked. */
+static void on_attr_before_size(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status != 0 || !client_is_open(r->m->client, r->inode)) {
+        on_getattr(r, status, attr);
+        return;
+    }
+    r->opened.attr = *attr;
+    client_await_size(r->m->client, r->inode, on_size, r);
+}
+
+/* The kernel asks for a read at the end of a file, a seek, and fstat. A program that has heard a
+ * size may map that much. */
 void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
+    struct client_caller who = request_caller(req);
     struct request *r = request_new(req);
+    (void)fi;
     r->inode = inode;
-    r->file = fi ? open_file_of(fi) : NULL;
-    client_await_size(r->m->client, inode, on_size, r);
+    client_getattr(r->m->client, &who, inode, on_attr_before_size, r);
 }
 
+/* A size that is on its way to the kernel must not arrive after the answer to a truncate. */
 static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
 {
+    struct request *r = arg;
     if (status == -ERR_STALE_HANDLE)
-        request_note_refusal(arg);
-    on_attr(arg, status, attr);
+        request_note_refusal(r);
+    if (status != 0 || !r->truncates || r->m->sizes_under_way == 0 || r->m->ended) {
+        on_attr(r, status, attr);
+        return;
+    }
+    r->opened.attr = *attr;
+    notify_sweep(r->m->notify, r->inode, NULL, 0, answer_attr, r);
 }
 
 /* For what is asked without a handle though it is done through one. */
@@ -200,6 +182,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
         handle = open_for_writing(m, inode);
     struct request *r = request_new(req);
     r->inode = inode;
+    r->truncates = (set.valid & SETATTR_SIZE) != 0;
     client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
 }
 

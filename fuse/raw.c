@@ -60,6 +60,18 @@ void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
     (void)!write(fd, &out, sizeof out); /* some want no answer, which is an error then */
 }
 
+/* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
+ * address fails, which libfuse would log. A real byte would overwrite what a mapping has put there
+ * (L26). */
+void raw_store_nothing(int fd, uint64_t inode, uint64_t offset)
+{
+    struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = 1};
+    struct fuse_out_header header = {.len = sizeof header + sizeof store + 1,
+                                     .error = FUSE_NOTIFY_STORE};
+    const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {NULL, 1}};
+    (void)!writev(fd, parts, 3);
+}
+
 bool raw_write_kills_setid(const uint8_t *request, size_t size)
 {
     const void *in = arguments(request, size, FUSE_WRITE, sizeof(struct fuse_write_in));

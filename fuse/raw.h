@@ -23,6 +23,10 @@ void raw_know_tmpfile(uint8_t *request, size_t size);
 bool raw_write_kills_setid(const uint8_t *request, size_t size);
 bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
 
+/* Makes the file at least `offset` + 1 bytes long for the kernel, and changes no page. `fd` is the
+ * device. It waits for the lock of that page: never on the loop. */
+void raw_store_nothing(int fd, uint64_t inode, uint64_t offset);
+
 /* Answers a request that was read from the device `fd` with an errno value. */
 void raw_refuse(int fd, const uint8_t *request, size_t size, int error);
 

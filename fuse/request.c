@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "fuse/notify.h"
 
 #include "common/base/banned.h"
 
@@ -61,6 +62,28 @@ void request_note_refusal(struct request *r)
 {
     if (r->req)
         refusals_add(&r->m->refusals, fuse_req_ctx(r->req)->pid, r->inode);
+}
+
+static void on_size_told(void *arg)
+{
+    struct request *r = arg;
+    r->m->sizes_under_way--;
+    if (!r->m->ended)
+        client_size_told(r->m->client, r->inode, r->offset);
+    r->then(r);
+}
+
+/* An answer is not enough: the kernel throws its size away when it has dropped pages since it
+ * asked. */
+void request_tell_size(struct request *r, loop_fn *then)
+{
+    if (r->m->ended || !client_size_is_news(r->m->client, r->inode, &r->offset)) {
+        then(r);
+        return;
+    }
+    r->then = then;
+    r->m->sizes_under_way++;
+    notify_size(r->m->notify, r->inode, r->offset, on_size_told, r);
 }
 
 void request_on_done(void *arg, int status)

@@ -33,8 +33,9 @@ struct request {
     uint64_t lock_owner;
     struct directory *directory;
     bool plus;
-    bool appends, is_writeback, is_direct, syncs;
-    off_t from; /* of a seek */
+    bool appends, is_writeback, is_direct, syncs, truncates;
+    loop_fn *then; /* of request_tell_size */
+    off_t from;    /* of a seek */
     int whence;
     bool notes_read; /* an open for reading */
     struct client_append append;
@@ -48,6 +49,9 @@ fuse_req_t request_end(struct request *r);
 void request_end_status(struct request *r, int status);
 /* It ends with ESTALE, upon which the kernel may ask again (refusals.h). */
 void request_note_refusal(struct request *r);
+/* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
+ * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */
+void request_tell_size(struct request *r, loop_fn *then);
 /* For client_done_fn and client_attr_fn whose attributes are not wanted. */
 void request_on_done(void *arg, int status);
 void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);

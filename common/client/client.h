@@ -295,6 +295,7 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
  * of it. */
 void client_release(struct client_handle *h);
 
+bool client_is_open(struct client *c, uint64_t inode); /* it has a handle */
 uint64_t client_handle_inode(const struct client_handle *h);
 uint32_t client_handle_flags(const struct client_handle *h); /* enum open_flags */
 bool client_handle_dirty(
@@ -342,13 +343,11 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
 /* Until the size that client_getattr tells is what all mounts have written. At once when the file
  * is not open here. */
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg);
-/* That size is about to be told to the caller's pages. True: other mounts may have made the file
- * longer. Then client_size_told says when it has been: until then others that ask need it, too. */
-bool client_size_is_news(struct client_handle *h, uint64_t size);
+/* From its callback. True: other mounts may have made the file longer, and the caller must tell its
+ * kernel `*ret_size`, more than 0, before its next sweep. client_size_told says when it has: until
+ * then other callers get true, too. */
+bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
 void client_size_told(struct client *c, uint64_t inode, uint64_t size);
-/* The caller is about to put the last byte into its pages. False: it is no longer our turn, or no
- * longer the last one. */
-bool client_shows_end(struct client_handle *h, uint64_t offset);
 /* The caller's pages may have something of that range. */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 

@@ -236,6 +236,12 @@ void client_release(struct client_handle *h)
         handle_free(h);
 }
 
+bool client_is_open(struct client *c, uint64_t inode)
+{
+    const struct client_file *f = file_find(c, inode);
+    return f && !list_empty(&f->handles);
+}
+
 uint64_t client_handle_inode(const struct client_handle *h)
 {
     return h->file->inode;

@@ -391,8 +391,7 @@ void file_data_abandon(struct client_file *f, int status)
 static void submit_read(struct client_handle *h, struct data_call *call)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    /* A mount needs the last byte for writers, too. Its kernel keeps them from reading. */
-    uint32_t enough = OPEN_READ | OPEN_EXECUTE | (call->is_direct ? OPEN_WRITE : 0);
+    uint32_t enough = OPEN_READ | OPEN_EXECUTE;
     int status = call->size > CLIENT_IO_MAX ? -ERR_INVALID : file_handle_check(h, enough);
     if (status != 0) {
         call->read_done(call->arg, status, NULL, 0, 0);
@@ -421,10 +420,9 @@ void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, c
 
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg)
 {
-    struct client_file *f = file_find(c, inode);
-    if (f && !list_empty(&f->handles))
+    if (client_is_open(c, inode))
         gate_submit(&(struct data_call){.kind = CALL_SIZE,
-                                        .f = f,
+                                        .f = file_find(c, inode),
                                         .deadline_ms = client_deadline(c),
                                         .done = done,
                                         .arg = arg});

@@ -104,20 +104,27 @@ bool turns_was_lost(const struct client *c, uint64_t inode)
 
 /* ---- the kernel ---- */
 
-bool client_size_is_news(struct client_handle *h, uint64_t size)
+/* The store locks the last page, as a read does. So the next sweep waits for it, and no other mount
+ * truncates the file before the kernel has this size. */
+bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
-    struct file_turn *t = turn_find(h->file->c, h->file->inode);
-    bool is_news = t && t->is_shared && (!t->is_told || size != t->told_size);
-    if (!is_news)
+    struct file_turn *t = turn_find(c, inode);
+    const struct client_file *f = file_find(c, inode);
+    uint64_t size = f ? file_size(f) : 0;
+    if (!f || !t || t->turn.hold == HOLD_NONE || !t->is_shared ||
+        (t->is_told && size == t->told_size))
         return false;
-    bool is_cut = size < t->told_size;
-    if (is_cut)
+    if (size < t->told_size) {
         turn_shortened(&t->turn, loop_now_ms());
-    if (size > 0 && !is_cut)
-        return true;
-    t->told_size = size;
-    t->is_told = true;
-    return false;
+        t->told_size = size;
+    }
+    t->is_told = size == 0;
+    if (size == 0)
+        return false;
+    turn_ran(&t->turn, &(struct turn_call){.kind = TURN_READ, .offset = size - 1, .end = size},
+             loop_now_ms());
+    *ret_size = size;
+    return true;
 }
 
 void client_size_told(struct client *c, uint64_t inode, uint64_t size)
@@ -127,16 +134,6 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size)
         return;
     t->told_size = size > t->told_size ? size : t->told_size; /* something was written since */
     t->is_told = true;
-}
-
-bool client_shows_end(struct client_handle *h, uint64_t offset)
-{
-    struct file_turn *t = turn_find(h->file->c, h->file->inode);
-    struct turn_call read = {.kind = TURN_READ, .offset = offset, .end = offset + 1};
-    if (!t || t->turn.hold == HOLD_NONE || offset + 1 != file_size(h->file))
-        return false;
-    turn_ran(&t->turn, &read, loop_now_ms());
-    return true;
 }
 
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)

@@ -256,7 +256,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         return;
     }
     uint8_t hold = reply->hold;
-    t->is_shared = t->is_shared || hold != HOLD_NONE;
+    t->is_shared = t->is_shared || hold != HOLD_NONE || f;
     /* Nobody will ask for it. */
     t->is_wanted = t->is_wanted || (!f && hold != HOLD_NONE && r.attr.nlink == 0);
     if (f)

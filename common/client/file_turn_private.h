@@ -16,7 +16,7 @@ struct file_turn {
     struct loop_timer timer;
     uint64_t told_size;   /* the end that the kernel heard of last */
     bool is_told;         /* in this turn */
-    bool is_shared;       /* it did not come with an open: other mounts use it, too */
+    bool is_shared;       /* it was claimed or given back: other mounts use it, too */
     uint8_t hold_loading; /* granted, but the list of chunks is on its way */
     bool is_wanted;       /* asked back meanwhile */
     bool was_silent;      /* others may have had it meanwhile */

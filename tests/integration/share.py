@@ -2,12 +2,14 @@
 
 usage: share.py MOUNT OTHER CASE    without a case: lists them. No step waits for time to pass.
 """
+import fcntl
 import itertools
 import mmap
 import multiprocessing
 import os
 import random
 import sys
+import tempfile
 import threading
 import time
 
@@ -206,6 +208,57 @@ def mapped_and_read_beside(here, there):
         equal(os.pread(reader, 4, 0), b"%04d" % number)
 
 
+def last_byte_mapped(here, there):
+    """The kernel hears of the size while a mapping has changed the last page."""
+    writer = opened(here)
+    os.write(writer, b"count=0000")
+    file = opened(there, os.O_RDWR)
+    whole = mmap.mmap(file, 10)
+    for number in range(1, 10):
+        os.pwrite(writer, b"c", 0)
+        whole[6:] = b"%d" % number * 4
+        os.pread(file, 4096, 0)
+        equal(os.pread(writer, 4096, 0), b"count=" + b"%d" % number * 4)
+
+
+def sent(file, at, count):
+    """sendfile goes by the size that the kernel believes, as a mapping does."""
+    with tempfile.TemporaryFile() as copy:
+        os.sendfile(copy.fileno(), file, at, count)
+        return os.pread(copy.fileno(), count, 0)
+
+
+def grown_under_a_lock(here, there):
+    """Fails, too, when a kernel does not take the size of a store whose copy fails (fuse/raw.c)."""
+    writer = opened(here)
+    reader = opened(there, os.O_RDONLY)
+    for number, lock in enumerate([fcntl.flock, fcntl.lockf] * 5):
+        os.write(writer, b"%d" % number * 5000)
+        lock(reader, fcntl.LOCK_SH)
+        equal(sent(reader, 5000 * number, 5000), b"%d" % number * 5000)
+        lock(reader, fcntl.LOCK_UN)
+
+
+def send_the_end(path, end):
+    file = opened(path, os.O_RDONLY)
+    while time.time() < end:
+        size = os.fstat(file).st_size
+        equal(sent(file, size - 100, 100), b"x" * 100, f"before {size}:")
+
+
+def grow(path, end):
+    log = opened(path, os.O_WRONLY | os.O_APPEND)
+    while time.time() < end:
+        os.write(log, b"x" * 500)
+
+
+def grown_before_fstat(here, there):
+    """All that fstat has told of can be read."""
+    os.write(opened(here), b"x" * 500)
+    end = time.time() + 2
+    together((grow, here, end), *[(send_the_end, there, end)] * 3)
+
+
 def open_again(path, end):
     while not os.path.exists(end):
         os.close(opened(path, os.O_RDONLY))
@@ -318,7 +371,8 @@ def scattered(here, there):
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
-                                          cut_under_a_busy_reader, mapped, mapped_and_read_beside, write_at_the_end,
+                                          cut_under_a_busy_reader, mapped, mapped_and_read_beside, last_byte_mapped,
+                                          grown_under_a_lock, grown_before_fstat, write_at_the_end,
                                           one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Two mounts use one file at once (docs/leases.md, "Contents of files"): appends, readers, mappings; and one of them stops or
-# dies while the other one waits for it.
+# dies while the other one waits for it. CASES="mapped appends": only these of share.py.
 . "$(dirname "$0")/lib.sh"
 begin t0051-shared-files
 cluster_up --chunk 2
@@ -10,9 +10,10 @@ check "a second mount" "$cairn" mount "$D" "$second"
 trap 'finish_code=$?; "$cairn" umount --force "$second" > /dev/null 2>&1; (exit $finish_code); finish' EXIT
 mount_pid() { pgrep -f "^cairn-mount .*$1\$"; }
 
-for case in $(python3 "$here/share.py"); do
+for case in ${CASES:-$(python3 "$here/share.py")}; do
     check "nothing is lost, torn or old: $case" timeout 120 python3 "$here/share.py" "$M" "$second" "$case"
 done
+[ -z "${CASES:-}" ] || exit 0
 
 # Who asks a silent mount where a file ends hears the truth when it goes on: the file was cut before.
 head -c 5000 /dev/zero > "$M/cut"

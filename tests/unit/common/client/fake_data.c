@@ -250,21 +250,16 @@ void turns_removed(struct client *c, uint64_t inode, bool is_said)
     (void)c, (void)inode, (void)is_said;
 }
 
-bool client_size_is_news(struct client_handle *h, uint64_t size)
+bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
-    (void)h, (void)size;
+    (void)c, (void)inode;
+    *ret_size = 0;
     return false;
 }
 
 void client_size_told(struct client *c, uint64_t inode, uint64_t size)
 {
     (void)c, (void)inode, (void)size;
-}
-
-bool client_shows_end(struct client_handle *h, uint64_t offset)
-{
-    (void)h, (void)offset;
-    return false;
 }
 
 bool turns_is_doubtful(const struct client *c, uint64_t inode)
