@@ -319,7 +319,8 @@ void client_read(struct client_handle *h, uint64_t offset, size_t size, client_r
  * may change any more: no copy is made. `done` runs when the data is buffered (at once unless
  * the write buffer is full) and size and times of the file include it. An error found later
  * is reported by client_flush or client_fsync. 0 < size <= CLIENT_IO_MAX; -ERR_FILE_TOO_BIG past
- * the largest file, -ERR_BAD_HANDLE without OPEN_WRITE. */
+ * the largest file, -ERR_BAD_HANDLE without OPEN_WRITE. Until client_fsync has reported a loss, a
+ * write behind the end of the file fails with that error. */
 void client_write(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                   size_t size, client_done_fn *done, void *arg);
 
@@ -353,10 +354,10 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
 
 /* close(2): everything written before is acknowledged by all in-sync replicas, and size, mtime and
  * new chunks are committed. Where nobody else knows the file, the answer comes before that
- * (docs/leases.md). Reports each error of the file once per handle (D11). */
+ * (docs/leases.md). Reports an error of the file, and leaves it for client_fsync (D11). */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2): everything written before is on stable storage everywhere, with all that client_sync
- * waits for (P1). Reports errors as client_flush. */
+ * waits for (P1). Reports each error of the file once per handle. */
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg);
 /* Only from the callback of these two: nobody could be told the error, so the next one reports it
  * again. */

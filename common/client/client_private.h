@@ -202,9 +202,8 @@ struct client {
     int64_t clock_ns;          /* the leader's clock less our monotonic one */
     int64_t newest_ns;         /* no time that is given out is before it */
     struct attr_cache cache;
-    struct map files; /* inode -> struct client_file */
-    struct map
-        untold; /* inode -> the error of a file that nobody was told who writes or syncs it */
+    struct map files;  /* inode -> struct client_file */
+    struct map untold; /* inode -> the error of a file that no sync has reported */
     struct client_counters counters;
     struct client_data *data; /* data path: peers of chunkservers, memory limits */
 };
@@ -310,13 +309,13 @@ void file_handle_hold(struct client_handle *h);
 void file_handle_drop(struct client_handle *h);
 /* Says that data of it is lost. */
 void file_tell_dropped(const struct client_file *f, int status);
-/* Something of it is lost that programs believe to be there: every handle of the file reports it
- * once. When no writer hears it so, the next program does that syncs the file. */
+/* Something of it is lost that programs believe to be there: every handle of the file reports it,
+ * until its next sync. When none of them syncs, the next program that syncs the file is told. */
 void file_lost(struct client *c, uint64_t inode, int status);
 /* The same of data that could not be written. */
 void file_fail(struct client_file *f, int status);
-/* The error this handle has not reported yet, or 0; it counts as reported now. `is_sync`: also what
- * happened before it was opened. */
+/* The error that no sync of this handle has reported yet, or 0. `is_sync`: also what happened
+ * before it was opened, and it counts as reported now. */
 int file_take_error(struct client_handle *h, bool is_sync);
 /* A write was accepted: the file is dirty up to `end`. Sets time and writer. */
 void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t offset,

@@ -147,15 +147,16 @@ void file_fail(struct client_file *f, int status)
         queue_lost(f->c);
 }
 
-/* Programs that only read do not look at what close says. */
+/* A close is not a program's last word: fork, exec and dup cause closes whose result nobody sees.
+ * A tool has no such closes. */
 int file_take_error(struct client_handle *h, bool is_sync)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
     struct client_file *f = h->file;
     bool is_news = h->errors_told != f->error_count;
-    int untold = 0;
-    if (is_sync || (is_news && (h->flags & OPEN_WRITE)))
-        untold = (int)(intptr_t)map_remove(&f->c->untold, f->inode);
+    if (!is_sync && !(is_news && f->c->no_cache && (h->flags & OPEN_WRITE)))
+        return is_news ? f->error : 0;
+    int untold = (int)(intptr_t)map_remove(&f->c->untold, f->inode);
     if (untold != 0)
         f->error = untold;
     h->errors_told = f->error_count;

@@ -238,6 +238,7 @@ struct data_call {
     size_t size, at;
     struct buf *buf;
     uint32_t uid, gid;
+    uint64_t errors_told; /* of the handle that writes */
     bool sync, gap_zeroed;
     bool is_direct, is_writeback, has_waited;
     uint64_t swept_size; /* of the file when it was given back while this call waited; or 0 */

@@ -294,10 +294,10 @@ static void on_late(void *arg)
         return;
     }
     struct client_file *f = file_hold(flush->f);
-    if (is_data) {
+    if (is_data)
         fd->flushes_of_data--;
+    if (is_data && flush->sync)
         fd->fail_floor = UINT64_MAX; /* it is told now */
-    }
     flush_end(flush, -ERR_TIMEOUT);
     if (f->data)
         gate_check(f->data);

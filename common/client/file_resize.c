@@ -88,6 +88,8 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
                 state->unsynced = state->made = false;
         }
     }
+    if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
+        (void)map_remove(&r->f->c->untold, r->f->inode);
     finish(r, status, attr);
 }
 

@@ -29,6 +29,7 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
     call->deadline_ms = client_deadline(h->file->c);
     call->uid = h->uid;
     call->gid = h->gid;
+    call->errors_told = h->errors_told;
     gate_submit(call);
 }
 
@@ -96,6 +97,14 @@ static int place_append(struct data_call *call)
     return 0;
 }
 
+/* The writer does not know that the file has lost its end, and goes on where it was. The lost bytes
+ * would become a hole, which reads as zeros. */
+static bool hides_loss(const struct data_call *call)
+{
+    return call->errors_told != call->f->error_count && !call->append &&
+           call->offset > file_size(call->f);
+}
+
 void write_run(struct data_call *call)
 {
     struct client_file *f = call->f;
@@ -113,6 +122,8 @@ void write_run(struct data_call *call)
         return;
     }
     int status = call->gap_zeroed ? fd->gap_status : 0;
+    if (hides_loss(call))
+        status = f->error;
     if (turns_was_lost(f->c, f->inode))
         status = -ERR_IO;
     if (status == 0 && call->append)

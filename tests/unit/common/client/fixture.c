@@ -132,6 +132,12 @@ int fx_flush(struct client_handle *h)
     return fx_wait();
 }
 
+int fx_fsync(struct client_handle *h)
+{
+    client_fsync(h, fx_on_done, NULL);
+    return fx_wait();
+}
+
 static void on_ready(void *arg, int status, struct client *client, const char *why)
 {
     (void)arg;

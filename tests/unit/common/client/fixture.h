@@ -38,5 +38,6 @@ int fx_open(uint64_t inode, uint32_t flags);
 int fx_unlink(uint64_t parent, const char *name);
 int fx_write(struct client_handle *h, uint64_t offset, const char *text);
 int fx_flush(struct client_handle *h);
+int fx_fsync(struct client_handle *h);
 
 #endif

@@ -50,7 +50,7 @@ static void lost_chunk_is_an_error(void)
     client_release(df.handle);
 }
 
-/* A full store is final, and each handle hears of it once (D11). */
+/* A full store is final, and each handle hears of it until it has synced (D11). */
 static void full_store_is_told_once(void)
 {
     write_one();
@@ -60,6 +60,8 @@ static void full_store_is_told_once(void)
     fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
     CU_ASSERT_EQUAL(data_write(8192, 4096, 2), 0);
     CU_ASSERT_EQUAL(data_flush(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(data_flush(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, 8192); /* nothing is promised behind it */
     client_release(df.handle);
@@ -212,7 +214,7 @@ static void lost_session_drops_data(void)
     df.cluster->hold = true;
     CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
     data_begin();
-    client_flush(df.handle, data_on_done, NULL);
+    client_fsync(df.handle, data_on_done, NULL);
     data_sleep_ms(20);
     session_lost(df.client, df.client->session.id);
     CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
@@ -222,6 +224,27 @@ static void lost_session_drops_data(void)
     CU_ASSERT_EQUAL(data_flush(), 0);
     CU_ASSERT_EQUAL(data_read(0, 4096), 0);
     CU_ASSERT(data_is_pattern(0, 4096, 10));
+    client_release(df.handle);
+}
+
+/* D11: a child's copy of the descriptor is closed, and nobody sees the result. The writer goes on
+ * behind what is lost. */
+static void close_leaves_the_error(void)
+{
+    write_one();
+    df.cluster->hold = true;
+    CU_ASSERT_EQUAL(data_write(8192, 1000, 2), 0);
+    session_lost(df.client, df.client->session.id);
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_write(9192, 1000, 3), -ERR_IO);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8192);
+    client_release(df.handle);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_write(9192, 1000, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
     client_release(df.handle);
 }
 
@@ -241,7 +264,7 @@ static void chunk_of_a_failed_commit(void)
     write_one();
     df.cluster->commit_fails = -ERR_NO_SPACE;
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 3), 0);
-    CU_ASSERT_EQUAL(data_flush(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
     df.cluster->commit_fails = 0;
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 4), 0);
     CU_ASSERT_EQUAL(data_flush(), 0); /* as a close does */
@@ -256,7 +279,7 @@ static void chunk_of_a_lost_session(void)
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 3), 0);
     data_sleep_ms(IDLE_SEND_MS + 200); /* it is written, and not committed */
     session_lost(df.client, df.client->session.id);
-    CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
     data_sleep_ms(50);
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 4), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
@@ -300,6 +323,7 @@ static void sync_after_a_power_cut(void)
     T(silent_replica_is_left)       \
     T(deadline_is_kept)             \
     T(release_during_a_flush)       \
+    T(close_leaves_the_error)       \
     T(lost_session_drops_data)      \
     T(chunk_of_a_failed_commit)     \
     T(chunk_of_a_lost_session)      \

@@ -95,10 +95,11 @@ static void size_after_a_failed_write(void)
     fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
     CU_ASSERT_EQUAL(data_write(8192, 4096, 2), 0);
     data_begin();
-    client_flush(df.handle, data_on_done, NULL);
+    client_fsync(df.handle, data_on_done, NULL);
     data_begin();
     client_write(df.handle, 12288, data_pattern(4096, 4), 0, 4096, data_on_done, NULL);
     data_wait();
+    CU_ASSERT_EQUAL(data_write(12288, 4096, 4), 0);
     CU_ASSERT_EQUAL(data_write(8192, 4096, 3), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, 16384);

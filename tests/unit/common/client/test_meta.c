@@ -205,7 +205,8 @@ static void readdir_in_batches(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_lookup], 0);
 }
 
-/* D11: a failed write-back is reported once by each handle that was open, and not by later ones. */
+/* D11: a failed write-back is reported by each handle that was open until it syncs, and not by
+ * later ones. */
 static void errors_are_sticky(void)
 {
     CU_ASSERT_EQUAL(fx_create(ROOT_INODE, "e"), 0);
@@ -217,6 +218,7 @@ static void errors_are_sticky(void)
     fx.meta->fail_code = MSG_meta_commit;
     fx.meta->fail_count = 1;
     CU_ASSERT_EQUAL(fx_flush(first), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(fx_fsync(first), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(fx_flush(first), 0);
     CU_ASSERT_EQUAL(fx_flush(second), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(fx_open(client_handle_inode(first), OPEN_READ), 0);

@@ -29,6 +29,7 @@ static void lost_session(void)
     CU_ASSERT_EQUAL(fx.meta->sessions_opened, 2);
     CU_ASSERT_FALSE(client_handle_dirty(h));
     CU_ASSERT_EQUAL(fx_flush(h), -ERR_IO);
+    CU_ASSERT_EQUAL(fx_fsync(h), -ERR_IO);
     CU_ASSERT_EQUAL(fx_flush(h), 0);
     CU_ASSERT_EQUAL(fx_write(h, 0, "kept"), 0);
     CU_ASSERT_EQUAL(fx_flush(h), 0);
