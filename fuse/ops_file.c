@@ -1,5 +1,5 @@
 /* Requests about open files and their data. */
-#define _GNU_SOURCE /* SEEK_DATA */
+#define _GNU_SOURCE /* SEEK_DATA, O_DIRECT */
 #include "fuse/ops.h"
 
 #include <errno.h>
@@ -30,10 +30,11 @@ static void file_free(struct open_file *file)
 }
 
 /* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
- * kernel puts it where it believes the end to be (docs/leases.md). */
+ * kernel puts it where it believes the end to be (docs/leases.md). And when an ordinary write with
+ * O_DIRECT fails, the kernel truncates the file to that end, with all that others wrote (L27). */
 static bool wants_direct(const struct fuse_file_info *fi)
 {
-    return (fi->flags & O_APPEND) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
+    return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
 }
 
 static struct open_file *file_make(struct request *r, const struct client_opened *opened)
@@ -251,6 +252,8 @@ static void write_now(struct request *r)
         client_write_back(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
     else if (r->appends)
         client_append(r->file->handle, &r->append, r->block, r->at, r->size, on_written, r);
+    else if (r->is_direct)
+        client_write_direct(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
     else
         client_write(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
 }

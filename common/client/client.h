@@ -335,10 +335,12 @@ struct client_append {
 void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,
                    size_t at, size_t size, client_done_fn *done, void *arg);
 
-/* How the caller's pages come into it: a read past them, or a write of one that was changed through
- * a mapping. */
+/* How the caller's pages come into it: a read or write past them, or a write of one that was
+ * changed through a mapping. */
 void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
                         void *arg);
+void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
+                         size_t at, size_t size, client_done_fn *done, void *arg);
 void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                        size_t size, client_done_fn *done, void *arg);
 /* Until the size that client_getattr tells is what all mounts have written. At once when the file

@@ -40,6 +40,14 @@ void client_write(struct client_handle *h, uint64_t offset, struct buf *take_blo
     submit_write(h, &call, done, arg);
 }
 
+void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
+                         size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    struct data_call call = {
+        .offset = offset, .size = size, .at = at, .buf = take_block, .is_direct = true};
+    submit_write(h, &call, done, arg);
+}
+
 void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                        size_t size, client_done_fn *done, void *arg)
 {

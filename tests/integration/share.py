@@ -2,6 +2,7 @@
 
 usage: share.py MOUNT OTHER CASE    without a case: lists them. No step waits for time to pass.
 """
+import ctypes
 import fcntl
 import itertools
 import mmap
@@ -259,6 +260,23 @@ def grown_before_fstat(here, there):
     together((grow, here, end), *[(send_the_end, there, end)] * 3)
 
 
+def failed_direct_write(here, there):
+    """It fails for a bad address, while the kernel believes that the file is empty."""
+    writer, direct = opened(here), opened(there, os.O_WRONLY | os.O_DIRECT)
+    os.pwrite(writer, b"kept", 8192)
+    os.fsync(writer)
+    equal(str(ctypes.CDLL(None).pwrite(direct, ctypes.c_void_p(4096), ctypes.c_size_t(4096), ctypes.c_long(0))), "-1")
+    equal(os.pread(writer, 100, 8192), b"kept")
+
+
+def direct_beside_pages(here, _):
+    reader, direct, block = opened(here), opened(here, os.O_WRONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
+    for number in range(10):
+        block[:] = b"%d" % number * 4096
+        os.pwrite(direct, block, 0)
+        equal(os.pread(reader, 4096, 0), block[:])
+
+
 def open_again(path, end):
     while not os.path.exists(end):
         os.close(opened(path, os.O_RDONLY))
@@ -372,7 +390,8 @@ def scattered(here, there):
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, mapped, mapped_and_read_beside, last_byte_mapped,
-                                          grown_under_a_lock, grown_before_fstat, write_at_the_end,
+                                          grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
+                                          write_at_the_end,
                                           one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:

@@ -317,6 +317,12 @@ void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, c
     client_read(h, offset, size, done, arg);
 }
 
+void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
+                         size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    client_write(h, offset, take_block, at, size, done, arg);
+}
+
 void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                        size_t size, client_done_fn *done, void *arg)
 {
