@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
     %D%/bdi.c %D%/bdi.h \
+    %D%/caller.c %D%/caller.h \
     %D%/convert.c %D%/convert.h \
     %D%/directory.c %D%/directory.h \
     %D%/found.c %D%/found.h \

@@ -184,16 +184,6 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
 
 /* ---- write ---- */
 
-/* A program that was answered EINTR asks again, and must hear of what was lost. Its file may be
- * closed by now; the handle is there until we return. */
-static void on_flushed(void *arg, int status)
-{
-    struct request *r = arg;
-    if (!r->req && status != 0 && status != -ERR_CANCELLED)
-        client_error_untold(r->flushed);
-    request_end_status(r, status);
-}
-
 static void answer_write(void *arg)
 {
     struct request *r = arg;
@@ -219,7 +209,7 @@ static void on_synced(void *arg, int status)
     if (status == 0)
         drop_pages(arg);
     else
-        on_flushed(arg, status);
+        request_end_status(arg, status);
 }
 
 static void on_written(void *arg, int status)
@@ -234,8 +224,7 @@ static void on_written(void *arg, int status)
         request_end_status(r, status);
     } else if (r->syncs && r->req) {
         r->append.is_placed = false; /* it is not done before it is on the disks */
-        r->flushed = r->file->handle;
-        client_fsync(r->flushed, on_synced, r);
+        client_fsync(r->file->handle, on_synced, r);
     } else if (r->is_direct) {
         drop_pages(r);
     } else {
@@ -318,18 +307,11 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
 
 /* ---- flush, fsync, fallocate ---- */
 
-static struct request *flush_request(fuse_req_t req, const struct fuse_file_info *fi)
-{
-    struct request *r = request_new(req);
-    r->flushed = open_file_of(fi)->handle;
-    return r;
-}
-
 static void on_unlocked(void *arg, int status)
 {
     const struct request *r = arg;
     (void)status;
-    on_flushed(arg, r->status);
+    request_end_status(arg, r->status);
 }
 
 /* close(2) by one process: what it had locked in the file is free, by whatever descriptor. */
@@ -343,7 +325,8 @@ static void on_closed(void *arg, int status)
 void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
-    struct request *r = flush_request(req, fi);
+    struct request *r = request_new(req);
+    r->flushed = open_file_of(fi)->handle;
     r->lock_owner = fi->lock_owner;
     client_flush(r->flushed, on_closed, r);
 }
@@ -352,7 +335,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
     (void)inode, (void)datasync;
-    client_fsync(open_file_of(fi)->handle, on_flushed, flush_request(req, fi));
+    client_fsync(open_file_of(fi)->handle, request_on_done, request_new(req));
 }
 
 void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,

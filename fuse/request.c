@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "fuse/caller.h"
 #include "fuse/notify.h"
 
 #include "common/base/banned.h"
@@ -13,6 +14,11 @@ static void on_interrupt_timer(void *arg)
     struct request *r = arg;
     if (!r->req)
         return;
+    if (!caller_is_dying(fuse_req_ctx(r->req)->pid)) {
+        loop_timer_start_ms(&r->timer,
+                            REQUEST_INTERRUPT_MS); /* the kernel tells of one signal only */
+        return;
+    }
     if (r->append.is_placed) { /* it waits for room; what goes wrong now a flush tells */
         fuse_reply_write(r->req, r->size);
     } else {

@@ -1,10 +1,10 @@
 /* One kernel request from its arrival to its answer.
  *
  * Interrupts: a signal to the waiting process makes the kernel send one, also for signals that no
- * local file system would notice. So the request goes on, and only when it is still unanswered
- * REQUEST_INTERRUPT_MS later it is answered with EINTR: a killed process can die, a program with a
- * timer signal notices nothing. What the request asked for still ends by itself; its result is let
- * go. Only an append must not: asked for again, it would be there twice. */
+ * local file system would notice. What the request asks for cannot be taken back, and a program
+ * that asks again would meet its own change (L28). So only a caller that is dying gets EINTR; the
+ * mount looks for that every REQUEST_INTERRUPT_MS. Its request still ends by itself, and the result
+ * is let go. An append that has no place yet is not made. */
 #ifndef CAIRN_FUSE_REQUEST_H
 #define CAIRN_FUSE_REQUEST_H
 

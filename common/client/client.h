@@ -361,9 +361,6 @@ void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2): everything written before is on stable storage everywhere, with all that client_sync
  * waits for (P1). Reports each error of the file once per handle. */
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg);
-/* Only from the callback of these two: nobody could be told the error, so the next one reports it
- * again. */
-void client_error_untold(struct client_handle *h);
 
 /* Sets the size. Growing zeroes the gap behind the old end first (bytes beyond the end are
  * undefined on the chunkservers); shrinking drops whole chunks by generation (D9). Earlier writes

@@ -458,12 +458,6 @@ static void on_handle_flushed(void *arg, int status)
         end_handle_flush(hf, status);
 }
 
-void client_error_untold(struct client_handle *h)
-{
-    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    h->errors_told = h->file->error_count - 1;
-}
-
 static void flush_handle(struct client_handle *h, bool sync, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);

@@ -186,11 +186,6 @@ void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
     flush(h, true, done, arg);
 }
 
-void client_error_untold(struct client_handle *h)
-{
-    h->errors_told = h->file->error_count - 1;
-}
-
 void client_truncate(struct client_handle *h, const struct client_caller *who, uint64_t size,
                      client_attr_fn *done, void *arg)
 {

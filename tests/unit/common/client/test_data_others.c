@@ -64,28 +64,6 @@ static void each_sync_tells_its_loss(void)
     client_release(df.handle);
 }
 
-static void on_untold(void *arg, int status)
-{
-    CU_ASSERT_EQUAL(status, -ERR_NO_SPACE);
-    client_error_untold(df.handle);
-    data_on_done(arg, status);
-}
-
-/* A program that was interrupted while it waited asks again. */
-static void an_untold_error_is_told_again(void)
-{
-    write_one();
-    fake_cluster_member(df.cluster, 2, 0, 0)->fail_status = -ERR_NO_SPACE;
-    fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    data_begin();
-    client_fsync(df.handle, on_untold, NULL);
-    data_wait();
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    client_release(df.handle);
-}
-
 /* A write fails and is told while another thread writes behind it; written again, everything is in
  * the file. */
 static void size_after_a_failed_write(void)
@@ -173,7 +151,7 @@ static void appends_follow_each_other(void)
     client_release(df.handle);
 }
 
-/* A program that was interrupted asks again: what it asked for first must not be there, too. */
+/* The append of a killed program does not come after its death. */
 static void unwanted_appends_are_not_done(void)
 {
     struct client_append append = {0};
@@ -197,7 +175,6 @@ static void unwanted_appends_are_not_done(void)
 #define TESTS(T)                            \
     T(holes_are_filled_by_others)           \
     T(each_sync_tells_its_loss)             \
-    T(an_untold_error_is_told_again)        \
     T(size_after_a_failed_write)            \
     T(uncommitted_bytes_go_with_a_truncate) \
     T(failed_gap_is_told)                   \
