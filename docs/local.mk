@@ -4,7 +4,7 @@ dist_man8_MANS = \
     %D%/man/cairn-metaserver.8 \
     %D%/man/cairn-chunkserver.8 \
     %D%/man/cairn-mount.8 \
-    %D%/man/mount.cairn.8
+    %D%/man/mount.cairn.8 %D%/man/umount.fuse.cairn.8
 dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md \
     %D%/client.md %D%/data-path.md %D%/decisions.md %D%/disk-formats.md %D%/hazards.md %D%/operations.md \

@@ -35,3 +35,10 @@ bool caller_is_dying(pid_t pid)
 {
     return has_kill(pid, "SigPnd:\t") || has_kill(pid, "ShdPnd:\t");
 }
+
+bool caller_is_named(pid_t pid, const char *name)
+{
+    char space[LINE_SIZE];
+    const char *own = status_of(pid, "Name:\t", space);
+    return strncmp(own, name, strlen(name)) == 0 && own[strlen(name)] == '\n';
+}

@@ -17,7 +17,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/unmount.c %D%/unmount.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 
-dist_sbin_SCRIPTS = %D%/mount.cairn
+dist_sbin_SCRIPTS = %D%/mount.cairn %D%/umount.fuse.cairn
 sbin_PROGRAMS += %D%/cairn-mount
 %C%_cairn_mount_SOURCES = %D%/main.c
 %C%_cairn_mount_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)

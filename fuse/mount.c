@@ -67,6 +67,7 @@ const struct fuse_lowlevel_ops mount_ops = {
     .readdirplus = ops_readdirplus,
     .releasedir = ops_releasedir,
     .fsyncdir = ops_fsyncdir,
+    .access = ops_syncfs,
     .open = ops_open,
     .create = ops_create,
     .read = ops_read,
@@ -130,7 +131,7 @@ static bool handle_one(struct mount *m)
             mount_stop(m); /* ENODEV: unmounted */
         return false;
     }
-    raw_know_tmpfile(at, (size_t)size);
+    raw_translate(at, (size_t)size);
     struct fuse_buf buffer = {.mem = at, .size = (size_t)size};
     m->request = at;
     m->request_size = (size_t)size;

@@ -36,6 +36,8 @@ void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset
                      struct fuse_file_info *fi);
 void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
+/* It comes as ACCESS (raw.h). */
+void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused);
 
 /* ops_file.c */
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);

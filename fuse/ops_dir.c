@@ -180,5 +180,12 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
     struct request *r = request_new(req);
     (void)inode, (void)datasync;
     r->directory = (struct directory *)(uintptr_t)fi->fh;
-    client_sync(r->m->client, on_synced, r);
+    client_write_out(r->m->client, false, on_synced, r);
+}
+
+/* The kernel may not pass an error on. So a loss stays for the fsync of a directory. */
+void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused)
+{
+    (void)inode, (void)unused;
+    client_write_out(request_mount(req)->client, true, request_on_done, request_new(req));
 }

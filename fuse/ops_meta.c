@@ -4,6 +4,7 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
+#include "fuse/caller.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
 #include "fuse/notify.h"
@@ -281,8 +282,20 @@ static void on_statfs(void *arg, int status, const struct client_statfs *s)
     fuse_reply_statfs(req, &out);
 }
 
+static void on_written_for_umount(void *arg, int status)
+{
+    (void)status; /* umount.fuse.cairn reports it */
+    request_end_status(arg, -ERR_NOT_SUPPORTED);
+}
+
+/* The kernel does not wait for us at an unmount. But umount(8) asks statfs for the type first. With
+ * an answer it would take us for any FUSE mount, and not look for umount.fuse.cairn (L29). */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
     (void)inode;
-    client_statfs(request_mount(req)->client, on_statfs, request_new(req));
+    if (caller_is_named(fuse_req_ctx(req)->pid, "umount"))
+        client_write_out(request_mount(req)->client, false, on_written_for_umount,
+                         request_new(req));
+    else
+        client_statfs(request_mount(req)->client, on_statfs, request_new(req));
 }

@@ -7,7 +7,10 @@
 
 #include "common/base/banned.h"
 
-enum { DIRECT_IO_ALLOW_MMAP = 1 << 4 }; /* in flags2, since Linux 6.6 */
+enum {                                /* in flags2 */
+       DIRECT_IO_ALLOW_MMAP = 1 << 4, /* since Linux 6.6 */
+       HAS_SYNCFS = 1 << 12,          /* since protocol 7.47, for root */
+};
 
 /* The request's arguments behind its header, or NULL when it is another one or too short. */
 static const void *arguments(const uint8_t *request, size_t size, uint32_t opcode, size_t want)
@@ -34,19 +37,19 @@ bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *rep
     memcpy(&offered, in, sizeof offered);
     struct fuse_init_out *out = reply[1].iov_base;
     out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT);
-    out->flags2 |= offered.flags2 & DIRECT_IO_ALLOW_MMAP;
+    out->flags2 |= offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS);
     return true;
 }
 
-void raw_know_tmpfile(uint8_t *request, size_t size)
+void raw_translate(uint8_t *request, size_t size)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
         return;
     memcpy(&header, request, sizeof header);
-    if (header.opcode != FUSE_TMPFILE)
+    if (header.opcode != FUSE_TMPFILE && header.opcode != FUSE_SYNCFS)
         return;
-    header.opcode = FUSE_CREATE;
+    header.opcode = header.opcode == FUSE_TMPFILE ? FUSE_CREATE : FUSE_ACCESS;
     memcpy(request, &header, sizeof header);
 }
 

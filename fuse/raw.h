@@ -12,12 +12,15 @@
 /* Adds to the answer of INIT what libfuse 3.14 wants but never sets: lookups and readdirs within
  * one directory in parallel (7 times the lookups per second at 5 ms of server latency), and set-id
  * bits cleared by us, which spares a getxattr per write; and shared mappings of files that were
- * opened with O_APPEND. Only what the kernel offered. True when `reply` was the answer of INIT. */
+ * opened with O_APPEND; and SYNCFS. Only what the kernel offered. True when `reply` was the answer
+ * of INIT. */
 bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count);
 
-/* libfuse 3.14 does not know TMPFILE, which is like CREATE with RAW_NO_NAME: changes it to that. */
+/* Changes requests that libfuse 3.14 does not know into those of the same form. TMPFILE becomes
+ * CREATE with RAW_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
+ * default_permissions. */
 #define RAW_NO_NAME "/"
-void raw_know_tmpfile(uint8_t *request, size_t size);
+void raw_translate(uint8_t *request, size_t size);
 
 /* A WRITE by someone who may not keep set-id bits; a SETATTR of the size by such a one. */
 bool raw_write_kills_setid(const uint8_t *request, size_t size);

@@ -264,6 +264,9 @@ void client_note_read(struct client *c, uint64_t inode);
 /* `done` runs when all changes of names and attributes that were answered before are durable, or
  * lost. */
 void client_sync(struct client *c, client_done_fn *done, void *arg);
+/* client_sync, and the data of closed files is at the chunkservers and committed: the process may
+ * end. `with_open`: that of open files, too. The status is the first error. */
+void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg);
 /* Some that were answered are lost since `*told`, which is then the present state. Who begins takes
  * client_losses_told: a loss that nobody has heard of is told to him, too. */
 bool client_has_lost(struct client *c, uint64_t *told);

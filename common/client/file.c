@@ -163,6 +163,47 @@ int file_take_error(struct client_handle *h, bool is_sync)
     return is_news || untold != 0 ? f->error : 0;
 }
 
+/* ---- all files ---- */
+
+struct write_out {
+    unsigned pending;
+    int status;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void on_written_out(void *arg, int status)
+{
+    struct write_out *w = arg;
+    if (w->status == 0)
+        w->status = status;
+    if (--w->pending > 0)
+        return;
+    w->done(w->arg, w->status);
+    free(w);
+}
+
+/* The queue alone is not enough: names go ahead of data that is slow. */
+void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
+{
+    size_t count = 0, cursor = 0;
+    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
+    struct write_out *w = malloc(sizeof *w);
+    CHECK(files && w);
+    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
+        struct client_file *f = e->value;
+        if (f->dirty && (with_open || f->is_promised || !file_has_writer(f)))
+            files[count++] = file_hold(f); /* callbacks close files */
+    }
+    *w = (struct write_out){.pending = (unsigned)count + 1, .done = done, .arg = arg};
+    for (size_t i = 0; i < count; i++) {
+        file_data_flush(files[i], false, client_deadline(c), on_written_out, w);
+        file_drop(files[i]);
+    }
+    free(files);
+    client_sync(c, on_written_out, w);
+}
+
 /* ---- handles ---- */
 
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,

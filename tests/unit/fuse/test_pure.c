@@ -155,14 +155,16 @@ static void init_is_patched(void)
         struct fuse_in_header header;
         struct fuse_init_in in;
     } request = {.header = {.opcode = FUSE_INIT},
-                 .in = {.flags = FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT, .flags2 = 0xff}};
+                 .in = {.flags = FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT, .flags2 = 0xffff}};
     struct fuse_out_header header = {.error = 0};
     struct fuse_init_out out = {.flags = FUSE_ASYNC_READ};
     struct iovec iov[2] = {{&header, sizeof header}, {&out, sizeof out}};
     CU_ASSERT_TRUE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2));
     CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
-    CU_ASSERT_EQUAL(out.flags2, 1 << 4); /* FUSE_DIRECT_IO_ALLOW_MMAP */
-    request.header.opcode = FUSE_LOOKUP;
+    CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
+    request.header.opcode = FUSE_SYNCFS;
+    raw_translate((uint8_t *)&request, sizeof request);
+    CU_ASSERT_EQUAL(request.header.opcode, FUSE_ACCESS);
     CU_ASSERT_FALSE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2));
     struct {
         struct fuse_in_header header;
