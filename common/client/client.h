@@ -55,8 +55,8 @@ struct client_options {
     bool no_cache;      /* tools: attributes and names are always asked for, and nothing is lent */
     bool waits;         /* each change of a name or an attribute is durable when it is answered */
     bool no_session;    /* admin tools: only client_leader_call and client_statfs may be used */
-    uint64_t write_buffer_bytes; /* unflushed data over all files; 0 = 256 MiB; when full,
-                                    client_write calls back later */
+    uint64_t write_buffer_bytes; /* unflushed data over all files; 0 = 256 MiB; when full, or with
+                                    16 MiB of one file, client_write calls back later */
     uint64_t read_ahead_bytes;   /* data fetched ahead over all files; 0 = 64 MiB */
 };
 

@@ -23,15 +23,16 @@
 #include "common/client/chunk_io.h"
 
 enum {
-    WINDOW_SIZE = CHUNK_IO_BYTES_MAX, /* requests never cross its bounds, so that a stream's
-                                         requests never share a block */
-    FILE_FLYING_MAX = 8 << 20,        /* bytes of writes under way per file */
-    ALL_FLYING_MAX = 64 << 20,        /* and over all files */
-    PIECES_MAX = 2048,                /* over all files: each may be a request, however small */
-    GATHER_SIZE = 128 << 10,          /* small writes that follow one another are copied together */
-    IDLE_SEND_MS = 1000,              /* unsent data of a file nobody writes to any more leaves */
-    COMMIT_MS = 5000,                 /* a long writer's data is flushed this often (D11) */
-    ZERO_SIZE = 1 << 20,              /* of the shared zeros that holes are read from */
+    WINDOW_SIZE = CHUNK_IO_BYTES_MAX,        /* requests never cross its bounds, so that a stream's
+                                                requests never share a block */
+    FILE_FLYING_MAX = 8 << 20,               /* bytes of writes under way per file */
+    FILE_BUFFERED_MAX = 2 * FILE_FLYING_MAX, /* more is no faster, and another mount waits for it */
+    ALL_FLYING_MAX = 64 << 20,               /* and over all files */
+    PIECES_MAX = 2048,       /* over all files: each may be a request, however small */
+    GATHER_SIZE = 128 << 10, /* small writes that follow one another are copied together */
+    IDLE_SEND_MS = 1000,     /* unsent data of a file nobody writes to any more leaves */
+    COMMIT_MS = 5000,        /* a long writer's data is flushed this often (D11) */
+    ZERO_SIZE = 1 << 20,     /* of the shared zeros that holes are read from */
 };
 
 /* ---- of the client ---- */
@@ -105,6 +106,7 @@ struct file_data {
     struct list windows_unsent; /* in order of their first piece */
     struct list windows_full;   /* those of them that may leave before anybody pushes */
     unsigned piece_count;       /* unsent or under way */
+    uint64_t buffered_bytes;    /* of them; bounded by FILE_BUFFERED_MAX */
     unsigned request_count;
     uint64_t flying_bytes;
     bool push;      /* send everything, not only full windows */

@@ -6,6 +6,12 @@
 
 #include "common/base/banned.h"
 
+static void count_bytes(struct file_data *fd, int64_t more)
+{
+    fd->buffered_bytes += (uint64_t)more;
+    fd->f->c->data->buffered_bytes += (uint64_t)more;
+}
+
 static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t size,
                                struct buf *take_buf, size_t at)
 {
@@ -14,14 +20,14 @@ static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t s
     *piece = (struct piece){.offset = offset, .size = size, .buf = take_buf, .at = at};
     list_init(&piece->node);
     fd->piece_count++;
-    fd->f->c->data->buffered_bytes += size;
+    count_bytes(fd, size);
     fd->f->c->data->piece_count++;
     return piece;
 }
 
 static void piece_free(struct file_data *fd, struct piece *piece)
 {
-    fd->f->c->data->buffered_bytes -= piece->size;
+    count_bytes(fd, -(int64_t)piece->size);
     fd->f->c->data->piece_count--;
     fd->piece_count--;
     list_remove(&piece->node);
@@ -31,7 +37,7 @@ static void piece_free(struct file_data *fd, struct piece *piece)
 
 static void piece_cut_size(struct file_data *fd, struct piece *piece, uint32_t size)
 {
-    fd->f->c->data->buffered_bytes -= piece->size - size;
+    count_bytes(fd, (int64_t)size - piece->size);
     piece->size = size;
     piece->room = 0;
 }
@@ -121,7 +127,7 @@ static bool append_copy(struct file_data *fd, struct piece *last, uint64_t offse
     memcpy(last->buf->data + last->at + last->size, buf->data + at, size);
     last->size += size;
     last->room -= size;
-    fd->f->c->data->buffered_bytes += size;
+    count_bytes(fd, size);
     return true;
 }
 

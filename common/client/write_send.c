@@ -37,7 +37,7 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
 
 struct room_waiter {
     struct list node;
-    struct file_data *fd;
+    struct file_data *fd; /* its file is held */
     client_done_fn *done;
     void *arg;
 };
@@ -47,13 +47,29 @@ static bool is_full(const struct client_data *data)
     return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
 }
 
+static bool is_file_full(const struct file_data *fd)
+{
+    return fd->buffered_bytes > FILE_BUFFERED_MAX;
+}
+
+/* The first whose file has room; NULL = none. */
+static struct room_waiter *next_waiter(const struct client_data *data)
+{
+    LIST_EACH(node, &data->room_waiters)
+    {
+        struct room_waiter *waiter = CONTAINER_OF(node, struct room_waiter, node);
+        if (!is_file_full(waiter->fd))
+            return waiter;
+    }
+    return NULL;
+}
+
 static void give_room(struct client_data *data)
 {
-    while (!is_full(data) && !list_empty(&data->room_waiters)) {
-        struct room_waiter *waiter =
-            CONTAINER_OF(data->room_waiters.next, struct room_waiter, node);
+    for (struct room_waiter *waiter; !is_full(data) && (waiter = next_waiter(data)) != NULL;) {
         list_remove(&waiter->node);
         waiter->done(waiter->arg, 0);
+        file_drop(waiter->fd->f);
         free(waiter);
     }
 }
@@ -61,17 +77,20 @@ static void give_room(struct client_data *data)
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd)
 {
-    if (!is_full(data)) {
+    if (!is_full(data) && !is_file_full(fd)) {
         done(arg, 0);
         return;
     }
     struct room_waiter *waiter = calloc(1, sizeof *waiter);
     CHECK(waiter);
     *waiter = (struct room_waiter){.fd = fd, .done = done, .arg = arg};
+    file_hold(fd->f);
     list_append(&data->room_waiters, &waiter->node);
     LIST_EACH(node, &data->dirty_files)
     {
         struct file_data *dirty = CONTAINER_OF(node, struct file_data, dirty_node);
+        if (dirty != fd && !is_full(data))
+            continue;
         dirty->push = true;
         write_send(dirty);
     }
@@ -301,6 +320,7 @@ void write_send_abandon(struct file_data *fd, int status)
             continue;
         list_remove(node);
         waiter->done(waiter->arg, status);
+        file_drop(fd->f); /* the caller holds it too */
         free(waiter);
     }
 }

@@ -207,6 +207,28 @@ static void scattered_writers_are_held_back(void)
     client_release(df.handle);
 }
 
+/* L18: another mount would wait for all of it. Writers of other files go on. */
+static void one_file_buffers_little(void)
+{
+    enum { MORE = 3, SIZE = 1 << 20 };
+    data_create("b");
+    struct client_handle *other = df.handle;
+    data_create("a");
+    df.cluster->hold = true;
+    for (unsigned i = 0; i < FILE_BUFFERED_MAX / SIZE + MORE; i++) {
+        data_begin();
+        client_write(df.handle, i * SIZE, data_pattern(SIZE, i), 0, SIZE, data_on_done, NULL);
+    }
+    data_begin();
+    client_write(other, 0, data_pattern(SIZE, 0), 0, SIZE, data_on_done, NULL);
+    CU_ASSERT_EQUAL(df.pending, MORE);
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+    client_release(other);
+}
+
 /* Data of a writer that stops leaves within a second and is committed within five. */
 static void idle_data_leaves(void)
 {
@@ -233,6 +255,7 @@ static void idle_data_leaves(void)
     T(sequential_reads_fetch_ahead)    \
     T(budget_holds_writers_back)       \
     T(scattered_writers_are_held_back) \
+    T(one_file_buffers_little)         \
     T(idle_data_leaves)
 
 CU_TestInfo tests_data[] = {
