@@ -319,7 +319,8 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why)
 {
-    (void)arg;
+    if (event == RPC_SERVER_DISCONNECTED && status != -ERR_TIMEOUT)
+        sessions_disconnected(arg, remote->connection);
     if (event == RPC_SERVER_REJECTED)
         log_warn("conn.rejected", "peer=%s error=%s why=\"%s\"", remote->address, err_name(status),
                  why);

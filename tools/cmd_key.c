@@ -14,7 +14,7 @@
 
 enum {
     WRITE_MS = 10000,
-    CLIENTS_MS = 40000, /* the session of a dead client ends after 30 s */
+    CLIENTS_MS = 40000, /* the session of a killed client ends after 30 s */
     POLL_US = 50000,
 };
 

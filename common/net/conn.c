@@ -77,8 +77,14 @@ void conn_close(struct conn *conn, int status, const char *why)
 void conn_fail(struct conn *conn)
 {
     const char *why = conn->transport.why;
+    conn->is_cut_off = errno == ETIMEDOUT || errno == EHOSTUNREACH || errno == ENETUNREACH;
     conn_close(conn, errno == EKEYREJECTED ? -ERR_WRONG_CLUSTER : -ERR_CLOSED,
                why ? why : strerror(errno));
+}
+
+bool conn_is_cut_off(const struct conn *conn)
+{
+    return conn->is_cut_off;
 }
 
 void conn_close_after_flush(struct conn *conn, int status, const char *why)

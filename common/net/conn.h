@@ -78,6 +78,8 @@ const struct uuid *conn_client(const struct conn *conn);
 uint64_t conn_queued_bytes(const struct conn *conn);
 /* Bytes of a frame that was admitted and has not been handed out yet. */
 uint64_t conn_admitted(const struct conn *conn);
+/* It was closed because the other host did not answer, not by the other end. */
+bool conn_is_cut_off(const struct conn *conn);
 /* Stops reading; what is already received is kept, not handed out. */
 void conn_pause(struct conn *conn);
 /* Goes on at the end of this iteration. */

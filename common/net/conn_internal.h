@@ -47,6 +47,7 @@ struct conn {
 
     struct incoming in;
     uint64_t frame_started_ms; /* when its first bytes came */
+    bool is_cut_off;           /* see conn_is_cut_off */
     uint64_t closing_admitted; /* conn_admitted at the moment of closing */
     /* Received and not yet looked at: part of a header, or frames behind a pause. */
     uint8_t *carry;

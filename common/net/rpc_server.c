@@ -85,6 +85,8 @@ static void detach(struct rpc_session *session)
 void rpc_session_on_closed(void *arg, int status, const char *why)
 {
     struct rpc_session *session = arg;
+    if (session->has_hello && conn_is_cut_off(session->conn))
+        status = -ERR_TIMEOUT;
     detach(session);
     /* Who hangs up himself before his hello has changed his mind, and is nothing to report. */
     if (!session->has_hello && status != 0 && status != -ERR_CLOSED)

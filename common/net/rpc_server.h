@@ -58,7 +58,8 @@ typedef void rpc_dispatch_fn(void *arg, struct rpc_request *take_request);
 
 enum rpc_server_event {
     RPC_SERVER_CONNECTED,    /* said hello */
-    RPC_SERVER_DISCONNECTED, /* after CONNECTED; `status` says why, 0 = the peer closed */
+    RPC_SERVER_DISCONNECTED, /* after CONNECTED; `status` says why: 0 = the peer closed,
+ -ERR_TIMEOUT = it is silent, or its host does not answer */
     RPC_SERVER_REJECTED,     /* garbage, slow hello, wrong cluster, too many connections: worth a
                                 log line. At most one per connection, and eight in 10 s */
     RPC_SERVER_KEYS,         /* gave this host other keys; `status`: whether they were taken */

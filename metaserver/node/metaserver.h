@@ -235,6 +235,8 @@ void sessions_excuse(struct metaserver *m, uint64_t ms);
 void sessions_begun(struct metaserver *m, uint64_t session);
 /* `is_lost`: without a goodbye. */
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost);
+/* The client at the other end has closed this connection. */
+void sessions_disconnected(struct metaserver *m, uint64_t connection);
 void sessions_heard(struct metaserver *m, uint64_t session);
 /* How many with a client's key lack the new one, while it is changed. */
 unsigned sessions_behind(const struct metaserver *m);

@@ -16,7 +16,8 @@
 
 enum {
     RECONCILE_MAX = 1024,
-    ALIVE_HELD_MS = 1000, /* of the 4 s that a client believes what it keeps */
+    ALIVE_HELD_MS = 1000,  /* of the 4 s that a client believes what it keeps */
+    COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
 };
 
 struct session_state {
@@ -24,9 +25,11 @@ struct session_state {
     struct uuid owner;
     uint8_t rights;
     uint64_t root, heard_ms;
-    bool keeps;     /* a mount: it is lent things, and takes turns with files */
-    bool reclaimed; /* it has said what it has open */
-    bool reconcile; /* orphans that it does not have open are to be released */
+    uint64_t connection; /* of its last keep-alive; 0 = none came to this leader */
+    uint64_t closed_ms;  /* when the client closed that; 0 = it has not */
+    bool keeps;          /* a mount: it is lent things, and takes turns with files */
+    bool reclaimed;      /* it has said what it has open */
+    bool reconcile;      /* orphans that it does not have open are to be released */
     bool expiring;
     bool may_hold;             /* contents of files, which the last leader granted */
     uint64_t said;             /* the number under which it holds what we grant */
@@ -137,6 +140,16 @@ void sessions_heard(struct metaserver *m, uint64_t session)
 
     if (s)
         s->heard_ms = loop_now_ms();
+}
+
+void sessions_disconnected(struct metaserver *m, uint64_t connection)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+        struct session_state *s = e->value;
+        if (s->connection == connection)
+            s->closed_ms = loop_now_ms();
+    }
 }
 
 void sessions_closed(struct metaserver *m, uint64_t session)
@@ -398,6 +411,18 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
            (s->may_hold && claims_is_wanted(m->claims) && (is_silent || is_slow));
 }
 
+/* A silent mount may be asleep, with unwritten data and locks: it stays (L30). But not one whose
+ * process has gone, nor one of which this leader does not know what it has open: that one holds
+ * every removed file, and all jobs that copy files. */
+static bool is_given_up(const struct session_state *s, uint64_t now)
+{
+    if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
+        return false;
+    bool is_gone = s->closed_ms != 0 && now > s->closed_ms + FS_SESSION_TIMEOUT_MS;
+    return !s->keeps || !s->reclaimed || s->connection == 0 || is_gone ||
+           now > s->heard_ms + COURTESY_MS;
+}
+
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms();
@@ -407,7 +432,7 @@ void sessions_tick(struct metaserver *m)
         struct session_state *s = e->value;
         if (s->reconcile && s->reclaimed)
             release_unheld(m, s);
-        if (!s->expiring && (now > s->heard_ms + FS_SESSION_TIMEOUT_MS || is_in_others_way(m, s)))
+        if (!s->expiring && (is_given_up(s, now) || is_in_others_way(m, s)))
             expire(m, s);
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);
@@ -461,6 +486,9 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         answer_alive(m, s); /* an older one */
     s->alive = take_request;
     uint64_t connection = take_request->remote->connection;
+    if (connection != s->connection)
+        s->closed_ms = 0;
+    s->connection = connection;
     bool is_due = leases_on_alive(m->leases, &ask, connection, loop_now_ms());
     uint64_t said = leases_said(m->leases, s->id, connection);
     if (ask.reclaim && (said != 0 || ask.lent == 0))

@@ -396,6 +396,11 @@ void leader_end(void)
 
 /* ---- for the oracle ---- */
 
+void leader_disconnected(uint64_t connection)
+{
+    sessions_disconnected(&m, connection);
+}
+
 bool leader_has_session(uint64_t session)
 {
     struct fs_session row;

@@ -286,6 +286,7 @@ void net_break(unsigned mount)
     struct rpc_leader *l = mounts[mount];
     if (!l || l->connection == 0)
         return;
+    leader_disconnected(l->connection);
     l->connection = 0;
     loop_timer_start_ms(&l->connect, between(1, 200));
     l->options.changed(l->options.arg, NULL);

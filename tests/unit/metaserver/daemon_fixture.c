@@ -183,6 +183,16 @@ static void connect_to_daemons(void)
     connect_all(addresses, METAS, f.ways);
 }
 
+void daemons_reconnect(void)
+{
+    const char *addresses[METAS];
+    for (unsigned i = 0; i < METAS; i++)
+        addresses[i] = f.addresses[i];
+    for (unsigned i = 0; i < WAYS; i++)
+        rpc_leader_destroy(f.ways[i]);
+    connect_all(addresses, METAS, f.ways);
+}
+
 static int set_up(bool with_faults)
 {
     (void)signal(SIGPIPE, SIG_IGN);

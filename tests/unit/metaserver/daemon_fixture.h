@@ -22,6 +22,7 @@ int daemons_teardown(void);
 /* Number of the leader, 0 .. METAS - 1, as `status` says; waits for one. */
 unsigned daemons_leader(void);
 void daemons_wait_all_up(void);
+void daemons_reconnect(void); /* closes our connections; the next call makes a new one */
 /* How often one of our connections has lost the leader, or was told that it is none. */
 extern unsigned daemons_leaders_lost;
 void daemons_kill(unsigned which, int signal_number); /* and waits for its end */

@@ -560,9 +560,16 @@ CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"alone", alone},
                                      CU_TEST_INFO_NULL};
 
-/* A session that is silent for its time ends: what it held goes, and it is told so. */
+/* A session that is silent for its time ends: what it held goes, and it is told so. L30: not that
+ * of a mount whose connection is still there. */
 static void session_expires(void)
 {
+    struct client_session killed = {.keeps = 1}, asleep = {.keeps = 1};
+    session_begin(&killed);
+    CU_ASSERT_EQUAL(session_alive(&killed, true, NULL, 0, NULL), 0);
+    daemons_reconnect();
+    session_begin(&asleep);
+    CU_ASSERT_EQUAL(session_alive(&asleep, true, NULL, 0, NULL), 0);
     uint64_t inode = 0, begun = loop_now_ms();
     session_begin(&one);
     session_begin(&two);
@@ -576,6 +583,8 @@ static void session_expires(void)
     CU_ASSERT_TRUE(becomes(inode, false, 5000));
     CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), -ERR_NO_SESSION);
     CU_ASSERT_EQUAL(session_alive(&two, false, NULL, 0, NULL), 0);
+    CU_ASSERT_EQUAL(session_alive(&killed, false, NULL, 0, NULL), -ERR_NO_SESSION);
+    CU_ASSERT_EQUAL(session_alive(&asleep, false, NULL, 0, NULL), 0);
 }
 
 CU_TestInfo daemon_expiry_tests[] = {{"stall_begins", stall_begins},
