@@ -261,6 +261,7 @@ static void send_alive(struct client *c)
         .recalls_done = s->recalls_done,
         .key = tls_key(c->identity.tls)->mark,
         .own_from = own_say_from(c),
+        .bytes_written = c->counters.bytes_written,
     };
     struct rec_inode_ref *set = NULL;
     if (reclaims) {

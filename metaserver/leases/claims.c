@@ -445,7 +445,13 @@ static uint64_t asked_since(const struct claims *c, uint64_t session)
     return since;
 }
 
-bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t now_ms)
+bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms)
+{
+    return now_ms >= since_ms + CLAIMS_SLOW_MS && now_ms >= moved_ms + CLAIMS_SLOW_MS;
+}
+
+bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t moved_ms,
+                     uint64_t now_ms)
 {
     bool is_silent = now_ms >= heard_ms + CLAIMS_SILENT_MS;
     uint64_t since = list_empty(&c->waiting) ? 0 : asked_since(c, session);
@@ -453,7 +459,7 @@ bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint
         return false;
     if (is_silent)
         take_back_reads(c, session, now_ms);
-    return asked_since(c, session) != 0 && (is_silent || now_ms >= since + CLAIMS_SLOW_MS);
+    return asked_since(c, session) != 0 && (is_silent || claims_is_stuck(since, moved_ms, now_ms));
 }
 
 void claims_forget(struct claims *c, uint64_t inode)

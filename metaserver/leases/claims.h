@@ -84,8 +84,12 @@ void claims_release(struct claims *c, uint64_t inode, uint64_t now_ms);
 void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms);
 /* Looks whether others wait too long for this session. Who is silent has stopped to believe what it
  * read, so that is taken back here; but what it has written may still be on its way. True: it must
- * end first, then claims_drop. Who is heard is at work, perhaps over a slow link (L18). */
-bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t now_ms);
+ * end first, then claims_drop. Who is heard is at work, perhaps over a slow link (L18): it has
+ * CLAIMS_SLOW_MS since it was asked, and since `moved_ms`, when its writes last made progress. */
+bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t moved_ms,
+                     uint64_t now_ms);
+/* That rule alone, for other things that a session was asked for at `since_ms`. */
+bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms);
 /* The file is gone, and with it what is held of it. */
 void claims_forget(struct claims *c, uint64_t inode);
 /* Somebody waits for anything. */

@@ -25,11 +25,12 @@ struct session_state {
     struct uuid owner;
     uint8_t rights;
     uint64_t root, heard_ms;
-    uint64_t connection; /* of its last keep-alive; 0 = none came to this leader */
-    uint64_t closed_ms;  /* when the client closed that; 0 = it has not */
-    bool keeps;          /* a mount: it is lent things, and takes turns with files */
-    bool reclaimed;      /* it has said what it has open */
-    bool reconcile;      /* orphans that it does not have open are to be released */
+    uint64_t bytes_written, moved_ms; /* as it said last, and when that number changed */
+    uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
+    uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
+    bool keeps;                       /* a mount: it is lent things, and takes turns with files */
+    bool reclaimed;                   /* it has said what it has open */
+    bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
     bool may_hold;             /* contents of files, which the last leader granted */
     uint64_t said;             /* the number under which it holds what we grant */
@@ -319,7 +320,7 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = find(m, session);
     uint64_t now = loop_now_ms();
-    bool is_slow = since_ms != 0 && now >= since_ms + CLAIMS_SLOW_MS;
+    bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, s->moved_ms, now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         expire(m, s);
 }
@@ -406,8 +407,8 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
 {
     uint64_t now = loop_now_ms();
     bool is_silent = now >= s->heard_ms + CLAIMS_SILENT_MS;
-    bool is_slow = now >= m->leader_ready_ms + CLAIMS_SLOW_MS;
-    return claims_must_end(m->claims, s->id, s->heard_ms, now) ||
+    bool is_slow = claims_is_stuck(m->leader_ready_ms, s->moved_ms, now);
+    return claims_must_end(m->claims, s->id, s->heard_ms, s->moved_ms, now) ||
            (s->may_hold && claims_is_wanted(m->claims) && (is_silent || is_slow));
 }
 
@@ -482,6 +483,9 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     }
     struct session_state *s = find(m, ask.session);
     s->key = ask.key;
+    if (ask.bytes_written != s->bytes_written)
+        s->moved_ms = loop_now_ms();
+    s->bytes_written = ask.bytes_written;
     if (s->alive)
         answer_alive(m, s); /* an older one */
     s->alive = take_request;

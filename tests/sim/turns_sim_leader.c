@@ -127,7 +127,7 @@ static void on_tick(void *arg, uint64_t number)
             end_session(i);
             continue;
         }
-        if (claims_must_end(claims, s->id, s->heard_us / 1000, now_us / 1000)) {
+        if (claims_must_end(claims, s->id, s->heard_us / 1000, 0, now_us / 1000)) {
             if (!is_silent)
                 fail("mount %d works, but its session ends", i);
             end_session(i);

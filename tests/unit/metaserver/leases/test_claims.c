@@ -98,18 +98,21 @@ static void silent_or_slow(void)
     start();
     CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
     CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, HOLD_READ), HOLD_READ);
-    CU_ASSERT_FALSE(claims_must_end(c, A, 0, 1000000)); /* nobody waits */
+    CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, 1000000)); /* nobody waits */
     ask(&a, B, FILE_1, HOLD_READ);
     ask(&b, C, FILE_2, HOLD_WRITE);
-    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, now_ms + CLAIMS_SILENT_MS - 1));
+    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS - 1));
     nobody_answered();
-    CU_ASSERT_TRUE(claims_must_end(c, A, now_ms, now_ms + CLAIMS_SILENT_MS));
+    CU_ASSERT_TRUE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
     answered(&b,
              HOLD_WRITE); /* what it has read is old now; what it has written may be on its way */
     nobody_answered();
     uint64_t heard_ms = now_ms + CLAIMS_SLOW_MS - 1;
-    CU_ASSERT_FALSE(claims_must_end(c, A, heard_ms, heard_ms));
-    CU_ASSERT_TRUE(claims_must_end(c, A, heard_ms, heard_ms + 1));
+    CU_ASSERT_FALSE(claims_must_end(c, A, heard_ms, 0, heard_ms));
+    CU_ASSERT_TRUE(claims_must_end(c, A, heard_ms, 0, heard_ms + 1));
+    uint64_t stuck_ms = heard_ms + CLAIMS_SLOW_MS; /* its writes have made progress meanwhile */
+    CU_ASSERT_FALSE(claims_must_end(c, A, stuck_ms - 1, heard_ms, stuck_ms - 1));
+    CU_ASSERT_TRUE(claims_must_end(c, A, stuck_ms, heard_ms, stuck_ms));
     claims_drop(c, A, heard_ms);
     answered(&a, HOLD_READ);
     stop();
@@ -183,7 +186,7 @@ static void who_has_it_open(void)
     CU_ASSERT_TRUE(claims_next_recall(c, &who, &inode) && who == A && inode == FILE_1);
     CU_ASSERT_TRUE(claims_next_recall(c, &who, &inode) && who == C);
     CU_ASSERT_FALSE(claims_next_recall(c, &who, &inode));
-    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, now_ms + CLAIMS_SLOW_MS)); /* nobody waits */
+    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SLOW_MS)); /* nobody waits */
     ask(&a, A, FILE_1, HOLD_NONE);
     answered(&a, HOLD_NONE);
     b = (struct claim){.session = C, .inode = FILE_1, .is_open = true};
@@ -194,7 +197,7 @@ static void who_has_it_open(void)
     /* What is only read is taken back from who is silent, but it has it open all the same. */
     CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, HOLD_READ), HOLD_READ);
     ask(&a, A, FILE_1, HOLD_WRITE);
-    CU_ASSERT_FALSE(claims_must_end(c, C, now_ms, now_ms + CLAIMS_SILENT_MS));
+    CU_ASSERT_FALSE(claims_must_end(c, C, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
     answered(&a, HOLD_WRITE);
     CU_ASSERT_TRUE(claims_may_have_open(c, C, FILE_1));
     claims_forget(c, FILE_1);
@@ -214,7 +217,7 @@ static void reserved(void)
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
     asked_back(A);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
-    CU_ASSERT_FALSE(claims_must_end(c, A, 0, now_ms + CLAIMS_SLOW_MS));
+    CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, now_ms + CLAIMS_SLOW_MS));
     ask(&a, A, FILE_1, HOLD_NONE);
     answered(&a, HOLD_NONE);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), 0);
