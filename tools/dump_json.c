@@ -103,6 +103,7 @@ static void print_chunk(FILE *out, const struct rec_dump_chunk *r)
     set(line, "index", r->index);
     set(line, "generation", r->generation);
     set(line, "blocks", r->blocks);
+    set(line, "length", r->length);
     print_line(out, line);
 }
 
@@ -139,6 +140,7 @@ static void print_inode(FILE *out, const struct rec_dump_inode *r)
         set(line, "first_generation", r->first_generation);
         set(line, "blocks", r->blocks);
         set(line, "first_blocks", r->first_blocks);
+        set(line, "first_length", r->first_length);
     }
     print_line(out, line);
 }

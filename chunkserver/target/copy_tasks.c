@@ -23,7 +23,7 @@ enum {
     TELL_EVERY_MS = 50,
 };
 
-enum step { COPY_WAITS, COPY_READ, COPY_WRITE, COPY_SYNC, COPY_ENDED };
+enum step { COPY_WAITS, COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_SYNC, COPY_ENDED };
 
 /* A chunk that this target copies, as the leader asked. */
 struct taken_task {
@@ -40,6 +40,7 @@ struct taken_task {
     uint32_t at;          /* what lies before it is copied */
     bool exists;          /* at the new chain, */
     uint64_t epoch;       /* since this one of its shard */
+    uint32_t hole_end;    /* the chunk ends there, in a hole, and the new one not yet; or 0 */
     uint64_t sent_epoch;  /* of the write under way */
     uint64_t op;          /* of the write under way: the same when it is sent again */
     uint32_t reserved;    /* so many bytes have their place here, written or not; */
@@ -210,9 +211,15 @@ static void on_read(void *arg, int status, const struct store_action *result)
             again(c, status);
         return;
     }
-    uint32_t left = c->ask.length - c->at, got = result->read.size;
+    /* D8: the new chunk is exactly as long. A shorter one has lost bytes, a longer one hides that.
+     */
+    uint32_t length = result->read.length < c->ask.length ? result->read.length : c->ask.length;
+    uint32_t left = length > c->at ? length - c->at : 0, got = result->read.size;
     c->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
     c->size = got < left ? got : left;
+    bool ends_in_hole =
+        c->is_last && c->size > 0 && result->read_crcs[(c->size - 1) / BLOCK_SIZE] == 0;
+    c->hole_end = ends_in_hole ? length : 0;
     c->data = result->data ? buf_ref(result->data) : NULL;
     c->crcs = malloc(got / BLOCK_SIZE * sizeof *c->crcs + 1);
     CHECK(c->crcs != NULL);
@@ -270,6 +277,12 @@ static void on_written(void *arg, struct rpc_reply *reply)
             again(c, status);
         return;
     }
+    if (c->step == COPY_LENGTH) {
+        c->hole_end = 0;
+        next_step(c, COPY_SYNC);
+        go_on(c);
+        return;
+    }
     if (c->step == COPY_SYNC) {
         end(c, 0);
         return;
@@ -312,15 +325,16 @@ static void write_piece(struct taken_task *c)
     send(c, head, MSG_chunk_write, is_bare ? NULL : &data);
 }
 
-static void sync_chunk(struct taken_task *c)
+static void change_chunk(struct taken_task *c, enum chunk_change_kind kind, uint64_t op)
 {
     struct chunkserver *cs = c->cs;
     uint32_t head;
     struct msg_chunk_change m = {.id = new_id(c),
                                  .shard = shard_of(c, c->ask.new_copies, &head),
                                  .session = session_of(cs),
-                                 .op = ++cs->copy_tasks.next_op,
-                                 .kind = CHANGE_SYNC};
+                                 .op = op,
+                                 .kind = (uint8_t)kind,
+                                 .length = c->hole_end};
     bytes_clear(&cs->body);
     encode_chunk_change(&cs->body, &m);
     send(c, head, MSG_chunk_change, NULL);
@@ -363,12 +377,18 @@ static void go_on(struct taken_task *c)
             make_bare(c);
         next_step(c, is_whole ? COPY_SYNC : COPY_WRITE);
     }
+    if (c->step == COPY_SYNC && c->hole_end != 0) {
+        c->op = ++c->cs->copy_tasks.next_op;
+        next_step(c, COPY_LENGTH);
+    }
     if (c->step == COPY_READ && bucket_allows(&all->bucket))
         read_piece(c);
     else if (c->step == COPY_WRITE)
         write_piece(c);
+    else if (c->step == COPY_LENGTH)
+        change_chunk(c, CHANGE_TRUNCATE, c->op);
     else if (c->step == COPY_SYNC)
-        sync_chunk(c);
+        change_chunk(c, CHANGE_SYNC, ++c->cs->copy_tasks.next_op);
 }
 
 void copy_tasks_tick(struct chunkserver *cs)

@@ -95,6 +95,8 @@ struct pending {
     bool reserved;        /* likewise */
     bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
     bool lacks_room;      /* a write while the disk is full, unless all of it has its place there */
+    bool may_hide_loss;   /* a write behind the end of a copy that may be shorter than its writer
+                             knows */
     struct work check;
 };
 

@@ -226,6 +226,20 @@ static void submit(struct pending *p, struct chain_event *e)
     driver_event(cs, e);
 }
 
+/* D8: the copy has lost its end, and the write would turn that into a hole. */
+static bool hides_loss(const struct msg_chunk_write *m, uint32_t length)
+{
+    return m->length > 0 && length < m->known_length && length < m->offset;
+}
+
+/* 0 when the store cannot say. */
+static uint32_t stored_length(struct store *store, const struct chunk_id *id, unsigned flags)
+{
+    struct store_read read = {0};
+    (void)store_read(store, id, 0, 0, flags, NULL, NULL, &read, NULL);
+    return read.length;
+}
+
 static int pending_check(struct pending *p)
 {
     struct msg_chunk_write m;
@@ -244,6 +258,8 @@ static int pending_check(struct pending *p)
     free(crcs);
     if (status == 0 && p->meets_loss)
         status = store_merge_check(p->cs->store, &m.id, m.offset, m.length);
+    if (status == 0 && p->may_hide_loss)
+        p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
     if (status == 0 && p->lacks_room)
         p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
     return status;
@@ -283,6 +299,38 @@ static void checked(struct pending *p, int status)
     submit(p, &e);
 }
 
+static void on_length(void *arg, int status, const struct store_action *result)
+{
+    struct pending *p = arg;
+    struct msg_chunk_write m;
+    if (p->cs->closing)
+        return; /* it is dropped with all others */
+    CHECK(decode_chunk_write(p->rpc->body, p->rpc->version, &m) == 0);
+    if (status == 0 && hides_loss(&m, result->read.length))
+        status = -ERR_LOST_CHUNK;
+    if (status != 0) {
+        pending_reply(p, status, (struct chunk_version){0}, NULL);
+        return;
+    }
+    p->may_hide_loss = false;
+    if (work_submit(p->cs->pool, &p->check) != 0) /* not from inside a step of the core */
+        pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
+}
+
+/* The store alone proves nothing: this copy may not be the one that counts. A read through the core
+ * says how long the chunk is. */
+static void ask_length(struct pending *p)
+{
+    struct msg_chunk_write m;
+    CHECK(decode_chunk_write(p->rpc->body, p->rpc->version, &m) == 0);
+    struct msg_chunk_read read = {
+        .id = m.id, .shard = m.shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
+    struct pending *own = pending_create(p->cs, NULL);
+    own->done = on_length;
+    own->arg = p;
+    submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
+}
+
 static void check_run(struct work *work)
 {
     work->status = pending_check(CONTAINER_OF(work, struct pending, check));
@@ -293,16 +341,21 @@ static void check_done(struct work *work)
     struct pending *p = CONTAINER_OF(work, struct pending, check);
     if (p->cs->closing)
         pending_drop(p);
+    else if (work->status == 0 && p->may_hide_loss)
+        ask_length(p);
     else
         checked(p, work->status);
 }
 
-static void write_start(struct pending *p)
+static void write_start(struct pending *p, const struct msg_chunk_write *m)
 {
+    p->may_hide_loss =
+        hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
     p->meets_loss = may_meet_loss(p);
     /* This write is among the pending bytes already. */
     p->lacks_room = p->cs->housekeeping.space.bytes_free <= p->cs->space_bytes_pending;
-    if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room) {
+    if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
+        !p->may_hide_loss) {
         checked(p, pending_check(p));
         return;
     }
@@ -339,7 +392,7 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
     }
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)
-        write_start(p);
+        write_start(p, &m.write);
     else
         submit(p, &e);
 }

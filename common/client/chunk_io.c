@@ -113,6 +113,9 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     int status = decode_chunk_read_r(reply->body, reply->version, &r);
     if (status != 0 || reply->payload_size > io->length)
         return -ERR_PROTOCOL;
+    if (r.chunk_length < io->known_length &&
+        r.chunk_length < io->offset + io->length - io->unwanted)
+        return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
     if (io->flags & CHUNK_READ_CRCS)
         return take_crcs(io, r.crcs);
     uint32_t bad_block = 0, first_block = io->offset / BLOCK_SIZE;
@@ -248,7 +251,8 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                            .offset = io->offset,
                                                            .length = io->length,
                                                            .flags = io->flags,
-                                                           .crcs = bytes_slice(&io->crcs)});
+                                                           .crcs = bytes_slice(&io->crcs),
+                                                           .known_length = io->known_length});
         return;
     case CHUNK_IO_READ:
         options->code = MSG_chunk_read;
@@ -277,6 +281,9 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
 {
     struct bytes body = {0};
     struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
+    const struct client_file *f = file_find(io->c, io->id.inode);
+    /* Anew for each try: more may have been acknowledged, and lost, since the last one. */
+    io->known_length = f ? file_chunk_length(f, io->id.index, io->id.generation) : 0;
     encode(io, shard, &body, &options);
     options.body = bytes_slice(&body);
     if (io->tries++ > 0)

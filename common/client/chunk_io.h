@@ -35,6 +35,7 @@ struct chunk_io {
     struct chunk_id id;
     uint8_t copies;
     uint32_t offset, length; /* READ: whole blocks */
+    uint32_t unwanted;       /* READ: bytes at the end of the last block that nobody will look at */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
     struct net_slice slices[NET_SLICES_MAX];
     unsigned slice_count; /* WRITE: the bytes; references are the caller's until the end */
@@ -47,8 +48,9 @@ struct chunk_io {
     bool reserved;          /* with CHUNK_WRITE_RESERVE: surely on all servers of the chunk */
     uint32_t blocks;        /* and how many blocks of the chunk have data since; not of a sync */
     /* READ, at the end: verified bytes [0, data_size) of `data`, the caller's reference now; less
-     * than asked = the rest reads as zeros. NULL when there are none. With CHUNK_READ_CRCS the
-     * stored CRC of each block in their place, a little-endian u32. */
+     * than asked = the rest was never written (a copy that has lost it is -ERR_LOST_CHUNK). NULL
+     * when there are none. With CHUNK_READ_CRCS the stored CRC of each block in their place, a
+     * little-endian u32. */
     struct buf *data;
     uint32_t data_size;
 
@@ -62,6 +64,7 @@ struct chunk_io {
     uint64_t table_version; /* that the present try is made with */
     uint64_t forgot_epoch;  /* of the chain in that table */
     uint32_t target;        /* asked now */
+    uint32_t known_length;  /* file_chunk_length when it was */
     struct table_wait *wait;
     int last_status;
     unsigned tries;

@@ -11,22 +11,59 @@
 
 enum { PAGE_SLOTS = 65536, INDEX_END = 1 << 20 /* CLIENT_FILE_SIZE_MAX / CHUNK_SIZE */ };
 
-/* A slot in the map's pointer: generation + 1, and a mark while the metadata does not know it. */
-#define SLOT_MADE ((uintptr_t)1 << 40)
+/* A slot in the map's pointer: the generation, the length, a mark while the metadata does not know
+ * it, and a bit by which it is never NULL. */
+enum { LENGTH_SHIFT = 32, LENGTH_MASK = 2 * CHUNK_SIZE - 1 };
+#define SLOT_MADE  ((uintptr_t)1 << 60)
+#define SLOT_THERE ((uintptr_t)1 << 61)
 
-static void *slot_pack(uint32_t generation, uintptr_t made)
+static void *slot_pack(uint32_t generation, uint32_t length, uintptr_t made)
 {
-    return (void *)(((uintptr_t)generation + 1) | made);
+    return (void *)(generation | (uintptr_t)length << LENGTH_SHIFT | made | SLOT_THERE);
+}
+
+static uint32_t slot_generation(const void *slot)
+{
+    return (uint32_t)(uintptr_t)slot;
+}
+
+static uint32_t slot_length(const void *slot)
+{
+    return (uint32_t)((uintptr_t)slot >> LENGTH_SHIFT) & LENGTH_MASK;
+}
+
+static void *slot_with_length(const void *slot, uint32_t length)
+{
+    return slot_pack(slot_generation(slot), length, (uintptr_t)slot & SLOT_MADE);
+}
+
+/* No effect on a hole, or on a chunk of another generation. */
+static void raise_length(struct map *map, uint32_t index, uint32_t generation, uint32_t length)
+{
+    const void *slot = map_get(map, index);
+    if (slot && slot_generation(slot) == generation && slot_length(slot) < length)
+        map_put(map, index, slot_with_length(slot, length));
 }
 
 bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation)
 {
     CHECK(f->chunks_loaded);
-    uintptr_t slot = (uintptr_t)map_get(&f->chunks, index);
-    if (slot == 0)
+    const void *slot = map_get(&f->chunks, index);
+    if (!slot)
         return false;
-    *ret_generation = (uint32_t)((slot & (SLOT_MADE - 1)) - 1);
+    *ret_generation = slot_generation(slot);
     return true;
+}
+
+uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t generation)
+{
+    const void *slot = map_get(&f->chunks, index);
+    return slot && slot_generation(slot) == generation ? slot_length(slot) : 0;
+}
+
+void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end)
+{
+    raise_length(&f->chunks, index, generation, end);
 }
 
 bool file_map_is_old(const struct client_file *f)
@@ -43,7 +80,7 @@ bool file_chunk_was_cut(const struct client_file *f, uint32_t index)
 void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation)
 {
     CHECK(index < INDEX_END);
-    map_put(&f->chunks, index, slot_pack(generation, SLOT_MADE));
+    map_put(&f->chunks, index, slot_pack(generation, 0, SLOT_MADE));
 }
 
 void file_chunk_unmade(struct client_file *f, uint32_t index)
@@ -52,12 +89,16 @@ void file_chunk_unmade(struct client_file *f, uint32_t index)
         map_remove(&f->chunks, index);
 }
 
-void file_chunks_cut(struct client_file *f, uint32_t first_index)
+void file_chunks_cut(struct client_file *f, uint64_t size)
 {
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;)
-        if (e->key >= first_index)
+    for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;) {
+        uint64_t start = e->key * CHUNK_SIZE;
+        if (start >= size)
             map_remove(&f->chunks, e->key);
+        else if (start + slot_length(e->value) > size)
+            e->value = slot_with_length(e->value, (uint32_t)(size - start));
+    }
 }
 
 /* `take_map` becomes the file's map, together with the slots made here. The attributes are those of
@@ -68,6 +109,9 @@ static void replace(struct client_file *f, struct map *take_map, const struct wi
     for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;)
         if (((uintptr_t)e->value & SLOT_MADE) != 0 && !map_get(take_map, e->key))
             map_put(take_map, e->key, e->value);
+        else if (f->dirty) /* the leader has not heard of all writes */
+            raise_length(take_map, (uint32_t)e->key, slot_generation(e->value),
+                         slot_length(e->value));
     map_release(&f->chunks);
     f->chunks = *take_map;
     f->chunks_version = as_of->data_version;
@@ -82,9 +126,10 @@ static int add_slots(struct map *map, const struct wire_list *slots, uint32_t *r
     struct slice cursor = slots->raw;
     struct rec_chunk_slot slot;
     for (unsigned i = 0; i < slots->count; i++) {
-        if (!rec_chunk_slot_next(&cursor, &slot) || slot.index >= INDEX_END)
+        if (!rec_chunk_slot_next(&cursor, &slot) || slot.index >= INDEX_END ||
+            slot.length > CHUNK_SIZE)
             return -ERR_PROTOCOL;
-        map_put(map, slot.index, slot_pack(slot.generation, 0));
+        map_put(map, slot.index, slot_pack(slot.generation, slot.length, 0));
         *ret_next = slot.index + 1;
     }
     return 0;
@@ -114,7 +159,7 @@ struct kept_chunks {
     uint8_t copies;
     uint32_t generation, count; /* and the rest of the map */
     struct {
-        uint32_t index, generation;
+        uint32_t index, generation, length;
     } slots[];
 };
 
@@ -136,7 +181,8 @@ struct kept_chunks *chunk_map_keep(const struct client_file *f)
             return NULL;
         }
         k->slots[k->count].index = (uint32_t)e->key;
-        k->slots[k->count].generation = (uint32_t)((uintptr_t)e->value - 1);
+        k->slots[k->count].generation = slot_generation(e->value);
+        k->slots[k->count].length = slot_length(e->value);
     }
     return k;
 }
@@ -151,7 +197,8 @@ bool chunk_map_restore(struct client_file *f, const struct kept_chunks *kept,
         return false;
     map_init(&map, prng_next(&f->c->prng));
     for (unsigned i = 0; i < kept->count; i++)
-        map_put(&map, kept->slots[i].index, slot_pack(kept->slots[i].generation, 0));
+        map_put(&map, kept->slots[i].index,
+                slot_pack(kept->slots[i].generation, kept->slots[i].length, 0));
     as_of.chunk_generation = kept->generation;
     replace(f, &map, &as_of);
     return true;
@@ -287,7 +334,8 @@ static void slots_are_known(struct client_file *f, struct slice slots)
         uint32_t generation;
         if (f->chunks_loaded && file_chunk(f, slot.index, &generation) &&
             generation == slot.generation)
-            map_put(&f->chunks, slot.index, slot_pack(slot.generation, 0));
+            map_put(&f->chunks, slot.index,
+                    slot_pack(generation, file_chunk_length(f, slot.index, generation), 0));
     }
 }
 
@@ -331,8 +379,11 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     unsigned named = 0, touched = count;
     CHECK(records);
     for (unsigned i = 0; i < count; i++)
-        records[slots[i].is_touched ? --touched : named++] = (struct rec_chunk_slot){
-            .index = slots[i].index, .generation = slots[i].generation, .blocks = slots[i].blocks};
+        records[slots[i].is_touched ? --touched : named++] =
+            (struct rec_chunk_slot){.index = slots[i].index,
+                                    .generation = slots[i].generation,
+                                    .blocks = slots[i].blocks,
+                                    .length = slots[i].length};
     struct meta_op *op = meta_op_new(f->c, finish_commit, arg,
                                      slice_of(slots, count * sizeof *slots), slice_of(NULL, 0));
     op->fn.done = done;

@@ -388,8 +388,8 @@ enum client_seek { CLIENT_SEEK_DATA, CLIENT_SEEK_HOLE };
 typedef void client_seek_fn(void *arg, int status, uint64_t offset);
 /* As lseek(2): where the next data or the next hole begins, from `offset` on; the end of the file
  * counts as a hole. -ERR_NO_ADDRESS (ENXIO) at or behind the end, or when only a hole follows.
- * Holes are told by blocks of 4 KiB. What was written and not flushed is data, and so is what is
- * lost. */
+ * Holes are told by blocks of 4 KiB. What was written and not flushed is data. What is lost is data
+ * or an error, never a hole. */
 void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
                  client_seek_fn *done, void *arg);
 

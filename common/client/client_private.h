@@ -231,8 +231,8 @@ struct client_file {
     uint32_t chunks_generation; /* attr.chunk_generation when the map was loaded */
     uint32_t dirty_generation;  /* of the map that the oldest uncommitted write was made with: what
                                    commits say */
-    struct map chunks;    /* index -> (void *)(generation + 1): slots the metadata knows, and those
-                             that the data path created and has not committed yet */
+    struct map chunks;    /* index -> generation and length (chunk_map.c): slots the metadata knows,
+                             and those    that the data path created and has not committed yet */
     int error;            /* the last write-back error, sticky (D11, D28) */
     uint64_t error_count; /* raised with each error: a handle that saw fewer has one to report */
 
@@ -283,6 +283,11 @@ void file_overlay(struct client *c, struct wire_attr *attr);
 /* The slot of a chunk. True and its generation when it exists (committed, or made here); false = a
  * hole: it reads as zeros without asking anyone (D8). Only when chunks_loaded. */
 bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation);
+/* How long each copy of that chunk must be: the end of the last acknowledged write, committed or of
+ * this client. 0 for a chunk that the map does not have. */
+uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t generation);
+/* A write up to `end` of the chunk was acknowledged. */
+void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
 /* A client that takes no turns can hear of a change before it knows its chunks. */
 bool file_map_is_old(const struct client_file *f);
 /* It exists, and a truncate may have left bytes in it behind the file's end. A chunk of the file's
@@ -294,8 +299,8 @@ void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation)
 /* A chunk that was made here is none of the file's: its generation is too old. No effect on one
  * that the metadata knows. */
 void file_chunk_unmade(struct client_file *f, uint32_t index);
-/* Forgets the slots from `first_index` on: an own truncate. */
-void file_chunks_cut(struct client_file *f, uint32_t first_index);
+/* Forgets the slots and lengths behind `size`: an own truncate. */
+void file_chunks_cut(struct client_file *f, uint64_t size);
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
                                          uint32_t flags);
 /* 0 when it was opened for one of these; -ERR_BAD_HANDLE, or -ERR_IO when it is lost. */
@@ -330,6 +335,7 @@ void file_invalidate(struct client_file *f);
 struct client_slot {
     uint32_t index, generation;
     uint32_t blocks; /* that have data */
+    uint32_t length; /* file_chunk_length */
     bool is_touched; /* nothing else is told of it */
 };
 /* When a call that begins now ends at the latest (of loop_now_ms). Its stages inherit that: each of

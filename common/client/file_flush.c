@@ -80,8 +80,9 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
         bool is_named = state->made && (wanted & SLOTS_MADE);
         if (!is_named && !(state->blocks_new && (wanted & SLOTS_TOUCHED)))
             continue;
+        uint32_t length = file_chunk_length(fd->f, state->index, state->generation);
         slots[count++] =
-            (struct client_slot){state->index, state->generation, state->blocks, !is_named};
+            (struct client_slot){state->index, state->generation, state->blocks, length, !is_named};
         state->blocks_new = false;
     }
     *ret_count = count;
@@ -130,6 +131,9 @@ static void on_committed(void *arg, int status)
         if (status == 0 && state->generation == flush->slots[i].generation)
             state->made = false;
         else if (status != 0 && status != -ERR_STALE_HANDLE)
+            state->blocks_new = true;
+        /* The leader takes no length beyond the size. */
+        if ((uint64_t)state->index * CHUNK_SIZE + flush->slots[i].length > flush->f->attr.size)
             state->blocks_new = true;
     }
     if (!is_late(status))

@@ -278,7 +278,9 @@ static void begin(struct read *r)
     r->status = 0;
     r->is_map_old = false;
     r->pending = 1;
-    if (r->end > r->offset)
+    if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
+        read_ahead_drop(fd, r->offset, r->end);
+    else if (r->end > r->offset)
         (void)read_ahead_note(fd, r->offset, r->end, &until);
     while (at < r->end) {
         struct stretch stretch;

@@ -30,7 +30,7 @@ static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *rep
         return;
     }
     if (op->file && (op->flags & SETATTR_SIZE) != 0)
-        file_chunks_cut(op->file, (uint32_t)((entry.attr.size + CHUNK_SIZE - 1) / CHUNK_SIZE));
+        file_chunks_cut(op->file, entry.attr.size);
     meta_answer_attr(op, &entry.attr);
 }
 

@@ -110,10 +110,16 @@ static struct fetch *find(struct file_data *fd, uint64_t offset, uint32_t genera
     return NULL;
 }
 
-static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t stop, bool keep,
+static uint64_t block_up(uint64_t at)
+{
+    return (at + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+}
+
+static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, bool keep,
                            uint32_t generation, uint64_t deadline_ms)
 {
     struct client_file *f = fd->f;
+    uint64_t stop = block_up(end);
     struct fetch *fetch = calloc(1, sizeof *fetch);
     CHECK(fetch);
     fetch->fd = fd;
@@ -138,16 +144,12 @@ static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t stop,
         .copies = f->chunks_copies,
         .offset = (uint32_t)(offset % CHUNK_SIZE),
         .length = fetch->size,
+        .unwanted = (uint32_t)(stop - end),
         .deadline_ms = deadline_ms,
         .done = on_fetched,
     };
     chunk_io_start(&fetch->io);
     return fetch;
-}
-
-static uint64_t block_up(uint64_t at)
-{
-    return (at + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
 static uint64_t window_end(uint64_t at)
@@ -163,7 +165,7 @@ struct fetch *read_ahead_fetch(struct file_data *fd, uint64_t offset, uint64_t e
     if (!fetch) {
         bool keep = generous_end > end;
         uint64_t from = offset / BLOCK_SIZE * BLOCK_SIZE;
-        uint64_t wanted = block_up(keep ? generous_end : end);
+        uint64_t wanted = keep ? block_up(generous_end) : end;
         fetch = start(fd, from, wanted < stop ? wanted : stop, keep, generation, deadline_ms);
     }
     fetch->readers++;

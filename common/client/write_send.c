@@ -146,11 +146,12 @@ static void written(struct write_request *r)
     state->blocks = r->io.blocks;
     state->blocks_new = true;
     state->generation = r->io.id.generation;
-    if ((r->io.flags & CHUNK_WRITE_CREATE) == 0)
-        return;
-    state->made = true;
-    if (!file_chunk(fd->f, r->io.id.index, &generation))
-        file_chunk_made(fd->f, r->io.id.index, r->io.id.generation);
+    if (r->io.flags & CHUNK_WRITE_CREATE) {
+        state->made = true;
+        if (!file_chunk(fd->f, r->io.id.index, &generation))
+            file_chunk_made(fd->f, r->io.id.index, r->io.id.generation);
+    }
+    file_chunk_written(fd->f, r->io.id.index, r->io.id.generation, r->io.offset + r->io.length);
 }
 
 static uint64_t file_offset(const struct write_request *r)
@@ -164,7 +165,12 @@ static void request_end(struct write_request *r, int status)
     struct file_data *fd = w->fd;
     struct client_file *f = file_hold(fd->f);
     struct client_data *data = f->c->data;
-    uint64_t offset = file_offset(r);
+    uint64_t offset = file_offset(r), lost_from = offset;
+    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    if (state->made && (status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE)) {
+        chunk_state_unmake(fd, state); /* the next write makes it anew */
+        lost_from -= r->io.offset;     /* or its earlier bytes would be a hole */
+    }
     if (status == 0) {
         written(r);
     } else {
@@ -172,8 +178,8 @@ static void request_end(struct write_request *r, int status)
             file_tell_dropped(f, status);
         file_fail(f, status);
         file_invalidate(f); /* pages above us show what is lost */
-        if (offset < fd->fail_floor)
-            fd->fail_floor = offset;
+        if (lost_from < fd->fail_floor)
+            fd->fail_floor = lost_from;
     }
     read_ahead_drop(fd, offset, offset + r->io.length);
     free_request(r);
@@ -187,10 +193,7 @@ static void request_end(struct write_request *r, int status)
 static void on_written(struct chunk_io *io, int status)
 {
     struct write_request *r = CONTAINER_OF(io, struct write_request, io);
-    struct chunk_state *state = chunk_state_get(r->window->fd, io->id.index);
     account(r, false);
-    if (status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE)
-        chunk_state_unmake(r->window->fd, state); /* the next write makes it anew */
     request_end(r, status);
 }
 

@@ -3,11 +3,17 @@
 
 #include "common/base/banned.h"
 
-enum { CHUNK_PREFIX = 9, SLOT_FULL_SIZE = 4, SLOT_SIZE = 6 };
+enum { CHUNK_PREFIX = 9, SLOT_FULL_SIZE = 4, SLOT_SIZE = 10 };
 
 uint64_t blocks_of(uint64_t size)
 {
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE;
+}
+
+uint32_t chunk_part(const struct inode *i, uint32_t index)
+{
+    uint64_t start = (uint64_t)index * CHUNK_SIZE, rest = i->size > start ? i->size - start : 0;
+    return rest < CHUNK_SIZE ? (uint32_t)rest : CHUNK_SIZE;
 }
 
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret)
@@ -16,6 +22,7 @@ int slot_unpack(struct slice value, struct rec_chunk_slot *ret)
         return -ERR_CORRUPT;
     ret->generation = load_u32(value.data);
     ret->blocks = value.size == SLOT_SIZE ? load_u16(value.data + 4) : CHUNK_BLOCK_COUNT;
+    ret->length = value.size == SLOT_SIZE ? load_u32(value.data + 6) : CHUNK_SIZE;
     return 0;
 }
 
@@ -24,15 +31,19 @@ void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot)
     uint8_t value[SLOT_SIZE];
     store_u32(value, slot->generation);
     store_u16(value + 4, (uint16_t)slot->blocks);
-    size_t size = slot->blocks < CHUNK_BLOCK_COUNT ? SLOT_SIZE : SLOT_FULL_SIZE;
+    store_u32(value + 6, slot->length);
+    bool is_full = slot->blocks >= CHUNK_BLOCK_COUNT && slot->length == CHUNK_SIZE;
+    size_t size = is_full ? SLOT_FULL_SIZE : SLOT_SIZE;
     row_put(fs, key_of_chunk(inode, slot->index), slice_of(value, size));
 }
 
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
 {
     struct slice value;
-    struct rec_chunk_slot slot = {
-        .index = index, .generation = i->first_generation, .blocks = i->first_blocks};
+    struct rec_chunk_slot slot = {.index = index,
+                                  .generation = i->first_generation,
+                                  .blocks = i->first_blocks,
+                                  .length = i->first_length};
     int status = i->first_generation ? 0 : -ERR_NO_ENTRY;
     if (index != 0)
         status = row_get(v, key_of_chunk(i->number, index), &value);
@@ -51,6 +62,7 @@ static void chunk_put(struct op *o, struct inode *i, const struct rec_chunk_slot
     }
     i->first_generation = slot->generation;
     i->first_blocks = slot->blocks;
+    i->first_length = slot->length;
 }
 
 void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot, bool may_add)
@@ -63,7 +75,11 @@ void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot
         return;
     now = *slot;
     now.blocks = slot->blocks < CHUNK_BLOCK_COUNT ? slot->blocks : CHUNK_BLOCK_COUNT;
-    if (!is_new && now.blocks == old.blocks)
+    /* Only a truncate lowers it. What lies behind the file's end is not kept by a move. */
+    uint32_t part = chunk_part(i, slot->index);
+    now.length = slot->length > old.length ? slot->length : old.length;
+    now.length = now.length < part ? now.length : part;
+    if (!is_new && now.blocks == old.blocks && now.length == old.length)
         return;
     i->chunk_total += is_new;
     i->blocks += now.blocks;
@@ -91,7 +107,7 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
     if (first == 0 && i->first_generation) {
         garbage_add(o, i, i->copies, 0, i->first_generation);
         i->blocks -= i->first_blocks;
-        i->first_generation = i->first_blocks = 0;
+        i->first_generation = i->first_blocks = i->first_length = 0;
         i->chunk_total--;
     }
     struct slice key, value;
@@ -157,7 +173,8 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     *ret_end = true;
     if (first == 0 && i->first_generation && count_max > 0) {
         put_rec_chunk_slot(list, &(struct rec_chunk_slot){.generation = i->first_generation,
-                                                          .blocks = i->first_blocks});
+                                                          .blocks = i->first_blocks,
+                                                          .length = i->first_length});
         count++;
     }
     struct slice key, value;
@@ -220,9 +237,8 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     i->size = size;
     struct rec_chunk_slot last;
     uint32_t left = (uint32_t)blocks_of(size % CHUNK_SIZE);
-    if (is_cut && left > 0 && chunk_get(o->view, i, (uint32_t)(size / CHUNK_SIZE), &last) == 0 &&
-        last.blocks > left) {
-        last.blocks = left;
+    if (is_cut && left > 0 && chunk_get(o->view, i, (uint32_t)(size / CHUNK_SIZE), &last) == 0) {
+        last.blocks = last.blocks < left ? last.blocks : left;
         chunk_told(o, i, &last, false);
     }
 }

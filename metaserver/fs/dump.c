@@ -95,7 +95,8 @@ static int add_chunk(struct slice key, struct slice value, struct fs_dump_rows *
     struct rec_dump_chunk r = {.inode = key_u64(key, 1),
                                .index = (uint32_t)key_u64(key, 5),
                                .generation = slot.generation,
-                               .blocks = slot.blocks};
+                               .blocks = slot.blocks,
+                               .length = slot.length};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
@@ -134,7 +135,8 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .chunk_total = i.chunk_total,
                                .first_generation = i.first_generation,
                                .blocks = i.blocks,
-                               .first_blocks = i.first_blocks};
+                               .first_blocks = i.first_blocks,
+                               .first_length = i.first_length};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;

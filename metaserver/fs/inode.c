@@ -12,7 +12,7 @@ enum {
     CHUNKS_AHEAD = 8,   /* until so many of its chunks have room */
     FILE_TAIL_SIZE = 12,
     MOVED_SIZE = 4,   /* behind the tail of a file that was moved, */
-    SPARSE_SIZE = 10, /* and then of one with holes */
+    SPARSE_SIZE = 14, /* and then of one with holes */
     INODE_SIZE_MAX = INODE_FIXED_SIZE + FILE_TAIL_SIZE + MOVED_SIZE + SPARSE_SIZE,
 };
 
@@ -75,10 +75,12 @@ static bool unpack_file(struct inode *i, struct slice tail)
     i->first_generation = load_u32(p + 8);
     i->moved_generation = was_moved ? load_u32(p + 12) : 0;
     i->blocks = solid_blocks(i, &i->first_blocks);
+    i->first_length = chunk_part(i, 0);
     if (is_sparse) {
         p = tail.data + tail.size - SPARSE_SIZE;
         i->blocks = load_u64(p);
         i->first_blocks = load_u16(p + 8);
+        i->first_length = load_u32(p + 10);
     }
     return true;
 }
@@ -94,9 +96,11 @@ static size_t pack_file(const struct inode *i, uint8_t *tail)
         store_u32(tail + size, i->moved_generation);
         size += MOVED_SIZE;
     }
-    if (i->blocks != solid_blocks(i, &first) || i->first_blocks != first) {
+    if (i->blocks != solid_blocks(i, &first) || i->first_blocks != first ||
+        i->first_length != chunk_part(i, 0)) {
         store_u64(tail + size, i->blocks);
         store_u16(tail + size + 8, (uint16_t)i->first_blocks);
+        store_u32(tail + size + 10, i->first_length);
         size += SPARSE_SIZE;
     }
     return size;

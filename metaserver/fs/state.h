@@ -35,7 +35,7 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
 
-enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 7, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
+enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 8, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
 
 struct fs_hash {
     uint64_t index, hash;
@@ -174,6 +174,7 @@ struct inode {
     uint32_t chunk_generation, chunk_total; /* files */
     uint32_t first_generation;              /* of chunk 0; 0 = a hole */
     uint32_t first_blocks;                  /* of chunk 0 that have data */
+    uint32_t first_length;                  /* of chunk 0, as in rec_chunk_slot */
     uint64_t blocks;                        /* the same of all chunks */
     uint32_t moved_generation; /* chunk_generation when it last got other copies; 0 = never */
     /* Of the chunks that a job has begun to make; 0 = none, or something was written since
@@ -235,6 +236,8 @@ int op_run(struct op *o, uint16_t code, struct slice body);
 /* -ERR_NO_ENTRY: a hole. */
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret);
 /* A row K; not of chunk 0. */
+/* Bytes of that chunk that lie before the end of the file. */
+uint32_t chunk_part(const struct inode *i, uint32_t index);
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the index */
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
 /* What a writer tells: a new chunk, if `may_add`, and how many of its blocks have data. A chunk of

@@ -35,6 +35,37 @@ static bool read_equals(unsigned server, const struct chunk_id *id, uint32_t sha
     return equal;
 }
 
+static int write_knowing(const struct chunk_id *id, uint32_t offset, uint32_t known_length)
+{
+    struct answer a;
+    struct bytes body = {0};
+    uint32_t crc = chunk_block_crc(id, offset / BLOCK_SIZE, data);
+    encode_chunk_write(&body, &(struct msg_chunk_write){.id = *id,
+                                                        .shard = shardref(0),
+                                                        .session = 77,
+                                                        .op = UINT32_MAX - offset,
+                                                        .offset = offset,
+                                                        .length = BLOCK_SIZE,
+                                                        .crcs = slice_of(&crc, sizeof crc),
+                                                        .known_length = known_length});
+    client_call(member_at(0, 0), MSG_chunk_write, &body, data, BLOCK_SIZE, &a);
+    bytes_release(&body);
+    return a.status;
+}
+
+/* D8: the writer knows of more bytes than the chunk has. It may write them anew, not behind them.
+ */
+static void write_hides_no_loss(void)
+{
+    struct chunk_id id = {10, 0, 1};
+    cluster_start(2, 2);
+    CU_ASSERT_EQUAL(client_write(member_at(0, 0), &id, 0, 0, data, BLOCK_SIZE, CHUNK_WRITE_CREATE),
+                    0);
+    CU_ASSERT_EQUAL(write_knowing(&id, 2 * BLOCK_SIZE, 2 * BLOCK_SIZE), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(write_knowing(&id, BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
+    CU_ASSERT_EQUAL(write_knowing(&id, 9 * BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
+}
+
 /* A write at the head is on all members when it is answered, with the CRCs the client made; sizes
  * that are not whole blocks too. Reads behind the end are short; absent chunks are no zeros (D8).
  */
@@ -373,6 +404,7 @@ static void garbage_is_refused(void)
 
 #define TESTS(T)                   \
     T(write_reaches_all)           \
+    T(write_hides_no_loss)         \
     T(damaged_write_is_refused)    \
     T(damaged_copy_is_refused)     \
     T(killed_server_is_resynced)   \

@@ -105,6 +105,24 @@ static void copied_to_every_server(void)
     expect_copies(SIZE - 1000);
 }
 
+/* D8: a copy that has lost its end is not filled up with zeros, and one that ends in a hole does
+ * not become shorter. */
+static void length_is_copied(void)
+{
+    begin();
+    give(5, &old_id, SIZE + MIB);
+    CU_ASSERT_EQUAL(ended(), 0);
+    expect_copies(SIZE);
+}
+
+static void hole_at_the_end_is_copied(void)
+{
+    begin();
+    give(5, &old_id, HOLE_END - 1000);
+    CU_ASSERT_EQUAL(ended(), 0);
+    expect_copies(HOLE_END - 1000);
+}
+
 /* D8: one of which nothing belongs to the file exists all the same. */
 static void empty_chunks_exist(void)
 {
@@ -281,6 +299,8 @@ static void rate_is_kept(void)
 }
 
 CU_TestInfo copy_task_tests[] = {{"copied_to_every_server", copied_to_every_server},
+                                 {"length_is_copied", length_is_copied},
+                                 {"hole_at_the_end_is_copied", hole_at_the_end_is_copied},
                                  {"empty_chunks_exist", empty_chunks_exist},
                                  {"reservations_are_copied", reservations_are_copied},
                                  {"old_answers_copy_nothing", old_answers_copy_nothing},

@@ -76,6 +76,7 @@ void fake_cluster_write(struct fake_cluster *k, uint64_t inode, uint64_t offset,
     c->length = at + size > c->length ? at + size : c->length;
     attr->size = offset + size > attr->size ? offset + size : attr->size;
     slot->blocks = data_blocks(k, &id);
+    slot->length = c->length;
     fake_cluster_count_blocks(k, inode);
     attr->version = attr->data_version = ++k->index;
 }
@@ -234,7 +235,7 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
         return;
     k->writes++;
     struct fake_chunk *c = find(k, &m.id, m.shard.copies, (m.flags & CHUNK_WRITE_CREATE) != 0);
-    if (!c) {
+    if (!c || (m.length > 0 && c->length < m.known_length && c->length < m.offset)) {
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);
         return;
     }

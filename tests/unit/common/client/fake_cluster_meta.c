@@ -93,6 +93,11 @@ static void set_size(struct fake_cluster *k, uint64_t inode, uint64_t size)
             k->slots[inode][kept++] = k->slots[inode][i];
     k->slot_count[inode] = kept;
     attr->size = size;
+    for (unsigned i = 0; i < kept; i++) {
+        struct rec_chunk_slot *slot = &k->slots[inode][i];
+        if ((uint64_t)slot->index * CHUNK_SIZE + slot->length > size)
+            slot->length = (uint32_t)(size % CHUNK_SIZE);
+    }
     fake_cluster_count_blocks(k, inode);
     changed(k, inode);
 }
@@ -148,7 +153,7 @@ static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
     while (rec_chunk_slot_next(&cursor, &slot)) {
         struct rec_chunk_slot *known = slot_at(k, r->inode, slot.index);
         if (known && known->generation == slot.generation)
-            known->blocks = slot.blocks;
+            *known = slot;
     }
     fake_cluster_count_blocks(k, r->inode);
     if (r->size_min > attr->size)

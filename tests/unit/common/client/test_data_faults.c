@@ -312,9 +312,64 @@ static void sync_after_a_power_cut(void)
     client_release(df.handle);
 }
 
+static void on_seek(void *arg, int status, uint64_t offset)
+{
+    (void)offset;
+    data_on_done(arg, status);
+}
+
+/* All copies of the file's chunks end there, as after a power cut. */
+static void lose_end(uint32_t length)
+{
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        if (df.cluster->chunks[i].id.inode == 2 && df.cluster->chunks[i].length > length)
+            df.cluster->chunks[i].length = length;
+}
+
+/* D8: what was committed and is not there is an error, until a truncate takes it away. */
+static void lost_end_is_an_error(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_truncate(1 << 20), 0);
+    client_release(df.handle);
+    lose_end(5000);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 8192), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(data_read(4096, 904), 0); /* a stream, which reads ahead */
+    CU_ASSERT_EQUAL(data_read(4096, 905), -ERR_LOST_CHUNK);
+    data_begin();
+    client_seek(df.handle, 0, CLIENT_SEEK_HOLE, on_seek, NULL);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_truncate(5000), 0);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 8292), 0);
+    CU_ASSERT(data_is_pattern(0, 5000, 1) && data_is_zero(5000, 3192));
+    client_release(df.handle);
+}
+
+/* D8: the same of a new chunk that the leader has not heard of. The file ends before it. */
+static void lost_end_of_a_new_chunk(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0);
+    while (df.handle->file->data->piece_count != 0)
+        data_sleep_ms(1);
+    lose_end(0);
+    CU_ASSERT_EQUAL(data_write(WINDOW_SIZE, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                    \
     T(bad_block_is_read_elsewhere)  \
     T(lost_chunk_is_an_error)       \
+    T(lost_end_is_an_error)         \
+    T(lost_end_of_a_new_chunk)      \
     T(full_store_is_told_once)      \
     T(write_follows_the_new_head)   \
     T(write_leaves_a_dead_head)     \

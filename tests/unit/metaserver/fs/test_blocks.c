@@ -1,6 +1,7 @@
 /* The space of files: how many of their blocks have data, and where they begin while a disk is
  * full. */
 #include "common/ring/ring.h"
+#include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
 #define ROOT caller_of(&m, 0, 0)
@@ -52,6 +53,38 @@ static void writers_tell(void)
     struct rec_chunk_slot unknown = {.index = 5, .generation = generation, .blocks = 100};
     CU_ASSERT_EQUAL(tell(f, 0, false, unknown), 0);
     CU_ASSERT_EQUAL(blocks_of_file(f), 8);
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+static uint32_t length_of(uint64_t inode, uint32_t index)
+{
+    struct inode i;
+    struct rec_chunk_slot slot = {0};
+    CU_ASSERT_EQUAL_FATAL(inode_get(m.view, inode, &i), 0);
+    CU_ASSERT_EQUAL(chunk_get(m.view, &i, index, &slot), 0);
+    return slot.length;
+}
+
+/* D8: commits raise the length of a chunk, within the size. Only a truncate lowers it. */
+static void lengths_are_kept(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    for (uint32_t index = 0; index < 2; index++) {
+        uint64_t f = machine_make(&m, ROOT, ROOT_INODE, index ? "g" : "f", S_IFREG | 0644);
+        uint64_t start = (uint64_t)index * CHUNK_SIZE;
+        struct rec_chunk_slot slot = {.index = index, .generation = 1, .blocks = 2, .length = 6000};
+        CU_ASSERT_EQUAL(tell(f, start + 5000, true, slot), 0);
+        CU_ASSERT_EQUAL(length_of(f, index), 5000);
+        CU_ASSERT_EQUAL(tell(f, start + 7000, false, slot), 0);
+        slot.length = 10;
+        CU_ASSERT_EQUAL(tell(f, 0, false, slot), 0);
+        CU_ASSERT_EQUAL(length_of(f, index), 6000);
+        CU_ASSERT_EQUAL(cut(f, start + 5500), 0);
+        CU_ASSERT_EQUAL(cut(f, start + 8000), 0);
+        CU_ASSERT_EQUAL(length_of(f, index), 5500);
+    }
     machine_check(&m);
     machine_stop(&m);
 }
@@ -134,6 +167,7 @@ static void files_begin_where_there_is_room(void)
 }
 
 CU_TestInfo block_tests[] = {{"writers_tell", writers_tell},
+                             {"lengths_are_kept", lengths_are_kept},
                              {"cuts_count", cuts_count},
                              {"files_begin_where_there_is_room", files_begin_where_there_is_room},
                              CU_TEST_INFO_NULL};
