@@ -269,6 +269,14 @@ static void log_offline(const struct metaserver *m, uint32_t target)
         log_warn("target.offline", "target=%u: no heartbeat within its lease", target);
 }
 
+static void log_weight(const struct metaserver *m, const struct rec_target_weight *w)
+{
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), w->target);
+    log_info("target.weight", "target=%u name=%s weight=%u %s%s", w->target, t ? t->name : "?",
+             w->weight, w->rebalance ? "its load shall change" : "its load fits",
+             w->full ? "; full: new files begin elsewhere" : "");
+}
+
 static void put_aside(struct metaserver *m, const struct plan *plan, struct bytes *body)
 {
     struct rec_target_ref list[TARGET_COUNT_MAX];
@@ -315,10 +323,7 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
         struct msg_target_weights weights = {
             .targets = {.count = plan->weight_count, .items = plan->weights}};
         for (unsigned i = 0; i < plan->weight_count; i++)
-            log_info("target.weight", "target=%u weight=%u %s%s", plan->weights[i].target,
-                     plan->weights[i].weight,
-                     plan->weights[i].rebalance ? "its load shall change" : "its load fits",
-                     plan->weights[i].full ? "; full: new files begin elsewhere" : "");
+            log_weight(m, &plan->weights[i]);
         encode_target_weights(&body, &weights);
         command(m, MSG_target_weights, &body);
     }

@@ -76,7 +76,7 @@ P
 rm "$M/again"
 check "small files" write_files old a
 fallocate -l "$(($(df -B1 --output=avail "${folder}1" | tail -1) - (1 << 20)))" "${folder}1/somebody-elses"
-marked() { grep -h 'target.weight target=1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files begin elsewhere'; }
+marked() { grep -h 'target.weight .* name=c1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files begin elsewhere'; }
 check "one disk is full, which the leader notices" wait_for 30 marked
 check "what is there is written over" write_files old b
 check "new files begin elsewhere" write_files new c
