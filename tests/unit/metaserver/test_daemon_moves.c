@@ -329,6 +329,7 @@ static void restored_is_tried_again(void)
     uint64_t busy = make_file("busy"), restored = make_file("restored");
     uint32_t all = give_up(restored, busy), single = 0;
     uint8_t reason;
+    stay_alive();
     lost_file = 0;
     CU_ASSERT_EQUAL(open_as(&one, restored, OPEN_WRITE), 0);
     CU_ASSERT_EQUAL(empty(restored), 0);
@@ -348,6 +349,7 @@ static void each_job_tries_for_itself(void)
     uint64_t busy = make_file("busy2"), back = make_file("back");
     uint32_t all = give_up(back, busy), single = 0;
     uint8_t reason;
+    stay_alive();
     CU_ASSERT_EQUAL(set_job(all, JOB_PAUSE), 0);
     lost_file = 0;
     CU_ASSERT_EQUAL(start_job(back, 2, false, &single), 0);
@@ -364,6 +366,7 @@ static void pause_and_cancel(void)
     uint64_t file = make_file("paused");
     uint32_t job = 0, other = 0;
     uint8_t reason;
+    stay_alive();
     is_idle = true;
     CU_ASSERT_EQUAL(start_job(file, 2, false, &job), 0);
     CU_ASSERT_EQUAL(set_job(job, JOB_PAUSE), 0);
@@ -396,6 +399,7 @@ static void job_over_leader_change(void)
     uint32_t job = 0;
     uint8_t reason;
     char name[8];
+    stay_alive();
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(name, sizeof name, "o%u", i);
         files[i] = make_file(name);
