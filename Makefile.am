@@ -9,7 +9,6 @@ sbin_PROGRAMS =
 check_PROGRAMS =
 noinst_PROGRAMS =
 EXTRA_PROGRAMS =
-EXTRA_DIST =
 CLEANFILES =
 
 # Link sets, lowest last. A room that reaches up does not link.
@@ -76,3 +75,7 @@ include tests/unit/history/local.mk
 check-programs: all
 	@$(MAKE) $(AM_MAKEFLAGS) $(check_PROGRAMS)
 .PHONY: check-programs
+
+# The unit tests, on this build. ./check.sh runs more.
+check-local: $(check_PROGRAMS)
+	CAIRN_BUILD=$(abs_builddir) $(srcdir)/check.sh unit

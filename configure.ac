@@ -3,7 +3,7 @@ AC_INIT([cairn], [0.1.0])
 AC_CONFIG_SRCDIR([common/base/err.h])
 AC_CONFIG_AUX_DIR([.])
 AC_CONFIG_MACRO_DIRS([m4])
-AM_INIT_AUTOMAKE([foreign subdir-objects no-dist-gzip dist-xz -Wall])
+AM_INIT_AUTOMAKE([foreign subdir-objects no-dist -Wall])
 AM_SILENT_RULES([yes])
 AC_PROG_CC
 AM_PROG_AR

@@ -1,13 +1,13 @@
 #!/bin/sh
 # Installs the Debian packages that building, running and testing need, only those that are missing.
-#   install-packages.sh build|check|full       full: also the programs that `./check.sh full` runs on a mount
+#   install-packages.sh build|check|full       full: also what `./check.sh full` runs
 set -eu
 build="gcc make autoconf automake pkg-config libc6-dev libfuse3-dev fuse3 libevent-dev liblmdb-dev libjansson-dev libinih-dev libcunit1-dev libisal-dev libssl-dev zlib1g-dev"
-check="$build acl attr libcap2-bin clang-format-14 clang-tidy-14 cppcheck e2fsprogs iproute2 nftables python3 strace procps"
+check="$build acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
 case ${1:-build} in
 build) wanted=$build ;;
 check) wanted=$check ;;
-full) wanted="$check debhelper debootstrap dpkg-dev rsync sqlite3 postgresql" ;;
+full) wanted="$check clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev rsync sqlite3 postgresql" ;;
 *) echo "usage: install-packages.sh build|check|full" >&2; exit 2 ;;
 esac
 missing=

@@ -1,6 +1,5 @@
 # Packages for Debian, from debian/, into the folder deb of the build tree.
 bashcompletiondir = $(datadir)/bash-completion/completions
-EXTRA_DIST += %D%/build-deb.sh %D%/cairn.bash %D%/install-packages.sh %D%/metaserver.conf.sample %D%/chunkserver.conf.sample debian
 install-data-local:
 	$(MKDIR_P) $(DESTDIR)$(bashcompletiondir)
 	$(INSTALL_DATA) $(srcdir)/packaging/cairn.bash $(DESTDIR)$(bashcompletiondir)/cairn
@@ -8,4 +7,7 @@ uninstall-local:
 	rm -f $(DESTDIR)$(bashcompletiondir)/cairn
 deb:
 	sh $(srcdir)/packaging/build-deb.sh $(abs_builddir)/deb
-.PHONY: deb
+# The sources of the last commit. They are built as a clone is: ./autogen.sh first.
+dist:
+	git -C $(srcdir) -c tar.tar.xz.command='xz -c' archive --prefix=$(PACKAGE)-$(VERSION)/ -o $(abs_builddir)/$(PACKAGE)-$(VERSION).tar.xz HEAD
+.PHONY: deb dist

@@ -28,4 +28,3 @@ bench: all
 bench-scale: all
 	$(top_srcdir)/tests/bench/scale.py $(abs_builddir)
 .PHONY: bench-scale
-EXTRA_DIST += %D%/meta.sh %D%/scale.py %D%/compare.sh %D%/mount-bench.sh %D%/peers.sh %D%/mdbench.c %D%/distance.sh %D%/long_wire.py

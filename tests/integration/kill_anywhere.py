@@ -7,7 +7,8 @@ off goes on in its session as if nothing had been. Then the tree must be the one
 the database that is there, and with one that is built anew from checkpoint and log; and `cairn fsck` finds nothing.
 
 EVERY: every so manyth point, 1 for all, not set: a sample that takes LIMIT seconds (28). SEED, PIECES=a,b,
-POINT=PIECE:MOMENT:NUMBER for one alone; VERBOSE=1 tells the calls."""
+POINT=PIECE:MOMENT:NUMBER for one alone; CALL=after.fsync: only the points whose moment and call match; STOP=1: end at the
+first bad start; VERBOSE=1 tells the calls."""
 import concurrent.futures, mmap, os, random, re, select, shutil, signal, socket, string, struct, subprocess, sys, threading, time
 from collections import Counter
 
@@ -590,7 +591,7 @@ class Runner:
         self.counts, self.twice = {}, 0
 
     def point(self, piece, moment, target, must=False):
-        if (time.monotonic() > self.end and not must) or len(self.bad) >= 5:
+        if (time.monotonic() > self.end and not must) or len(self.bad) >= (1 if os.environ.get('STOP') else 5):
             return
         with self.lock:
             lane = self.free.pop()
@@ -662,6 +663,8 @@ def choose(piece, count, trace, chance):
         chance.shuffle(numbers)
         for n in numbers:
             kind = moment, kinds.get((moment, n))
+            if not re.search(os.environ.get('CALL', ''), f'{moment} {kind[1]}'):
+                continue
             seen[kind] += 1
             points.append((seen[kind], chance.random(), piece, moment, n))
     return points

@@ -24,6 +24,7 @@ begin() {
 }
 
 ok() { echo "ok $test_name: $1"; }
+skip() { echo "ok $test_name: $1 # skipped: $2"; } # STEP WHY
 not_ok() { echo "not ok $test_name: $1"; failed_steps=$((failed_steps + 1)); }
 # check NAME COMMAND...: the step succeeds when the command does.
 check() {
@@ -65,8 +66,21 @@ fcntl.ioctl(os.open('$work/disk', os.O_RDONLY), 0x8004587d, struct.pack('I', 2))
 }
 
 cluster_down() { timeout 120 "$cairn" dev down --dir "$D" > "$work/down.out" 2>&1; }
+# drop_pages FOLDER: of a mount. The kernel forgets the contents of its files. Emptying the machine's caches would slow down all other tests.
+drop_pages() {
+    python3 - "$1" << 'P'
+import os, sys
+for folder, _, names in os.walk(sys.argv[1]):
+    for name in names:
+        if os.path.isfile(path := f'{folder}/{name}'):
+            fd = os.open(path, os.O_RDONLY)
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            os.close(fd)
+P
+}
+# A new mount has empty caches.
 remount() {
-    timeout 30 "$cairn" umount "$M" && sync && echo 3 > /proc/sys/vm/drop_caches && cluster_up
+    timeout 30 "$cairn" umount "$M" && cluster_up
 }
 # The status as one JSON value: status_value replicas.under style paths, by python for portability.
 status_json() { timeout 20 "$cairn" status --cluster "$D" -o json; }

@@ -12,7 +12,8 @@ copy=$!
 sleep 0.5
 "$cairn" dev kill --dir "$D" c2 > /dev/null
 check "the copy goes on" wait $copy
-check "read while one is dead" bash -c "echo 3 > /proc/sys/vm/drop_caches; cmp '$work/big' '$M/before'"
+drop_pages "$M"
+check "read while one is dead" cmp "$work/big" "$M/before"
 check "content of the copy" cmp "$work/big" "$M/during"
 check "tree of the copy" diff -r /usr/include/linux "$M/tree"
 check "N copies everywhere without it (down_out 10 s)" wait_for 90 all_copies

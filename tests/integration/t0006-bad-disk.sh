@@ -7,7 +7,7 @@ begin t0006-bad-disk
 cluster_up
 head -c 3M /dev/urandom > "$work/a"; cp "$work/a" "$M/a"; sync "$M/a"
 head -c 1M /dev/urandom > "$work/b"; cp "$work/b" "$M/b"; sync "$M/b"
-cold() { { mountpoint -q "$M" && "$cairn" umount "$M"; }; sync && echo 3 > /proc/sys/vm/drop_caches && cluster_up; }
+cold() { { mountpoint -q "$M" && "$cairn" umount "$M"; }; cluster_up; }
 chunk_files() { # INODE -> its chunk files on all servers
     find "$D"/c*/data -type f -name "$(printf '%x' "$1").*" -size +0; }
 inode=$(stat -c %i "$M/a")
@@ -51,7 +51,7 @@ holder=$(chunk_files "$inode" | head -1 | sed "s|^$D/||; s|/.*||")
 check "a server that has the loss is drained" timeout 300 bash -c "'$cairn' server drain $holder --wait > '$work/drain.out' 2> '$work/drain.err'"
 check "it is safe, and the loss is told" bash -c "grep -q 'SAFE TO POWER OFF' '$work/drain.out' && grep -q 'note: the cluster has 1 lost chunks' '$work/drain.out'"
 kill -9 "$(cat "$D/$holder/pid")"; rm -rf "${D:?}/$holder/data"
-sync; echo 3 > /proc/sys/vm/drop_caches
+drop_pages "$M"
 check "still an error without it, never zeros" lost_error
 same() { for n in $(seq 40); do cmp "$work/f$n" "$M/f$n" || return 1; done; cmp "$work/a" "$M/a"; }
 check "everything else is equal" same

@@ -65,7 +65,7 @@ import re
 bytes, ms = map(int, re.search(r'bytes=(\d+) ms=(\d+)', open('$work/m$late.log', errors='replace').read()).groups())
 assert ms < bytes / 1048.576 + 3500, (bytes, ms)"
 else
-    echo "# this kernel breaks no connections (ss -K): going on at the offset was not tried"
+    skip "going on at the offset" "this kernel breaks no connections (ss -K)"
 fi
 check "it was one fetch" test "$(grep -ac 'snapshot.fetch ' "$work/m$late.log")" = 1
 meta_end $late 15

@@ -60,7 +60,7 @@ P
         echo "# failed fdatasync $n: longest gap $(longest "e$n") s"
         sleep 2
     done
-else echo "# no strace: EIO of single calls left out"; fi
+else skip "EIO of single calls" "needs strace"; fi
 
 # R19: every write of the disk fails from now on
 first=$(leader)

@@ -104,7 +104,7 @@ refuse "a drained one is not put into maintenance" 7 "it is drained" "$cairn" se
 check "every copy is there" all_copies
 check "health is quiet about it" timeout 20 "$cairn" health
 kill_nine c3; rm -rf "$D/c3/data"
-sync; echo 3 > /proc/sys/vm/drop_caches
+drop_pages "$M/source"
 check "without it and its disk everything is equal" diff -r "$work/source" "$M/source"
 check "it is removed" "$cairn" server remove c3
 check "and gone" is c3 condition ""

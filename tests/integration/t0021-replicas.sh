@@ -47,7 +47,7 @@ check "also of folders" is 1 attribute "$M/one"
 check "which is not listed" is "[]" python3 -c "import os; print(os.listxattr('$M/three'))"
 
 "$cairn" dev kill --dir "$D" c1 c2 > /dev/null
-echo 3 > /proc/sys/vm/drop_caches
+drop_pages "$M/three"
 check "with two servers dead three copies are read" diff -r "$work/three" "$M/three"
 check "the servers come back" "$cairn" dev start --dir "$D" c1 c2
 check "in sync again" wait_for 90 all_copies

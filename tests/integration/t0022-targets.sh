@@ -45,7 +45,6 @@ fcntl.ioctl(fd, 0x8004587d, struct.pack('I', 2)) # EXT4_IOC_SHUTDOWN, nothing is
 P
 }
 contents_equal() { for i in $(seq 120); do cmp "$work/src/$i" "$M/d/$i" || return 1; done; }
-drop_caches() { echo 3 > /proc/sys/vm/drop_caches; }
 said() { tail -n "+$seen" "$D/c2/log" | grep -aqE "$1"; }
 mark_log() { seen=$(($(wc -l < "$D/c2/log") + 1)); }
 
@@ -76,7 +75,7 @@ one_is_left() { targets_are c2.1=up:some c2.2=down:none && all_copies; }
 check "its copies are made anew elsewhere" wait_for 90 one_is_left
 check "the process lives" kill -0 $server
 check "server ls has one disk of two" bash -c "'$cairn' server ls --cluster '$D' | grep -E '^c2 .* 1/2 '"
-drop_caches; check "contents are equal" contents_equal
+drop_pages "$M/d"; check "contents are equal" contents_equal
 check "and again in two servers" wait_for 90 distinct_hosts "$D"/c*/data1 "$D"/c[13]/data2
 check "writing goes on" bash -c "cp -r '$work/src' '$M/again' && sync '$M/again'"
 check "at its end it tells of the failed disk" stop_c2 3
@@ -132,6 +131,6 @@ refuse "a dead disk is no dead server" 7 "c2 is up" "$cairn" server forget c2 --
 check "it can be given up alone" "$cairn" target forget c2.50 --data-loss --yes --cluster "$D"
 both_left() { "$cairn" server ls --cluster "$D" | grep -E '^c2 .* active .* 2/2 '; }
 check "and is gone" wait_for 60 both_left
-drop_caches; check "contents are equal in the end" contents_equal
+drop_pages "$M/d"; check "contents are equal in the end" contents_equal
 cluster_down
 umount "$folder"

@@ -74,5 +74,5 @@ failed_flushes() {
     done
     check "both servers end" wait "${tracers[@]}"
 }
-if command -v strace > /dev/null; then late_sync failed_flushes; fi
+if command -v strace > /dev/null; then late_sync failed_flushes; else skip "failed flushes" "needs strace"; fi
 cluster_down

@@ -134,6 +134,8 @@ check "nothing is left over" test "$(ls -A "$L/safe")" = file
 if [ "$(command -v strace)" ]; then
     refuse "in: the source cannot be read" 6 'input/output error' \
         env ASAN_OPTIONS="$traced" strace -f -qq -o /dev/null -P "$L/new" -e trace=pread64 -e inject=pread64:error=EIO:when=2+ "$cairn" cp "$L/new" cairn:/safe/file
+else
+    skip "in: the source cannot be read" "needs strace"
 fi
 refuse "in: Ctrl-C" 124 'interrupted' timeout --foreground -s INT 1 "$cairn" cp --bwlimit 1M "$L/new" cairn:/safe/file
 check "the old file is whole" bash -c "'$cairn' cat cairn:/safe/file | cmp - '$L/good'"

@@ -73,6 +73,8 @@ if [ "$(command -v strace)" ]; then
     refuse "sync of what cannot be read" 6 'nothing is removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
         strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" sync "$L/few" cairn:/many
     check "nothing went" test "$("$cairn" ls cairn:/many | tr '\n' ' ')" = "new old part "
+else
+    skip "sync of what cannot be read" "needs strace"
 fi
 
 # ---- patterns and lists ----

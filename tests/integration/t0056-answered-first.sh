@@ -42,7 +42,7 @@ round_waits() {
     left waits cut_power
 }
 
-own_disk || { echo "# no loop devices: no power is cut"; KINDS="leader mount"; }
+own_disk || { skip "power cuts" "no loop devices"; KINDS="leader mount"; }
 cluster_up --meta 3 --chunk 2
 check "a second mount" "$cairn" mount "$D" "$second"
 check "each sees at once what the other one changes" python3 "$here/answered_first.py" turns "$M" "$second"

@@ -4,12 +4,12 @@
 tree=$work/tree packages=$work/packages
 build_packages() {
     if [ -n "${CAIRN_DEBS:-}" ]; then mkdir "$packages" && cp "$CAIRN_DEBS"/*.deb "$packages"; else
-        sh "$here/../../packaging/build-deb.sh" "$packages"
+        "$here/../lib/debian_once.sh" packages "$packages"
     fi
 }
 make_tree() {
     if [ -n "${DEBIAN_TREE:-}" ]; then cp -a "$DEBIAN_TREE" "$tree"; else
-        debootstrap --variant=minbase bookworm "$tree" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}"
+        "$here/../lib/debian_once.sh" tree "$tree"
     fi && cp /etc/resolv.conf "$tree/etc/" && cp -r /etc/apt/apt.conf.d/. "$tree/etc/apt/apt.conf.d/" &&
         mount -t proc proc "$tree/proc" && mount -t tmpfs run "$tree/run" && chroot "$tree" apt-get update -q
 }

@@ -5,16 +5,40 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <CUnit/TestRun.h>
 #include <CUnit/TestDB.h>
 
 static unsigned tests_failed, tests_run;
+static const char *skip_reason; /* of the test that runs */
+static struct timespec begun;
+
+void tap_skip(const char *reason)
+{
+    skip_reason = reason;
+}
+
+static void on_start(const CU_pTest test, const CU_pSuite suite)
+{
+    (void)test;
+    (void)suite;
+    skip_reason = NULL;
+    (void)clock_gettime(CLOCK_MONOTONIC, &begun);
+}
 
 static void on_complete(const CU_pTest test, const CU_pSuite suite, const CU_pFailureRecord failure)
 {
     tests_run++;
     tests_failed += failure != NULL;
-    printf("%s %s: %s\n", failure ? "not ok" : "ok", suite->pName, test->pName);
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    long ms = (now.tv_sec - begun.tv_sec) * 1000 + (now.tv_nsec - begun.tv_nsec) / 1000000;
+    printf("%s %s: %s", failure ? "not ok" : "ok", suite->pName, test->pName);
+    if (skip_reason && !failure)
+        printf(" # skipped: %s", skip_reason);
+    else if (ms >= 1000)
+        printf(" # %ld s", ms / 1000);
+    putchar('\n');
     for (CU_pFailureRecord f = failure; f; f = f->pNext)
         printf("#   %s:%u: %s\n", f->strFileName ? f->strFileName : "?", f->uiLineNumber,
                f->strCondition ? f->strCondition : "?");
@@ -37,8 +61,21 @@ static bool wanted(const char *suite, const char *test, int argc, char **argv)
     return false;
 }
 
+/* Whether the test or suite with this number, counted from 0, belongs to PART=k/n. */
+static bool is_in_part(unsigned long number)
+{
+    const char *part = getenv("PART");
+    if (!part)
+        return true;
+    char *rest;
+    unsigned long k = strtoul(part, &rest, 10);
+    unsigned long n = *rest == '/' ? strtoul(rest + 1, NULL, 10) : 0;
+    return n > 0 && number % n + 1 == k;
+}
+
 int tap_run(CU_SuiteInfo *suites, int argc, char **argv)
 {
+    unsigned long number = 0;
     if (CU_initialize_registry() != CUE_SUCCESS || CU_register_suites(suites) != CUE_SUCCESS) {
         fprintf(stderr, "cannot register the suites: %s\n", CU_get_error_msg());
         return 2;
@@ -46,7 +83,9 @@ int tap_run(CU_SuiteInfo *suites, int argc, char **argv)
     for (CU_pSuite suite = CU_get_registry()->pSuite; suite; suite = suite->pNext) {
         bool any = false;
         for (CU_pTest test = suite->pTest; test; test = test->pNext) {
-            bool is_wanted = wanted(suite->pName, test->pName, argc, argv);
+            bool is_wanted = wanted(suite->pName, test->pName, argc, argv) && is_in_part(number);
+            /* The tests of a suite with a set-up share what it has made, and stay together. */
+            number += !suite->pInitializeFunc || !test->pNext;
             any = any || is_wanted;
             if (!is_wanted)
                 (void)CU_set_test_active(test, CU_FALSE);
@@ -55,6 +94,7 @@ int tap_run(CU_SuiteInfo *suites, int argc, char **argv)
             (void)CU_set_suite_active(suite, CU_FALSE);
     }
     (void)CU_set_fail_on_inactive(CU_FALSE);
+    CU_set_test_start_handler(on_start);
     CU_set_test_complete_handler(on_complete);
     CU_set_suite_init_failure_handler(on_suite_init_failure);
     (void)CU_run_all_tests();

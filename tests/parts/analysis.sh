@@ -1,3 +1,4 @@
 # cppcheck and clang-tidy at zero findings. Sourced by check.sh.
-run analysis/cppcheck 900 tests/lint/cppcheck
-run analysis/clang-tidy 1500 tests/lint/clang-tidy "$out/release"
+[ "$check" = soak ] && nodes=225000 || nodes=
+job analysis/clang-tidy computes 10000 build/release env NODES=$nodes tests/lint/clang-tidy "$release"
+job analysis/cppcheck computes 3000 "" tests/lint/cppcheck

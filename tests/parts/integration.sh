@@ -1,11 +1,26 @@
 # Real daemons on loopback with a real mount, each script in a network of its own. Sourced by check.sh.
 #
-# They mostly wait, for elections, leases and disks, so several run side by side. Without `full` these few:
-few="t0001 t0002 t0003 t0004 t0007 t0031 t0034 t0035 t0036 t0042"
-for script in tests/integration/t[0-9]*.sh; do
-    name=${script##*/}
-    [ "$is_full" ] || [[ " $few " == *" ${name%%-*} "* ]] || continue
-    network=tests/lib/own_network.sh
-    case $name in t0043-* | t0050-*) network= ;; esac # they download, and have networks for what they install
-    start "$name" 900 $network bash "$script"
+# These are all that the quick check runs, always under ASan. `full` runs the others on the release build, `soak` under ASan.
+few="t0003 t0042 t0001 t0002 t0004 t0007 t0031 t0034 t0035"
+# These begin first, so that none of them is left alone at the end.
+longest="t0050 t0043 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
+
+for script in $(for number in $longest $few t0; do ls tests/integration/"$number"*.sh; done | awk '!seen[$0]++'); do
+    name=$(basename "$script" .sh)
+    if [[ $few = *${name%%-*}* ]]; then
+        folder=$asan needs=build/asan
+    elif [ "$check" = quick ]; then
+        continue
+    elif [ "$check" = soak ]; then
+        folder=$asan needs="build/asan-tests build/release-tests"
+    else
+        folder=$release needs=build/release-tests
+    fi
+    case $name in
+    t0043-* | t0050-*) # they download, and have networks for what they install
+        [ "$check" = soak ] || job "integration/$name" waits 900 "build/release build/packages build/tree" \
+            env "CAIRN_ASAN=$release" "CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}" \
+            unshare --mount --propagation slave bash "$script" ;;
+    *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$folder" tests/lib/own_network.sh bash "$script" ;;
+    esac
 done

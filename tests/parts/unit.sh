@@ -1,20 +1,19 @@
-# Unit tests of every room under ASan and UBSan. `full` adds the threaded rooms under TSan. Sourced by check.sh.
-export CAIRN_METASERVER=$out/asan/metaserver/cairn-metaserver
-unit=$out/asan/tests/unit
-# Those that wait for servers take longest, and begin first.
-slow='chunkserver/test-chunkserver$|metaserver/test-metaserver$'
-programs=$(cd "$unit" && find . -type f -name 'test-*' -perm -u+x -printf '%P\n' | sort)
-for program in $(grep -E "$slow" <<< "$programs") $(grep -vE "$slow" <<< "$programs"); do
-    start "unit/$program" 600 "$unit/$program"
+# Unit tests of every room under ASan and UBSan. `full` adds the rooms with threads under TSan. Sourced by check.sh.
+unit() { job "unit/${1##*/}$2" "$3" 900 build/asan-tests "${@:4}" "$asan/$1"; }
+# The programs that mostly wait for servers begin first, each as so many processes.
+declare -A processes=([test-chunkserver]=4 [test-metaserver]=7)
+programs=$(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)
+waiting=(env "CAIRN_METASERVER=$asan/metaserver/cairn-metaserver" tests/lib/own_network.sh)
+for program in $programs; do
+    count=${processes[${program##*/}]:-0}
+    for k in $(seq "$count"); do unit "$program" " $k/$count" waits "${waiting[@]}" env "PART=$k/$count"; done
 done
-if [ "$is_full" ]; then
-    finish
-    # Rooms with threads under TSan: the event loop with its workers, the chunk store, and the queries.
-    tsan="common/net/test-common-net chunkserver/store/test-chunkserver-store metaserver/test-metaserver-queries"
-    if configured tsan --enable-sanitize=thread CFLAGS="-O1 -g" &&
-        build tsan tsan $(for t in $tsan; do echo "tests/unit/$t"; done); then
-        run "tsan/test-common-net" 600 "$out/tsan/tests/unit/common/net/test-common-net"
-        run "tsan/threads of the store" 600 "$out/tsan/tests/unit/chunkserver/store/test-chunkserver-store" threads
-        run "tsan/test-metaserver-queries" 600 "$out/tsan/tests/unit/metaserver/test-metaserver-queries"
-    fi
+for program in $programs; do
+    [ -n "${processes[${program##*/}]:-}" ] || unit "$program" "" "$(lane_of "$program")" "${waiting[@]}"
+done
+if [ "$check" = full ] && [ -z "${CAIRN_BUILD:-}" ]; then
+    tsan() { job "unit/${1##*/} under TSan" waits 900 build/tsan tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"; }
+    tsan common/net/test-common-net
+    tsan chunkserver/store/test-chunkserver-store threads
+    tsan metaserver/test-metaserver-queries
 fi

@@ -21,7 +21,6 @@ check_PROGRAMS += %D%/sim-meta
     %D%/meta_sim_request.c \
     %D%/meta_sim_server.c
 %C%_sim_meta_LDADD = %D%/libraftsim.a metaserver/raft/libraft.a $(HISTORY_LIBS) $(FS_LIBS)
-EXTRA_DIST += %D%/raft_coverage.sh
 # tests/sim
 
 # Placement at full size; by hand, with the times judged: make sim-ring

@@ -11,8 +11,8 @@ int main(int argc, char **argv)
         {"fuse/detached", NULL, NULL, NULL, NULL, tests_detached},
         CU_SUITE_INFO_NULL,
     };
-    CU_SuiteInfo pure[] = {all[0], all[1], CU_SUITE_INFO_NULL};
+    CU_SuiteInfo pure[] = {all[0], CU_SUITE_INFO_NULL};
     if (!mount_is_possible())
-        puts("# fuse/mount is skipped: it needs root and /dev/fuse");
+        puts("ok fuse/mount and fuse/detached # skipped: needs root and /dev/fuse");
     return tap_run(mount_is_possible() ? all : pure, argc, argv);
 }

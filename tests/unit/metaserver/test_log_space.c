@@ -53,7 +53,7 @@ static void disk_full(void)
 {
     char image[64];
     if (!mount_small(image, sizeof image)) {
-        printf("# left out: needs root and a loop device\n");
+        tap_skip("needs root and a loop device");
         (void)unlink(image);
         return;
     }

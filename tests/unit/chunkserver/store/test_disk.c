@@ -42,7 +42,7 @@ static void attach(void)
 static bool disk_setup(const char *size)
 {
     if (geteuid() != 0) {
-        printf("# skipped: needs root to mount a loop file\n");
+        tap_skip("needs root to mount a loop file");
         return false;
     }
     fixture_setup();
@@ -53,7 +53,7 @@ static bool disk_setup(const char *size)
     CHECK(mkdir(mounted, 0700) == 0);
     if (!run("truncate -s %s '%s'", size, image) || !run("mkfs.ext4 -q -F -m 0 '%s'", image) ||
         !run("mount -o loop '%s' '%s' 2>/dev/null", image, mounted)) {
-        printf("# skipped: no ext4 or no loop device here\n");
+        tap_skip("no ext4 or no loop device here");
         (void)rmdir(mounted);
         return false;
     }

@@ -1,0 +1,9 @@
+#!/bin/bash
+# Makes what the tests with tests/lib/debian.sh share:  debian_once.sh packages|tree FOLDER
+set -eu
+rm -rf "$2"
+case $1 in
+packages) sh "$(dirname "$0")/../../packaging/build-deb.sh" "$2" && rm -rf "$2/source" ;;
+tree) unshare --mount --propagation slave debootstrap --variant=minbase bookworm "$2" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" ;;
+esac
+echo "ok build/$1"

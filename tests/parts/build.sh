@@ -1,0 +1,12 @@
+# The builds, in the order in which tests wait for them. Only those run that a chosen test needs. Sourced by check.sh.
+build() { job "build/$1" builds 3000 "$2" tests/lib/build.sh "${@:3}"; }
+
+build release "" "$release" all CFLAGS="-O2 -g"
+# -Og -g1 compiles in two thirds of the time of -O1 -g, and reports still name file and line.
+build asan "" "$asan" all --enable-sanitize=address,undefined CFLAGS="-Og -g1"
+build release-tests build/release "$release" check-programs
+build asan-tests build/asan "$asan" check-programs
+[ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" tests/lib/debian_once.sh packages "$out/packages"
+[ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" tests/lib/debian_once.sh tree "$out/tree"
+build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net tests/unit/chunkserver/store/test-chunkserver-store tests/unit/metaserver/test-metaserver-queries" \
+    --enable-sanitize=thread CFLAGS="-Og -g1"

@@ -1,0 +1,43 @@
+# The long forms: many seeds and rounds, on the release build. Sourced by check.sh.
+# A row is a program of the build, or the name of a script in tests/integration, and its environment.
+while read -r name settings; do
+    case $name in
+    t0*) command=(tests/lib/own_network.sh bash "tests/integration/$name.sh") ;;
+    *) command=("$release/$name") ;;
+    esac
+    # shellcheck disable=SC2086 # a word for each setting
+    job "long/${name##*/} $settings" "$(lane_of "$name")" 36000 build/release-tests env "CAIRN_ASAN=$release" $settings "${command[@]}"
+done << 'TABLE'
+t0001-files                  SIZE_MIB=4096
+t0002-leader                 KILLS=10
+t0003-chunkserver            SIZE_MIB=2048
+t0004-kill-all               ROUNDS=20
+t0005-power-cut              ROUNDS=10
+t0010-metaserver             FLIPS=200
+t0012-linearizable           RUNS=50
+t0014-meta-snapshot          NAMES=3000000
+t0016-first-start            EVERY=1
+t0018-meta-killed-anywhere   EVERY=1
+t0019-meta-io-errors         ALL=1
+t0024-chaos                  RUNS=10 LENGTH=180
+t0030-balance                FILES=8000
+t0033-space                  STEPS=1000
+t0037-copy-killed            ROUNDS=70
+t0039-faithful               FILES=20000 LEVELS=1000
+t0040-same-as-local          STORIES=100
+t0049-two-mounts             SECONDS_EACH=100
+t0052-one-by-one             HISTORIES=50
+t0053-histories              HISTORIES=50
+t0054-locks                  CYCLES=10000
+t0056-answered-first         ROUNDS=50
+tests/sim/sim-raft           SEEDS=100000
+tests/sim/sim-meta           SEEDS=20000
+tests/sim/sim-chain          SEEDS=100000
+tests/sim/sim-planner        SEEDS=10000
+tests/sim/sim-leases         SEEDS=10000
+tests/sim/sim-turns          SEEDS=5000
+tests/sim/sim-own            SEEDS=5000
+tests/sim/sim-ring
+tests/unit/metaserver/test-metaserver-store         LONG=1
+tests/unit/chunkserver/store/test-chunkserver-store EVERY=1
+TABLE
