@@ -20,14 +20,7 @@ rig_down() { # in place of that of the tests
     umount -l "$work" && rm -rf "$disk"
 }
 
-# far MS: the card of u1 is on a bridge of its own, with a long wire to the others.
-far() {
-    [ -z "${pid[wire]:-}" ] || { kill "${pid[wire]}"; wait "${pid[wire]}"; unset 'pid[wire]'; }
-    [ "$1" = 0 ] && { on switch ip link set v-u1 master bridge; return; }
-    nsenter --net="/run/netns/$(net switch)" "$bench/long_wire.py" bridge far "$1" &
-    pid[wire]=$!
-    on switch ip link set v-u1 master far
-}
+. "$bench/far.sh"
 entries() { on m1 "$cairn" status -o json --cluster "$metas" | sed -n 's/.*"commit_index": \([0-9]*\).*/\1/p'; }
 # Of all threads of the servers and the mounts.
 wake_ups() { pgrep -f "$work" | sed 's|.*|/proc/&/task|' | xargs -I{} sh -c 'cat {}/*/status' 2> /dev/null | awk '/^voluntary/ { n += $2 } END { print n }'; }
@@ -48,7 +41,6 @@ create() {
 rig_up
 [ -z "${MOUNT_OPTIONS:-}" ] || { umount "$M" && on u1 "$build/fuse/cairn-mount" "$metas" "$M" -o "$MOUNT_OPTIONS"; } || exit 1
 on m1 "$build/fuse/cairn-mount" "$metas" "$near" || exit 1
-on switch ip link add far up type bridge forward_delay 0
 names=$(tar tf "$disk/tree.tar" | wc -l) tracked=$(git -C "$disk/project.git" ls-tree -r HEAD | wc -l)
 for trip in ${TRIPS:-0 0.5 2 10}; do
     far "$trip"
