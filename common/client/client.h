@@ -339,7 +339,7 @@ void client_append(struct client_handle *h, struct client_append *append, struct
                    size_t at, size_t size, client_done_fn *done, void *arg);
 
 /* How the caller's pages come into it: a read or write past them, or a write of one that was
- * changed through a mapping. */
+ * changed through a mapping. That never makes the file longer. */
 void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
                         void *arg);
 void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,

@@ -113,13 +113,26 @@ static bool hides_loss(const struct data_call *call)
            call->offset > file_size(call->f);
 }
 
+/* The kernel writes a page back as far as it believes the file to go. Another mount may have
+ * truncated it. False: nothing is left. */
+static bool clip_writeback(struct data_call *call)
+{
+    uint64_t end = file_size(call->f);
+    if (call->offset >= end)
+        return false;
+    if (call->size > end - call->offset)
+        call->size = (size_t)(end - call->offset);
+    return true;
+}
+
 void write_run(struct data_call *call)
 {
     struct client_file *f = call->f;
     struct file_data *fd = file_data_get(f);
     struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid};
-    if (!call->gap_zeroed && !turns_was_lost(f->c, f->inode) && zero_gap(fd, call)) {
+    if (!call->gap_zeroed && !call->is_writeback && !turns_was_lost(f->c, f->inode) &&
+        zero_gap(fd, call)) {
         /* In front of those that came later. */
         struct data_call *again = malloc(sizeof *again);
         CHECK(again);
@@ -136,7 +149,7 @@ void write_run(struct data_call *call)
         status = -ERR_IO;
     if (status == 0 && call->append)
         status = place_append(call);
-    if (status != 0) {
+    if (status != 0 || (call->is_writeback && !clip_writeback(call))) {
         buf_unref(call->buf);
         call->done(call->arg, status);
         return;

@@ -43,6 +43,20 @@ static void pages_of_a_lost_session_stay_out(void)
     client_release(df.handle);
 }
 
+/* The kernel may not have heard of another mount's truncate. */
+static void pages_end_with_the_file(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_truncate(100), 0);
+    CU_ASSERT_EQUAL(write_back(2), 0);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(df.read_size == 100 && data_is_pattern(0, 100, 2));
+    CU_ASSERT_EQUAL(data_truncate(0), 0);
+    CU_ASSERT_EQUAL(write_back(3), 0);
+    CU_ASSERT_FALSE(client_handle_dirty(df.handle));
+    client_release(df.handle);
+}
+
 /* L3: it is about this turn, though the list of chunks is still on its way. */
 static void a_recall_before_the_chunks_counts(void)
 {
@@ -221,6 +235,7 @@ static void a_read_older_than_a_sweep_tells_no_end(void)
     T(the_end_is_told_first)                  \
     T(a_read_older_than_a_sweep_tells_no_end) \
     T(pages_of_a_lost_session_stay_out)       \
+    T(pages_end_with_the_file)                \
     T(a_recall_before_the_chunks_counts)      \
     T(opens_again_without_asking)             \
     T(each_call_has_its_own_time)             \
