@@ -331,11 +331,30 @@ void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     client_flush(r->flushed, on_closed, r);
 }
 
-/* fdatasync is fsync: the size is always committed, and times cost nothing extra. */
+static void on_fsynced(void *arg, int status)
+{
+    const struct request *r = arg;
+    request_end_status(arg, status != 0 ? status : r->status);
+}
+
+static void on_fsync_turn(void *arg, int status)
+{
+    struct request *r = arg;
+    r->status = status;
+    if (r->req && !r->m->ended) /* an interrupted request may outlive its handle */
+        client_fsync(r->file->handle, on_fsynced, r);
+    else
+        request_end_status(r, -ERR_CANCELLED);
+}
+
+/* It is for what other mounts have written, too: with the turn that is at the chunkservers.
+ * fdatasync is fsync: the size is always committed, and times cost nothing extra. */
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
-    (void)inode, (void)datasync;
-    client_fsync(open_file_of(fi)->handle, request_on_done, request_new(req));
+    struct request *r = request_new(req);
+    (void)datasync;
+    r->file = open_file_of(fi);
+    client_await_size(r->m->client, inode, on_fsync_turn, r);
 }
 
 void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,

@@ -121,6 +121,14 @@ static void replace(struct client_file *f, struct map *take_map, const struct wi
     f->chunks_doubtful = false;
 }
 
+/* The map has come from the leader. */
+static void note_unsynced(struct client_file *f, int64_t ctime_ns)
+{
+    bool is_recent = client_time_ns(f->c) - ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
+    if (is_recent && f->chunks.count > 0 && !client_is_read_only(f->c))
+        f->chunks_unsynced = true;
+}
+
 static int add_slots(struct map *map, const struct wire_list *slots, uint32_t *ret_next)
 {
     struct slice cursor = slots->raw;
@@ -142,11 +150,13 @@ int chunk_map_install(struct client_file *f, const struct wire_list *slots,
     uint32_t next = 0;
     map_init(&map, prng_next(&f->c->prng));
     int status = add_slots(&map, slots, &next);
-    if (status == 0)
-        replace(f, &map, attr);
-    else
+    if (status != 0) {
         map_release(&map);
-    return status;
+        return status;
+    }
+    replace(f, &map, attr);
+    note_unsynced(f, attr->ctime_ns);
+    return 0;
 }
 
 /* ---- over a close ---- */
@@ -158,6 +168,7 @@ struct kept_chunks {
     uint32_t chunk_generation;
     uint8_t copies;
     uint32_t generation, count; /* and the rest of the map */
+    bool is_unsynced;
     struct {
         uint32_t index, generation, length;
     } slots[];
@@ -174,7 +185,8 @@ struct kept_chunks *chunk_map_keep(const struct client_file *f)
     *k = (struct kept_chunks){.data_version = f->attr.data_version,
                               .chunk_generation = f->attr.chunk_generation,
                               .copies = f->chunks_copies,
-                              .generation = f->chunks_generation};
+                              .generation = f->chunks_generation,
+                              .is_unsynced = f->chunks_unsynced};
     for (const struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL; k->count++) {
         if (((uintptr_t)e->value & SLOT_MADE) != 0) {
             free(k);
@@ -200,6 +212,7 @@ bool chunk_map_restore(struct client_file *f, const struct kept_chunks *kept,
         map_put(&map, kept->slots[i].index,
                 slot_pack(kept->slots[i].generation, kept->slots[i].length, 0));
     as_of.chunk_generation = kept->generation;
+    f->chunks_unsynced = kept->is_unsynced;
     replace(f, &map, &as_of);
     return true;
 }
@@ -221,10 +234,12 @@ static void load_piece(struct map_load *load);
 
 static void load_end(struct map_load *load, int status)
 {
-    if (status == 0)
+    if (status == 0) {
         replace(load->file, &load->map, &load->as_of);
-    else
+        note_unsynced(load->file, load->file->attr.ctime_ns);
+    } else {
         map_release(&load->map);
+    }
     load->done(load->arg, status);
     file_drop(load->file);
     free(load);

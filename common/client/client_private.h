@@ -54,6 +54,8 @@ _Static_assert(CLIENT_READS_MAX + CLIENT_TURNS_MAX + CLIENT_CHANGES_MAX + CLIENT
 /* The largest file: LIST_COUNT_MAX chunk indexes (64 TiB), so a chunk map is bounded. */
 #define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE << 20)
 
+enum { CLIENT_UNSYNCED_MS = 15000 }; /* chunkservers flush in the background within 5 s */
+
 struct shard_table;
 struct client_data; /* the data path's part of a client; its own header says what is inside */
 struct client_start;
@@ -225,9 +227,11 @@ struct client_file {
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     uint64_t chunks_version; /* attr.data_version when the map was loaded */
     bool chunks_loaded;      /* `chunks` is the whole map */
-    bool chunks_doubtful;    /* nobody knows whether the file was cut */
-    uint8_t chunks_copies;   /* whose table the chunks of the map are in: attr may know of a later
-                                change, and a map and its table belong together */
+    bool
+        chunks_unsynced; /* another client may have written some a moment before they were loaded */
+    bool chunks_doubtful;  /* nobody knows whether the file was cut */
+    uint8_t chunks_copies; /* whose table the chunks of the map are in: attr may know of a later
+                              change, and a map and its table belong together */
     uint32_t chunks_generation; /* attr.chunk_generation when the map was loaded */
     uint32_t dirty_generation;  /* of the map that the oldest uncommitted write was made with: what
                                    commits say */

@@ -203,6 +203,7 @@ void write_send_abandon(struct file_data *fd, int status);
 void unsynced_keep(struct file_data *fd);    /* the file goes */
 void unsynced_restore(struct file_data *fd); /* it is back */
 bool unsynced_known(const struct client_file *f);
+void unsynced_of_others(struct file_data *fd); /* a sync begins: it is for their writes, too */
 void unsynced_release(struct client_data *data);
 
 /* ---- file_flush.c ---- */

@@ -225,6 +225,7 @@ static void sync_all(struct flush *flush)
     struct file_data *fd = flush->fd;
     size_t cursor = 0;
     flush->stage = FLUSH_SYNC;
+    unsynced_of_others(fd);
     flush->todo = calloc(fd->chunks.count + 1, sizeof *flush->todo);
     CHECK(flush->todo);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {

@@ -8,7 +8,6 @@
 #include "common/base/banned.h"
 
 enum {
-    KEEP_MS = 15000,   /* chunkservers flush in the background within 5 s */
     FILES_MAX = 65536, /* more: the oldest are forgotten, and only that background flush is left */
 };
 
@@ -61,7 +60,7 @@ void unsynced_keep(struct file_data *fd)
     }
     uint64_t now_ms = loop_now_ms();
     u->inode = fd->f->inode;
-    u->until_ms = now_ms + KEEP_MS;
+    u->until_ms = now_ms + CLIENT_UNSYNCED_MS;
     struct unsynced_file *before = map_get(&data->unsynced, u->inode);
     if (before)
         forget(data, before);
@@ -72,7 +71,20 @@ void unsynced_keep(struct file_data *fd)
 
 bool unsynced_known(const struct client_file *f)
 {
-    return map_get(&f->c->data->unsynced, f->inode) != NULL;
+    return f->chunks_unsynced || map_get(&f->c->data->unsynced, f->inode) != NULL;
+}
+
+/* Nobody tells which chunks the other one has written, nor in which epoch. */
+void unsynced_of_others(struct file_data *fd)
+{
+    struct client_file *f = fd->f;
+    size_t cursor = 0;
+    for (struct map_entry *e; f->chunks_unsynced && (e = map_next(&f->chunks, &cursor)) != NULL;) {
+        struct chunk_state *state = chunk_state_get(fd, (uint32_t)e->key);
+        if (!state->unsynced)
+            chunk_state_unsynced(state, f->chunks_copies, UINT64_MAX);
+    }
+    f->chunks_unsynced = false;
 }
 
 void unsynced_restore(struct file_data *fd)

@@ -277,6 +277,15 @@ def direct_beside_pages(here, _):
         equal(os.pread(reader, 4096, 0), block[:])
 
 
+def synced_by_the_other(here, there):
+    """stat of a file that is not open tells what is committed."""
+    writer, other = opened(here), opened(there, os.O_RDONLY)
+    os.write(writer, b"buffered")
+    os.fsync(other)
+    os.close(other)
+    equal(str(os.stat(there).st_size), "8")
+
+
 def open_again(path, end):
     while not os.path.exists(end):
         os.close(opened(path, os.O_RDONLY))
@@ -391,7 +400,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, mapped, mapped_and_read_beside, last_byte_mapped,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
-                                          write_at_the_end,
+                                          synced_by_the_other, write_at_the_end,
                                           one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:

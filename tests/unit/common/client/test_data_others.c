@@ -37,6 +37,23 @@ static void holes_are_filled_by_others(void)
     client_release(df.handle);
 }
 
+/* P1: an fsync is for the file, whoever has written it. */
+static void sync_is_for_others_too(void)
+{
+    data_create("a");
+    client_release(df.handle);
+    fake_cluster_write(df.cluster, 2, 0, 4096, 1);
+    fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 1);
+    df.cluster->files[2].ctime_ns = client_time_ns(df.client);
+    data_recall_all();
+    data_open(2);
+    unsigned syncs = df.cluster->syncs;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->syncs, syncs + 2);
+    client_release(df.handle);
+}
+
 static void on_one(void *arg, int status)
 {
     *(int *)arg = status;
@@ -174,6 +191,7 @@ static void unwanted_appends_are_not_done(void)
 
 #define TESTS(T)                            \
     T(holes_are_filled_by_others)           \
+    T(sync_is_for_others_too)               \
     T(each_sync_tells_its_loss)             \
     T(size_after_a_failed_write)            \
     T(uncommitted_bytes_go_with_a_truncate) \
