@@ -1,12 +1,19 @@
 """Three mounts of one cluster are one file system while leaders, chunkservers and mounts are killed, and mounts stand still.
 
-usage: histories.py CAIRN CLUSTER SECONDS SEED MOUNT...
+usage: histories.py CAIRN CLUSTER SEED MOUNT...
 
-Each worker has a folder of its own. It writes, appends, cuts, renames, links and removes through any mount, reads through any
-other, and knows what must be there. What was not synced when its mount was lost may be gone: then the file has to be a mixture
-of what it was since then. Nothing else is lost, torn or old, and no call waits for a minute.
+Each worker has a folder of its own. It writes, appends, truncates, renames, links and removes through any mount, reads through any
+other, and knows what must be there. It uses plain calls, O_DIRECT, mappings with msync, sendfile and copy_file_range, and gets
+signals with SA_RESTART all the time. What was not synced when its mount was killed may be gone: then the file has to be a mixture
+of what it was since then. After a pause of a mount that is allowed only when a write or an fsync has failed.
+Nothing else is lost, torn or old, and no call waits for a minute.
 """
+import collections
+import contextlib
+import ctypes
 import errno
+import fcntl
+import mmap
 import os
 import random
 import signal
@@ -20,22 +27,113 @@ FILES = 6
 MOST = 50000  # bytes of a file
 WAIT_MOST = 60
 LONG_STOP = 3  # a mount that is stopped for longer may lose its session
+FAULTS = 5  # in one history
+PAUSES = [0.1, 1, 8, 8, 20, 40]  # seconds
+SHORT_SEEDS = 2  # these have no pause of more than 8 s
+MS_SYNC = 4
+
+# Calls through ctypes let the other threads run. Python's own mmap would hold all of them while a mount stands still.
+libc = ctypes.CDLL(None, use_errno=True)
+libc.mmap.restype = ctypes.c_ssize_t
+
+
+def c_call(name, *args):
+    result = getattr(libc, name)(*map(ctypes.c_long, args))
+    if result == -1:
+        raise OSError(ctypes.get_errno(), f"{name}: {os.strerror(ctypes.get_errno())}")
+    return result
+
+
+@contextlib.contextmanager
+def closing(fd):
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+@contextlib.contextmanager
+def mapping(fd, size, protection):
+    """Its address, and a file in memory. System calls copy between the two: they fail where a program would get SIGBUS."""
+    with closing(os.memfd_create("copy")) as memory:
+        address = c_call("mmap", 0, size, protection, mmap.MAP_SHARED, fd, 0)
+        try:
+            yield address, memory
+        finally:
+            c_call("munmap", address, size)
+
+
+def transfer(how, source, target, at):
+    """All of `source` to that place of `target`, by sendfile or copy_file_range. A signal may end a call early."""
+    count = 0
+    os.lseek(target, at, os.SEEK_SET)
+    while moved := (os.sendfile(target, source, count, 2 * MOST) if how == "sendfile" else
+                    os.copy_file_range(source, target, 2 * MOST, count)):
+        count += moved
+    return count
+
+
+def scratch(how, mount):
+    """copy_file_range stays within one file system."""
+    return closing(os.memfd_create("scratch") if how == "sendfile" else os.open(mount.path, os.O_TMPFILE | os.O_RDWR))
+
+
+def write_by(how, mount, fd, piece, at):
+    if how in ("write", "direct"):
+        return os.pwrite(fd, piece, at)
+    with scratch(how, mount) as source:
+        os.write(source, piece)
+        return transfer(how, source, fd, at)
+
+
+def store(fd, piece, at):
+    """Through a mapping, as far as the file goes. The read to the end makes the kernel ask for the size."""
+    size = os.fstat(fd).st_size
+    count = min(len(piece), size - at)
+    if count <= 0:
+        return
+    with mapping(fd, size, mmap.PROT_READ | mmap.PROT_WRITE) as (address, memory):
+        os.write(memory, piece)
+        whole(c_call("pread", memory, address + at, count, 0), count)
+        os.pread(fd, 2 * MOST, 0)
+        c_call("msync", address, size, MS_SYNC)
+
+
+def read_by(how, mount, fd, locks):
+    """Mappings and transfers go by the size that the kernel has heard with fstat, or with a lock."""
+    if how in ("read", "direct"):
+        return os.pread(fd, 2 * MOST, 0)
+    if how == "map":
+        size = os.fstat(fd).st_size
+        with mapping(fd, max(size, 1), mmap.PROT_READ) as (address, memory):
+            whole(c_call("write", memory, address, size), size)
+            return os.pread(memory, size, 0)
+    with scratch(how, mount) as target:
+        if locks:
+            fcntl.flock(fd, fcntl.LOCK_SH)
+            fcntl.flock(fd, fcntl.LOCK_UN)
+        else:
+            os.fstat(fd)
+        transfer(how, fd, target, 0)
+        return os.pread(target, 2 * MOST, 0)
 
 
 class Mount:
     def __init__(self, path):
         self.path, self.lives, self.is_up = path, 0, True
+        self.born = 0  # the life in which its process began
 
 
 class File:
     """`olds`: what it was since all of it was at the servers; `by`: the mounts that have changed it since, and in which life;
-    `unsynced`: the same since the last fsync of each."""
+    `unsynced`: the same since the last fsync of each. `was_told`: a change or an fsync has failed since."""
 
     def __init__(self):
         self.data, self.olds, self.by, self.unsynced = b"", [], set(), set()
+        self.was_told = False
 
     def settled(self):
-        self.olds, self.by = [], set()
+        self.olds, self.by, self.was_told = [], set(), False
 
     def is_doubtful(self):
         return any(mount.lives != lives for mount, lives in self.by)
@@ -47,7 +145,11 @@ class File:
         self.data = how(before)
         self.by.add((mount, lives))
         self.unsynced.add((mount, lives))
-        call()
+        try:
+            call()
+        except OSError:
+            self.was_told = True
+            raise
         if is_new and not self.is_doubtful():
             self.olds, self.by = [before], {(mount, lives)}
 
@@ -64,6 +166,8 @@ class Worker(threading.Thread):
         self.chance, self.mounts, self.folder = random.Random(seed * 100 + number), mounts, f"w{seed}.{number}"
         self.files, self.open, self.steps, self.since, self.step, self.faults = {}, {}, 0, 0, "", None
         self.names = threading.Lock()  # held while names change: no mount is killed then
+        self.losses = collections.Counter()
+        self.awake = threading.Lock()  # held during a step
         os.mkdir(f"{mounts[0].path}/{self.folder}")
 
     def path(self, mount, name):
@@ -94,12 +198,31 @@ class Worker(threading.Thread):
         for key in [key for key in self.open if key[1] is file]:
             self.close(key)
 
-    def expect(self, file, got, reader):
+    def is_told(self, name):
+        """Something is lost. A mount that was killed can say nothing. One that stood still must, at the next fsync."""
+        file = self.files[name]
+        for mount, lives in file.by:
+            while lives != mount.lives and not file.was_told and lives >= mount.born:
+                self.since, now = time.monotonic(), mount.lives
+                if not mount.is_up:
+                    time.sleep(0.01)
+                    continue
+                with contextlib.suppress(OSError):
+                    self.sync(mount, name)
+                if mount.lives == now:
+                    break
+        return file.was_told or any(lives < mount.born for mount, lives in file.by)
+
+    def expect(self, name, got, reader):
+        file = self.files[name]
         if got != file.data:
             if not file.is_doubtful() or not file.is_mixture(got):
                 at = next((at for at in range(min(len(got), len(file.data))) if got[at] != file.data[at]), "end")
                 raise AssertionError(f"{len(got)} bytes, wanted {len(file.data)}; another one at {at}; {len(file.olds)} older "
                                      f"ones, doubtful {file.is_doubtful()}")
+            if not self.is_told(name):
+                raise AssertionError(f"{len(got)} bytes, wanted {len(file.data)}: something is lost, and no call has said so")
+            self.losses["killed" if any(lives < mount.born for mount, lives in file.by) else "told"] += 1
             file.data = got
             file.settled()
         elif file.is_doubtful() or any(mount is not reader for mount, _ in file.by):
@@ -107,8 +230,11 @@ class Worker(threading.Thread):
 
     def whole(self, mount, name):
         """When the mount is killed in the middle, a read ends there."""
-        fd, lives = self.fd(mount, name, os.O_RDONLY), mount.lives
-        got = os.pread(fd, 2 * MOST, 0)
+        how, lives = self.chance.choice(["read", "read", "direct", "map", "sendfile", "copy_file_range"]), mount.lives
+        self.step += f", reads by {how}"
+        if not mount.is_up:
+            raise OSError("its mount is lost")
+        got = read_by(how, mount, self.fd(mount, name, os.O_RDONLY | direct(how)), self.chance.randrange(2))
         if mount.lives != lives:
             raise OSError("its mount was lost")
         return got
@@ -116,19 +242,28 @@ class Worker(threading.Thread):
     def change_contents(self, mount, name):
         file, lives = self.files[name], mount.lives
         if file.is_doubtful():
-            self.expect(file, self.whole(mount, name), mount)
+            self.expect(name, self.whole(mount, name), mount)
         if len(file.olds) > 20:
             self.sync(mount, name)
         size = self.chance.randrange(1, 9000)
         piece, at = bytes([self.chance.randrange(1, 256)]) * size, self.chance.randrange(MOST - size)
-        how = self.chance.choice(["write", "append", "cut"] if len(file.data) < MOST else ["write", "cut"])
+        how = self.chance.choice(["write", "direct", "map", "sendfile", "copy_file_range", "cut", "cut"] +
+                                 ["append"] * 2 * (len(file.data) < MOST))
+        self.step += f", changes by {how}"
         if how == "append":
             fd = self.fd(mount, name, os.O_WRONLY | os.O_APPEND)
             file.change(mount, lives, lambda old: old + piece, lambda: whole(os.write(fd, piece), size))
-        elif how == "write":
+        elif how == "map":
+            if any(by is mount and life != lives for by, life in file.unsynced):
+                self.sync(mount, name)  # or msync would tell of an old loss
+            at = self.chance.choice([at, max(0, len(file.data) - size)])
             fd = self.fd(mount, name, os.O_RDWR)
+            file.change(mount, lives, lambda old: (old[:at] + piece + old[at + size:])[:len(old)] if at < len(old) else old,
+                        lambda: store(fd, piece, at))
+        elif how != "cut":
+            fd = self.fd(mount, name, os.O_RDWR | direct(how))
             file.change(mount, lives, lambda old: old[:at].ljust(at, b"\0") + piece + old[at + size:],
-                        lambda: whole(os.pwrite(fd, piece, at), size))
+                        lambda: whole(write_by(how, mount, fd, piece, at), size))
         else:
             path = self.path(mount, name)
             file.change(mount, lives, lambda old: old[:at].ljust(at, b"\0"), lambda: os.truncate(path, at))
@@ -140,7 +275,7 @@ class Worker(threading.Thread):
             if size != len(file.data) and not file.is_doubtful():
                 raise AssertionError(f"size {size}, wanted {len(file.data)}")
         else:
-            self.expect(file, self.whole(mount, name), mount)
+            self.expect(name, self.whole(mount, name), mount)
 
     def sync(self, mount, name):
         """What a mount has lost with its session is told once, also through a descriptor that was opened since."""
@@ -149,6 +284,7 @@ class Worker(threading.Thread):
         try:
             os.fsync(fd)
         except OSError as error:
+            file.was_told = True
             if error.errno != errno.EIO or own <= {(mount, lives)}:
                 raise
             os.fsync(fd)
@@ -183,7 +319,6 @@ class Worker(threading.Thread):
         call = call if name in self.files else self.make
         lives = mount.lives
         if not mount.is_up:
-            time.sleep(0.001)
             return
         self.step, self.since = f"{call.__name__} {self.folder}/{name} by {mount.path}", time.monotonic()
         try:
@@ -196,21 +331,27 @@ class Worker(threading.Thread):
 
     def run(self):
         try:
-            while not over.is_set() or self.faults.is_alive():
-                self.run_step()
-            for name, file in self.files.items():
+            while self.faults.is_alive():
+                with self.awake:
+                    self.run_step()
+                time.sleep(0.001)
+            for name in self.files:
                 for mount in self.mounts:
                     self.step, self.since = f"last look at {self.folder}/{name} by {mount.path}", time.monotonic()
-                    self.expect(file, self.whole(mount, name), mount)
+                    self.expect(name, self.whole(mount, name), mount)
             self.since = 0
         except (AssertionError, OSError) as error:
             stop(f"{self.step}, step {self.steps}: {error}")
 
 
+def direct(how):
+    return os.O_DIRECT if how == "direct" else 0
+
+
 def whole(got, wanted):
     """A write ends in the middle when its mount is killed, and only then."""
     if got != wanted:
-        raise OSError(f"wrote {got} of {wanted}")
+        raise OSError(f"copied {got} of {wanted}")
 
 
 def stop(why):
@@ -224,21 +365,26 @@ def call(*args):
         stop(f"{args}: {done.stdout} {done.stderr}")
 
 
+def pid_of(mount):
+    return int(subprocess.run(["pgrep", "-f", f"^cairn-mount .*{mount.path}$"], capture_output=True, check=True).stdout)
+
+
 class Faults(threading.Thread):
     def __init__(self, cairn, cluster, seed, mounts, workers):
         super().__init__(daemon=True)
         self.cairn, self.cluster, self.chance, self.mounts, self.workers = cairn, cluster, random.Random(seed), mounts, workers
+        self.pauses = [seconds for seconds in PAUSES if seconds <= 8 or seed > SHORT_SEEDS]
 
-    def lose(self, mount, is_lost, number):
+    def lose(self, mount, pid, is_lost, number):
         """No name is being changed when it happens."""
-        pid = int(subprocess.run(["pgrep", "-f", f"^cairn-mount .*{mount.path}$"], capture_output=True, check=True).stdout)
         for worker in self.workers:
             worker.names.acquire()
         mount.is_up, mount.lives = False, mount.lives + is_lost
+        if number == signal.SIGKILL:
+            mount.born = mount.lives
         os.kill(pid, number)
         for worker in self.workers:
             worker.names.release()
-        return pid
 
     def server(self, which):
         call(self.cairn, "dev", "kill", "--dir", self.cluster, which)
@@ -246,18 +392,25 @@ class Faults(threading.Thread):
         call(self.cairn, "dev", "start", "--dir", self.cluster, "all")
 
     def kill(self, mount):
-        self.lose(mount, True, signal.SIGKILL)
+        self.lose(mount, pid_of(mount), True, signal.SIGKILL)
         time.sleep(self.chance.random())
         call("umount", "-l", mount.path)
         call(self.cairn, "mount", self.cluster, mount.path)
         self.wake(mount)
 
-    def stand_still(self, mount):
-        seconds = self.chance.choice([0.1, 1, 8])
-        pid = self.lose(mount, seconds > LONG_STOP, signal.SIGSTOP)
-        time.sleep(seconds)
-        os.kill(pid, signal.SIGCONT)
+    def stand_still(self, mount, seconds):
+        """Another process ends the pause: a worker that waits in munmap can hold up all threads of this one."""
+        pid = pid_of(mount)
+        with subprocess.Popen(["sh", "-c", f"read _; sleep {seconds}; kill -CONT {pid}"], stdin=subprocess.PIPE):
+            self.lose(mount, pid, seconds > LONG_STOP, signal.SIGSTOP)
         self.wake(mount)
+
+    def sleep(self, mount, seconds):
+        """All workers rest meanwhile. So the mount is in nobody's way, and goes on in its old session."""
+        with contextlib.ExitStack() as resting:
+            for worker in self.workers:
+                resting.enter_context(worker.awake)
+            self.stand_still(mount, seconds)
 
     def wake(self, mount):
         """Programs that have files open see old pages until its process has run again."""
@@ -266,39 +419,43 @@ class Faults(threading.Thread):
         mount.is_up = True
 
     def run(self):
-        while not over.is_set():
-            time.sleep(3 + 3 * self.chance.random())
-            what, mount = self.chance.choice(["leader", "c1", "c2", "kill", "stop", "stop"]), self.chance.choice(self.mounts)
-            print(f"# {time.monotonic():.1f} {what} {mount.path if what in ('kill', 'stop') else ''}", flush=True)
+        for _ in range(FAULTS):
+            time.sleep(1 + 3 * self.chance.random())
+            what = self.chance.choice(["leader", "c1", "c2", "kill", "stop", "stop", "sleep"])
+            mount, seconds = self.chance.choice(self.mounts), self.chance.choice(self.pauses)
+            details = {"kill": mount.path, "stop": f"{mount.path} {seconds} s", "sleep": f"{mount.path} {seconds} s"}
+            print(f"# {time.monotonic():.1f} {what} {details.get(what, '')}", flush=True)
             if what == "kill":
                 self.kill(mount)
             elif what == "stop":
-                self.stand_still(mount)
+                self.stand_still(mount, seconds)
+            elif what == "sleep":
+                self.sleep(mount, seconds)
             else:
                 self.server(what)
 
 
-over = threading.Event()
-
-
 def main():
-    cairn, cluster, seconds, seed = sys.argv[1:5]
-    mounts = [Mount(path) for path in sys.argv[5:]]
+    cairn, cluster, seed = sys.argv[1:4]
+    mounts = [Mount(path) for path in sys.argv[4:]]
     workers = [Worker(number, int(seed), mounts) for number in range(WORKERS)]
     faults = Faults(cairn, cluster, int(seed), mounts, workers)
     for worker in workers:
         worker.faults = faults
-    end = time.monotonic() + float(seconds)
-    for thread in workers + [faults]:
+    threading.excepthook = lambda failure: stop(repr(failure.exc_value))
+    signal.signal(signal.SIGUSR1, lambda *_: None)
+    signal.siginterrupt(signal.SIGUSR1, False)
+    for thread in [faults] + workers:
         thread.start()
     while any(thread.is_alive() for thread in workers + [faults]):
-        if time.monotonic() > end:
-            over.set()
         for worker in workers:
+            libc.tgkill(os.getpid(), worker.native_id, signal.SIGUSR1)
             if worker.since and time.monotonic() - worker.since > WAIT_MOST:
                 stop(f"waits for {WAIT_MOST} s: {worker.step}")
-        time.sleep(0.1)
-    print(f"# seed {seed}: {[worker.steps for worker in workers]} steps")
+        time.sleep(0.02)
+    losses = sum((worker.losses for worker in workers), collections.Counter())
+    print(f"# seed {seed}: {sum(worker.steps for worker in workers)} steps; files that lost unsynced changes: "
+          f"{losses['killed']} with a killed mount, {losses['told']} with an error")
 
 
 main()
