@@ -81,7 +81,7 @@ assert n > 3 and lines == want, (n, lines[:5], lines[-5:], len(lines))
 EOF
 cat > "$work/reader.py" << 'EOF'
 # Reads one file through one open for as long as the test goes on; it never differs, never fails.
-import os, sys
+import os, sys, time
 path, copy, stop = sys.argv[1:]
 want = open(copy, "rb").read()
 f = open(path, "rb", buffering=0)
@@ -89,12 +89,12 @@ rounds = 0
 while rounds < 2 or not os.path.exists(stop):
     os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     f.seek(0)
-    got = b""
-    while len(got) < len(want):
+    at = 0
+    while at < len(want):
         piece = f.read(1 << 20)
-        assert piece, (rounds, len(got))
-        got += piece
-    assert got == want, rounds
+        assert piece and piece == want[at:at + len(piece)], (rounds, at)
+        at += len(piece)
+        time.sleep(0.02)  # other tests need the processor, too
     rounds += 1
 EOF
 python3 "$work/writer.py" "$M/tree/written/log" "$work/stop" & writer=$!

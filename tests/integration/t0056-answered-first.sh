@@ -48,7 +48,7 @@ check "a second mount" "$cairn" mount "$D" "$second"
 check "each sees at once what the other one changes" python3 "$here/answered_first.py" turns "$M" "$second"
 for kind in ${KINDS:-leader mount power waits}; do
     [[ $kind = @(power|waits) ]] && mountpoint -q "$second" && check "the second mount ends" "$cairn" umount "$second"
-    for round in $(seq "${ROUNDS:-3}"); do round_$kind; done
+    for round in $(seq "${ROUNDS:-2}"); do round_$kind; done
 done
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down

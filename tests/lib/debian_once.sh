@@ -3,7 +3,9 @@
 set -eu
 rm -rf "$2"
 case $1 in
-packages) sh "$(dirname "$0")/../../packaging/build-deb.sh" "$2" && rm -rf "$2/source" ;;
+packages) # symbols for a debugger, and packages of them, would take a third of the time
+    DEB_CFLAGS_APPEND=-g0 DEB_BUILD_OPTIONS="parallel=$(nproc) nostrip" sh "$(dirname "$0")/../../packaging/build-deb.sh" "$2"
+    rm -rf "$2/source" ;;
 tree) unshare --mount --propagation slave debootstrap --variant=minbase bookworm "$2" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" ;;
 esac
 echo "ok build/$1"
