@@ -48,10 +48,10 @@ struct taken_task {
     /* the piece in hand */
     uint32_t size;
     struct buf *data;
-    uint32_t *crcs;  /* as stored; then those of the new chunk */
-    uint32_t stored; /* bytes of whole blocks that were read */
+    uint32_t *crcs;            /* as stored; then those of the new chunk. 0 for a hole */
+    uint32_t run_at, run_size; /* bytes of it between two holes, which one write takes */
     uint32_t bad_block, paid;
-    bool is_last, is_zero;
+    bool is_last;
     struct work work;
 };
 
@@ -141,13 +141,14 @@ static void check_run(struct work *work)
     struct taken_task *c = CONTAINER_OF(work, struct taken_task, work);
     const struct chunk_id id = new_id(c);
     uint32_t first = c->at / BLOCK_SIZE;
-    c->is_zero = true;
     c->reserved = store_reserved(c->cs->store, &c->ask.id);
     work->status = 0;
     for (uint32_t i = 0; i * BLOCK_SIZE < c->size; i++) {
         uint8_t *block = c->data->data + (size_t)i * BLOCK_SIZE;
         uint32_t left = c->size - i * BLOCK_SIZE;
-        if (c->crcs[i] != 0 && chunk_block_crc(&c->ask.id, first + i, block) != c->crcs[i]) {
+        if (c->crcs[i] == 0)
+            continue;
+        if (chunk_block_crc(&c->ask.id, first + i, block) != c->crcs[i]) {
             bool is_lost = false;
             struct chunk_version version;
             c->bad_block = first + i;
@@ -157,7 +158,6 @@ static void check_run(struct work *work)
                 work->status = is_lost ? -ERR_LOST_CHUNK : -ERR_CORRUPT;
             return;
         }
-        c->is_zero = c->is_zero && c->crcs[i] == 0;
         c->crcs[i] =
             chunk_block_crc_padded(&id, first + i, block, left < BLOCK_SIZE ? left : BLOCK_SIZE);
     }
@@ -165,13 +165,35 @@ static void check_run(struct work *work)
 
 static void piece_done(struct taken_task *c)
 {
+    bucket_take(&c->cs->copy_tasks.bucket, -(int64_t)c->paid);
+    c->paid = 0;
     c->at = c->is_last ? c->ask.length : c->at + PIECE_SIZE;
     drop_piece(c);
     next_step(c, COPY_READ);
     go_on(c);
 }
 
-/* What nobody has written needs no write: it reads as zeros. */
+/* Holes stay holes: only the blocks that have a CRC are written. */
+static void next_run(struct taken_task *c)
+{
+    uint32_t at = c->run_at + c->run_size;
+    while (at < c->size && c->crcs[at / BLOCK_SIZE] == 0)
+        at += BLOCK_SIZE;
+    if (at >= c->size) {
+        piece_done(c);
+        return;
+    }
+    uint32_t behind = at;
+    while (behind < c->size && c->crcs[behind / BLOCK_SIZE] != 0)
+        behind += BLOCK_SIZE;
+    c->paid -= behind - at;
+    c->run_at = at;
+    c->run_size = (behind < c->size ? behind : c->size) - at;
+    c->op = ++c->cs->copy_tasks.next_op;
+    next_step(c, COPY_WRITE);
+    go_on(c);
+}
+
 static void check_done(struct work *work)
 {
     struct taken_task *c = CONTAINER_OF(work, struct taken_task, work);
@@ -182,13 +204,9 @@ static void check_done(struct work *work)
         struct wire_shardref shard = shard_of(c, c->ask.copies, &head);
         repair_block(c->cs, &c->ask.id, &shard, c->bad_block);
         end(c, work->status);
-    } else if (c->is_zero) {
-        bucket_take(&c->cs->copy_tasks.bucket, -(int64_t)c->paid);
-        piece_done(c);
     } else {
-        c->op = ++c->cs->copy_tasks.next_op;
-        next_step(c, COPY_WRITE);
-        go_on(c);
+        c->run_at = c->run_size = 0;
+        next_run(c);
     }
 }
 
@@ -248,7 +266,7 @@ static void read_piece(struct taken_task *c)
     struct chain_event e = {
         .kind = CHAIN_EVENT_READ, .request = (uint64_t)(uintptr_t)p, .u.read = &m};
     c->is_busy = true;
-    c->paid = size; /* and given back when there is nothing to write */
+    c->paid = size; /* what is not written is given back */
     bucket_take(&c->cs->copy_tasks.bucket, size);
     driver_event(c->cs, &e);
 }
@@ -290,8 +308,8 @@ static void on_written(void *arg, struct rpc_reply *reply)
     if (!c->exists)
         c->epoch = c->sent_epoch;
     c->exists = true;
-    c->bytes += c->size;
-    piece_done(c);
+    c->bytes += c->run_size;
+    next_run(c);
 }
 
 static void send(struct taken_task *c, uint32_t head, uint16_t code,
@@ -308,17 +326,18 @@ static void write_piece(struct taken_task *c)
 {
     struct chunkserver *cs = c->cs;
     uint32_t head;
-    struct net_slice data = {.buf = c->data, .size = c->size};
+    struct net_slice data = {.buf = c->data, .offset = c->run_at, .size = c->run_size};
     bool is_bare = c->size == 0;
-    struct msg_chunk_write m = {
-        .id = new_id(c),
-        .shard = shard_of(c, c->ask.new_copies, &head),
-        .session = session_of(cs),
-        .op = c->op,
-        .offset = is_bare ? c->reserved : c->at,
-        .length = c->size,
-        .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
-        .crcs = slice_of(c->crcs, (c->size + BLOCK_SIZE - 1) / BLOCK_SIZE * sizeof *c->crcs)};
+    uint32_t crc_count = (c->run_size + BLOCK_SIZE - 1) / BLOCK_SIZE;
+    struct msg_chunk_write m = {.id = new_id(c),
+                                .shard = shard_of(c, c->ask.new_copies, &head),
+                                .session = session_of(cs),
+                                .op = c->op,
+                                .offset = is_bare ? c->reserved : c->at + c->run_at,
+                                .length = c->run_size,
+                                .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
+                                .crcs = slice_of(is_bare ? NULL : c->crcs + c->run_at / BLOCK_SIZE,
+                                                 crc_count * sizeof *c->crcs)};
     c->sent_epoch = m.shard.epoch;
     bytes_clear(&cs->body);
     encode_chunk_write(&cs->body, &m);
@@ -345,7 +364,7 @@ static void change_chunk(struct taken_task *c, enum chunk_change_kind kind, uint
  */
 static void make_bare(struct taken_task *c)
 {
-    c->size = 0;
+    c->size = c->run_at = c->run_size = 0;
     c->is_last = c->has_reserved = true;
     c->op = ++c->cs->copy_tasks.next_op;
 }

@@ -123,6 +123,25 @@ static void hole_at_the_end_is_copied(void)
     expect_copies(HOLE_END - 1000);
 }
 
+/* Also the holes between the blocks of one piece. */
+static void small_holes_stay(void)
+{
+    static const uint32_t blocks[] = {1, 3, 4, 255};
+    begin();
+    for (unsigned i = 0; i < 4; i++) {
+        uint32_t at = MIB + blocks[i] * BLOCK_SIZE;
+        memset(data + at, 'a' + (int)i, BLOCK_SIZE);
+        CU_ASSERT_EQUAL(
+            client_write(member_at(shard, 0), &old_id, shard, at, data + at, BLOCK_SIZE, 0), 0);
+    }
+    give(5, &old_id, SIZE);
+    CU_ASSERT_EQUAL(ended(), 0);
+    expect_copies(SIZE);
+    for (unsigned i = 0; i < 3; i++)
+        CU_ASSERT_EQUAL(store_data_blocks(chunkserver_store(f.servers[i]), &new_id),
+                        store_data_blocks(chunkserver_store(f.servers[source]), &old_id));
+}
+
 /* D8: one of which nothing belongs to the file exists all the same. */
 static void empty_chunks_exist(void)
 {
@@ -301,6 +320,7 @@ static void rate_is_kept(void)
 CU_TestInfo copy_task_tests[] = {{"copied_to_every_server", copied_to_every_server},
                                  {"length_is_copied", length_is_copied},
                                  {"hole_at_the_end_is_copied", hole_at_the_end_is_copied},
+                                 {"small_holes_stay", small_holes_stay},
                                  {"empty_chunks_exist", empty_chunks_exist},
                                  {"reservations_are_copied", reservations_are_copied},
                                  {"old_answers_copy_nothing", old_answers_copy_nothing},
