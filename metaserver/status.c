@@ -155,6 +155,7 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     struct fs_status counts;
     struct bytes out = {0};
     uint64_t kept = 0, left = 0; /* what others keep on these disks is no part of it */
+    uint64_t inodes = 0;
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
@@ -163,12 +164,15 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
         uint64_t taken = h->figures.bytes_used + h->figures.bytes_reserve;
         left += taken < h->figures.bytes_total ? h->figures.bytes_total - taken : 0;
         kept += h->figures.chunk_bytes + h->figures.stray_bytes;
+        uint64_t its = figures_inodes_free(&h->figures);
+        inodes += its < UINT32_MAX ? its : UINT32_MAX;
     }
     unsigned copies = counts.copies ? counts.copies : 1;
+    inodes /= copies; /* a file with contents needs one for each copy */
     struct msg_meta_statfs_r r = {.bytes_total = (kept + left) / copies,
                                   .bytes_free = left / copies,
                                   .file_count = counts.file_count + counts.directory_count,
-                                  .files_free = UINT32_MAX};
+                                  .files_free = inodes < UINT32_MAX ? inodes : UINT32_MAX};
     encode_meta_statfs_r(&out, &r);
     rpc_reply(take_request, MSG_meta_statfs_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);

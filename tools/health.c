@@ -311,6 +311,11 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
                        "NEARLY_FULL  %.*s is over 90 %% full, and balancing passes it by; delete "
                        "files or add a server",
                        size, name);
+        else if (t.admin != TARGET_DRAINING && figures_inodes_percent(&t.figures) >= 90)
+            add_single(r, HEALTH_WARN,
+                       "NEARLY_FULL  %.*s has less than 10 %% of its inodes free, and each chunk "
+                       "needs one; delete files or add a server",
+                       size, name);
     }
 }
 

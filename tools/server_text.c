@@ -19,13 +19,14 @@ static void slice_text(struct slice s, char ret_text[CELL_SIZE])
                    s.size ? (const char *)s.data : "");
 }
 
-/* How much of the disk is taken, by anybody. */
+/* How much of the disk is taken, by anybody: of its bytes or of its inodes, whichever is more. */
 static void full_text(const struct rec_target_status *t, char ret_text[CELL_SIZE])
 {
-    (void)snprintf(ret_text, CELL_SIZE, "%u%%",
-                   t->figures.bytes_total ? (unsigned)((double)t->figures.bytes_used * 100 /
-                                                       (double)t->figures.bytes_total)
-                                          : 0);
+    const struct wire_figures *f = &t->figures;
+    unsigned bytes =
+        f->bytes_total ? (unsigned)((double)f->bytes_used * 100 / (double)f->bytes_total) : 0;
+    unsigned inodes = figures_inodes_percent(f);
+    (void)snprintf(ret_text, CELL_SIZE, "%u%%", inodes > bytes ? inodes : bytes);
 }
 
 /* "0.3 s", "3m00s (27m00s left)", "never" */

@@ -20,6 +20,8 @@ enum { RESERVE_PER_MILLE_DEFAULT = 50 };
 
 /* However small the disk: room for the index, the journal and one round of headers. */
 #define RESERVE_BYTES_MIN ((uint64_t)4 << 20)
+/* And inodes for a new index, and for the chunks that were accepted when the last one went. */
+enum { RESERVE_INODES_MIN = 64 };
 /* Space is asked for once per this much at most, not once per write. */
 #define SPACE_CREDIT_BYTES_MAX ((int64_t)64 << 20)
 
@@ -78,10 +80,16 @@ static int measure(struct store *s, struct store_space *ret_space)
     uint64_t reserve = total / 1000 * s->reserve_per_mille;
     if (reserve < RESERVE_BYTES_MIN)
         reserve = RESERVE_BYTES_MIN;
+    uint64_t spare_inodes = (uint64_t)f.f_files / 1000 * s->reserve_per_mille;
+    if (spare_inodes < RESERVE_INODES_MIN)
+        spare_inodes = RESERVE_INODES_MIN;
+    uint64_t inodes_free = f.f_favail > spare_inodes ? f.f_favail - spare_inodes : 0;
     *ret_space = (struct store_space){.bytes_total = total,
                                       .bytes_free = avail > reserve ? avail - reserve : 0,
                                       .bytes_used = total - avail,
-                                      .bytes_reserve = reserve};
+                                      .bytes_reserve = reserve,
+                                      .inodes_total = f.f_files,
+                                      .inodes_free = inodes_free};
     return 0;
 }
 
@@ -115,6 +123,15 @@ int store_space(struct store *s, struct store_space *ret_space)
     if (status == 0)
         *ret_space = space;
     return status;
+}
+
+bool store_has_inode(struct store *s, const struct chunk_id *id)
+{
+    struct store_space space;
+    struct store_entry entry;
+    if (measure(s, &space) != 0)
+        return true; /* the write will tell what is wrong */
+    return space.inodes_total == 0 || space.inodes_free > 0 || store_stat(s, id, &entry) == 0;
 }
 
 /* ---- open ---- */

@@ -243,6 +243,7 @@ struct store_entry {
     struct chunk_version version;
     uint32_t length;
     uint32_t shard;
+    uint16_t blocks; /* that its file takes on the disk: with header and CRCs, without holes */
     uint8_t copies;
     uint8_t flags; /* enum store_entry_flags */
 };
@@ -267,8 +268,8 @@ int store_list(struct store *s, uint8_t copies, uint32_t shard, struct store_cur
 int store_list_all(struct store *s, struct store_cursor *cursor, struct store_entry *ret_entries,
                    uint32_t capacity, uint32_t *ret_count);
 
-/* NON-BLOCKING. How many chunks of a shard are here and the sum of their lengths, changes under way
- * included; kept in memory, so it costs no look at the disk. */
+/* NON-BLOCKING. How many chunks of a shard are here and the bytes of their `blocks`, changes under
+ * way included; kept in memory, so it costs no look at the disk. */
 struct store_size {
     uint64_t chunks, bytes;
     uint64_t lost; /* of the chunks: those with lost blocks */
@@ -380,9 +381,14 @@ struct store_space {
     uint64_t bytes_total, bytes_free; /* of the file system; free does not count the reserve */
     uint64_t bytes_used;              /* by anybody */
     uint64_t bytes_reserve;
+    uint64_t inodes_total; /* 0: the file system has no limit */
+    uint64_t inodes_free;  /* without their reserve, which is the same share as that of bytes */
     uint64_t chunk_count;
 };
 int store_space(struct store *s, struct store_space *ret_space);
+
+/* The chunk is here, or the disk has an inode for it beside the reserve, as of now. */
+bool store_has_inode(struct store *s, const struct chunk_id *id);
 
 #define STORE_COUNTERS(C)                                            \
     C(writes, "writes accepted")                                     \

@@ -163,12 +163,21 @@ void chunk_unlock(struct chunk *c)
     CHECK(pthread_rwlock_unlock(&c->lock) == 0);
 }
 
+/* Reserved blocks are a chunk's first ones, and are written first: they are taken for the same
+ * blocks as those with data. */
+static uint16_t blocks_of(const struct chunk *c)
+{
+    uint32_t data = c->data_blocks > c->header.reserved ? c->data_blocks : c->header.reserved;
+    return (uint16_t)(1 + data + (uint32_t)__builtin_popcount(c->header.tail_pages));
+}
+
 static struct store_entry entry_of(const struct chunk *c)
 {
     struct store_entry e = {.id = c->id,
                             .version = c->header.version,
                             .length = c->header.length,
                             .shard = c->header.shard,
+                            .blocks = blocks_of(c),
                             .copies = c->header.copies};
     if (c->header.flags & HEADER_SUSPECT)
         e.flags |= STORE_ENTRY_SUSPECT;
@@ -251,6 +260,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
                                           .shard = e.shard,
                                           .copies = e.copies,
                                           .length = e.length};
+        c->data_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
         if (e.flags & STORE_ENTRY_SUSPECT)
             c->header.flags = HEADER_SUSPECT;
     } else {
@@ -261,7 +271,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     c->entry = e; /* until here the index spoke for it */
     c->entry_known = c->entry_present = true;
     note_entry(s, c,
-               now.flags != e.flags || now.length != e.length ||
+               now.flags != e.flags || now.length != e.length || now.blocks != e.blocks ||
                    chunk_version_compare(&now.version, &e.version) != 0);
     unlock_mutex(&s->cache.lock);
     return 0;

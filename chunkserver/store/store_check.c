@@ -118,7 +118,7 @@ static void check_size(struct checker *k, const struct store_entry *e)
         return;
     k->place = *e;
     k->listed.chunks++;
-    k->listed.bytes += e->length;
+    k->listed.bytes += entry_bytes(e);
 }
 
 static int visit_file(void *context, const struct store_entry *found)

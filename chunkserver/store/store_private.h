@@ -318,6 +318,10 @@ int changes_list(struct store *s, struct store_cursor *cursor, uint8_t copies, u
                  struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count);
 
 /* store_sizes.c: an entry comes or goes */
+static inline uint64_t entry_bytes(const struct store_entry *e)
+{
+    return (uint64_t)e->blocks * BLOCK_SIZE;
+}
 void sizes_add(struct store *s, const struct store_entry *e);
 void sizes_take(struct store *s, const struct store_entry *e);
 void sizes_release(struct store *s);

@@ -49,6 +49,8 @@ void pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
     record[21] = (uint8_t)(e->shard >> 8);
     record[22] = e->copies;
     record[23] = e->flags;
+    record[24] = (uint8_t)e->blocks;
+    record[25] = (uint8_t)(e->blocks >> 8);
     put_u32(record + RECORD_CRC_AT, record_crc(id, record));
 }
 
@@ -65,6 +67,7 @@ bool unpack_record(const MDB_val *key, const MDB_val *value, struct store_entry 
         .version = {get_u64(r), get_u64(r + 8)},
         .length = get_u32(r + 16),
         .shard = (uint32_t)r[20] | (uint32_t)r[21] << 8,
+        .blocks = (uint16_t)(r[24] | r[25] << 8),
         .copies = r[22],
         .flags = r[23],
     };

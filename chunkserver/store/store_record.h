@@ -9,7 +9,7 @@
 enum {
     ID_KEY_SIZE = 16,
     SHARD_KEY_SIZE = 3 + ID_KEY_SIZE,
-    RECORD_CRC_AT = 24,
+    RECORD_CRC_AT = 26,
     RECORD_SIZE = RECORD_CRC_AT + 4
 };
 

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -153,6 +154,16 @@ static bool is_misplaced(int fd, const struct store_entry *e)
            (h.shard != e->shard || h.copies != e->copies);
 }
 
+/* To count them as store_cache.c does would cost a second read, of the CRCs at the file's end. The
+ * first use of the chunk puts a difference right. */
+static uint16_t blocks_on_disk(int fd)
+{
+    enum { MOST = 1 + CHUNK_BLOCK_COUNT + TAIL_PAGE_COUNT };
+    struct stat st;
+    uint64_t blocks = fstat(fd, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE / BLOCK_SIZE : 1;
+    return (uint16_t)(blocks < MOST ? blocks : MOST);
+}
+
 /* The header of one file: what the index shall say of it, and the mark when it is suspect. */
 static int judge(struct recovery *r, int fd, struct store_entry *e)
 {
@@ -163,6 +174,7 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
         size = 0;
     bool good = size == sizeof page && header_unpack(page, &h) == 0 &&
                 chunk_id_equal(&h.id, &e->id) && h.shard == e->shard && h.copies == e->copies;
+    e->blocks = blocks_on_disk(fd);
     bool suspect = r->unclean && (r->all_suspect || is_named(r, &e->id));
     if (!good) {
         e->flags = STORE_ENTRY_DAMAGED;

@@ -27,7 +27,7 @@ void sizes_add(struct store *s, const struct store_entry *e)
         atomic_store(&s->sizes.end[e->copies], e->shard + 1);
     (void)atomic_fetch_add(&s->sizes.chunks, 1);
     (void)atomic_fetch_add(&size->chunks, 1);
-    (void)atomic_fetch_add(&size->bytes, e->length);
+    (void)atomic_fetch_add(&size->bytes, entry_bytes(e));
     (void)atomic_fetch_add(&size->lost, (e->flags & STORE_ENTRY_LOST) != 0);
 }
 
@@ -38,7 +38,7 @@ void sizes_take(struct store *s, const struct store_entry *e)
         return;
     (void)atomic_fetch_sub(&s->sizes.chunks, 1);
     CHECK(atomic_fetch_sub(&size->chunks, 1) > 0);
-    CHECK(atomic_fetch_sub(&size->bytes, e->length) >= e->length);
+    CHECK(atomic_fetch_sub(&size->bytes, entry_bytes(e)) >= entry_bytes(e));
     if (e->flags & STORE_ENTRY_LOST)
         CHECK(atomic_fetch_sub(&size->lost, 1) > 0);
 }

@@ -246,6 +246,8 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .figures = {.bytes_total = space->bytes_total,
                                           .bytes_used = space->bytes_used,
                                           .bytes_reserve = space->bytes_reserve,
+                                          .inodes_total = space->inodes_total,
+                                          .inodes_free = space->inodes_free,
                                           .chunks = held.ours.chunks,
                                           .chunk_bytes = held.ours.bytes,
                                           .lost_chunks = held.ours.lost,

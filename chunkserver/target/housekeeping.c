@@ -22,7 +22,8 @@ static struct chunkserver *server_of(struct housekeeping *k)
 bool housekeeping_is_crowded(const struct chunkserver *cs)
 {
     const struct store_space *space = &cs->housekeeping.space;
-    return space->bytes_free < space->bytes_total / 10;
+    return space->bytes_free < space->bytes_total / 10 ||
+           space->inodes_free < space->inodes_total / 10;
 }
 
 /* More than one call's worth is gone on with at the next round. */

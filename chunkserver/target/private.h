@@ -94,6 +94,7 @@ struct pending {
     uint32_t data_blocks; /* of the chunk, for the answer */
     bool reserved;        /* likewise */
     bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
+    bool counts_inodes;   /* a write while the disk has few of them left */
     bool lacks_room;      /* a write while the disk is full, unless all of it has its place there */
     bool may_hide_loss;   /* a write behind the end of a copy that may be shorter than its writer
                              knows */

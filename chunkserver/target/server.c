@@ -262,6 +262,8 @@ static int pending_check(struct pending *p)
         p->may_hide_loss = hides_loss(&m, stored_length(p->cs->store, &m.id, 0));
     if (status == 0 && p->lacks_room)
         p->lacks_room = !store_has_place(p->cs->store, &m.id, m.offset, m.length);
+    if (status == 0 && p->counts_inodes && !p->lacks_room)
+        p->lacks_room = !store_has_inode(p->cs->store, &m.id);
     return status;
 }
 
@@ -349,13 +351,16 @@ static void check_done(struct work *work)
 
 static void write_start(struct pending *p, const struct msg_chunk_write *m)
 {
+    enum { INODES_FEW = 16384 }; /* more than go between two measurements of housekeeping.c */
+    const struct store_space *space = &p->cs->housekeeping.space;
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
     p->meets_loss = may_meet_loss(p);
+    p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     /* This write is among the pending bytes already. */
-    p->lacks_room = p->cs->housekeeping.space.bytes_free <= p->cs->space_bytes_pending;
+    p->lacks_room = space->bytes_free <= p->cs->space_bytes_pending;
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
-        !p->may_hide_loss) {
+        !p->may_hide_loss && !p->counts_inodes) {
         checked(p, pending_check(p));
         return;
     }

@@ -80,7 +80,10 @@ typedef struct wire_shardref wire_shardref;
 /* What a target tells of itself; the tools show it by these names.
  *   bytes_total, bytes_used, bytes_reserve   of its disk, whoever uses it; with less free than the
  *                                            reserve it takes nothing new
- *   chunks, chunk_bytes                      of the shards that it is a member of
+ *   inodes_total, inodes_free                the same; each chunk needs one. The reserve is not
+ *                                            free. A total of 0 means no limit
+ *   chunks, chunk_bytes                      of the shards that it is a member of; bytes are those
+ *                                            on the disk, with headers and without holes
  *   lost_chunks                              with bytes that nobody has, of those it is the head of
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
  * The others only grow, and begin anew with each process. */
@@ -88,6 +91,8 @@ typedef struct wire_shardref wire_shardref;
     X(bytes_total)        \
     X(bytes_used)         \
     X(bytes_reserve)      \
+    X(inodes_total)       \
+    X(inodes_free)        \
     X(chunks)             \
     X(chunk_bytes)        \
     X(lost_chunks)        \
@@ -105,6 +110,20 @@ struct wire_figures {
 #undef X
 };
 typedef struct wire_figures wire_figures;
+
+/* How many more chunks the disk has inodes for. */
+static inline uint64_t figures_inodes_free(const struct wire_figures *f)
+{
+    return f->inodes_total > 0 ? f->inodes_free : UINT64_MAX;
+}
+
+/* The share of its inodes that it has not free, 0 to 100. */
+static inline unsigned figures_inodes_percent(const struct wire_figures *f)
+{
+    if (f->inodes_free >= f->inodes_total)
+        return 0;
+    return (unsigned)((double)(f->inodes_total - f->inodes_free) * 100 / (double)f->inodes_total);
+}
 
 /* A list of records. To encode: point `items` at an array of the record's struct. After decoding:
  * items is NULL and the *_next function of the record walks `raw`, which is already validated. */

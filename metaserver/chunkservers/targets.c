@@ -19,8 +19,9 @@ enum {
     BEAT_SOON_MS = 100,
     SILENT_MS = 2000, /* four heartbeats */
     AMPLE_BYTES = 1 << 30,
-    BEHIND_BYTES = 16 << 20, /* of a mount: 4 MiB behind closes, in short files */
-    MOVING_MS = 2000         /* slots move until so long after the last sign of it */
+    BEHIND_BYTES = 16 << 20,    /* of a mount: 4 MiB behind closes, in short files */
+    BYTES_PER_INODE = 16 << 10, /* as many inodes as mkfs.ext4 makes for these bytes */
+    MOVING_MS = 2000            /* slots move until so long after the last sign of it */
 };
 
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target)
@@ -445,7 +446,8 @@ static bool have_ample_room(const struct metaserver *m)
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP &&
-            (!h || t->targets[i].full ||
+            (!h || !h->is_told || t->targets[i].full ||
+             figures_inodes_free(&h->figures) < wanted / BYTES_PER_INODE ||
              h->figures.bytes_total < h->figures.bytes_used + h->figures.bytes_reserve + wanted))
             return false;
     }

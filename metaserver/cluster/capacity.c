@@ -30,28 +30,30 @@ bool capacity_is_settled(const struct planning *p, uint32_t target)
 }
 
 /* The reserve counts: where only that is left nothing can be written. */
-static bool is_fuller(const struct target_view *v, uint64_t used, unsigned percent)
+static bool is_fuller(const struct wire_figures *f, unsigned percent)
 {
-    return v->figures.bytes_total > 0 &&
-           (used + v->figures.bytes_reserve) / percent > v->figures.bytes_total / 100;
+    return figures_inodes_percent(f) >= percent ||
+           (f->bytes_total > 0 &&
+            (f->bytes_used + f->bytes_reserve) / percent > f->bytes_total / 100);
 }
 
 bool capacity_is_full(const struct planning *p, uint32_t target)
 {
     const struct target_view *v = plan_view_of(p->view, target);
-    return v && (is_fuller(v, v->figures.bytes_used, PERCENT_FULL) ||
+    return v && (is_fuller(&v->figures, PERCENT_FULL) ||
                  standing_of(p, target)->bytes_free < p->room_bytes);
 }
 
 bool capacity_is_overfull(const struct planning *p, uint32_t target)
 {
     const struct target_view *v = plan_view_of(p->view, target);
+    if (!v)
+        return false;
     /* What has left is deleted by and by: it counts as gone, or ever more would follow it. */
-    return v && is_fuller(v,
-                          v->figures.bytes_used > v->figures.stray_bytes
-                              ? v->figures.bytes_used - v->figures.stray_bytes
-                              : 0,
-                          PERCENT_OVERFULL);
+    struct wire_figures f = v->figures;
+    f.bytes_used = f.bytes_used > f.stray_bytes ? f.bytes_used - f.stray_bytes : 0;
+    f.inodes_free += f.stray_chunks;
+    return is_fuller(&f, PERCENT_OVERFULL);
 }
 
 /* ---- weights ---- */
@@ -134,8 +136,7 @@ static void mark_full(struct planning *p)
         const struct target_view *v = plan_view_of(p->view, t->id);
         if (p->standings[i].standing != STANDING_WELL || !v || !v->is_told)
             continue;
-        if (is_fuller(v, v->figures.bytes_used, t->full ? PERCENT_FULL : PERCENT_OVERFULL) !=
-            t->full)
+        if (is_fuller(&v->figures, t->full ? PERCENT_FULL : PERCENT_OVERFULL) != t->full)
             plan_weight_of(p, t)->full = !t->full;
     }
 }

@@ -30,6 +30,7 @@ struct drain {
     const struct shard_table *table;
     struct place *places;
     uint64_t mean_bytes, mean_chunks; /* of a slot */
+    uint64_t chunk_bytes;             /* of a chunk, on average */
     struct ring *ring;
     uint64_t no_room_bytes;   /* those that may take them are full */
     uint64_t no_target_bytes; /* nobody may take them, as things stand */
@@ -79,6 +80,7 @@ static void size_slots(struct drain *d, struct drain_load *load)
         slots += p->seen ? p->slots : 0;
     }
     d->mean_bytes = slots ? bytes / slots : 0;
+    d->chunk_bytes = chunks ? bytes / chunks : 0;
     d->mean_chunks = slots ? chunks / slots : 0;
     for (unsigned i = 0; i < d->table->target_count; i++) {
         struct place *p = &d->places[i];
@@ -165,9 +167,13 @@ static uint64_t used_bytes(const struct place *p)
                : p->seen->figures.bytes_total;
 }
 
-static uint64_t free_bytes(const struct place *p)
+static uint64_t free_bytes(const struct drain *d, const struct place *p)
 {
     uint64_t left = p->seen ? target_view_free(p->seen) : 0;
+    /* Chunks like those that move may use up its inodes first. */
+    if (left > 0 && d->chunk_bytes > 0 &&
+        figures_inodes_free(&p->seen->figures) < left / d->chunk_bytes)
+        left = p->seen->figures.inodes_free * d->chunk_bytes;
     return p->added_bytes < left ? left - p->added_bytes : 0;
 }
 
@@ -177,7 +183,7 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     const struct place *p = place_of(d, id);
     if (!p || !p->receives)
         return RING_CLOSED;
-    if (d->heed_room && free_bytes(p) < d->moving_bytes)
+    if (d->heed_room && free_bytes(d, p) < d->moving_bytes)
         return RING_BUSY; /* it waits for room, a nearer one would stay near */
     return p->added_slots;
 }
@@ -301,7 +307,7 @@ static void check_space(struct drain *d, struct drain_plan *plan)
     bool are_enough = true;
     place_all(d, true);
     for (unsigned i = 0; i < d->table->target_count; i++)
-        have += d->places[i].receives ? free_bytes(&d->places[i]) : 0;
+        have += d->places[i].receives ? free_bytes(d, &d->places[i]) : 0;
     place_all(d, false);
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         are_enough = are_enough && (!needs_servers(d, copies) || servers_for(d, copies) >= copies);

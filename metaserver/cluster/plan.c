@@ -73,6 +73,8 @@ const struct target_view *plan_view_of(const struct cluster_view *view, uint32_t
 uint64_t target_view_free(const struct target_view *v)
 {
     uint64_t taken = v->figures.bytes_used + v->figures.bytes_reserve;
+    if (figures_inodes_free(&v->figures) == 0)
+        return 0; /* a disk without inodes is a full disk */
     return taken < v->figures.bytes_total ? v->figures.bytes_total - taken : 0;
 }
 

@@ -140,8 +140,9 @@ static void good_copy_outlives_a_bad_header(void)
         CU_ASSERT_TRUE(is_readable(first) && is_readable(second));
         CU_ASSERT_TRUE(copies_equal(first, second, &id));
         CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[first]), 2, SHARD).lost, 0);
-        CU_ASSERT_EQUAL(store_shard_size(chunkserver_store(f.servers[first]), 2, SHARD).bytes,
-                        SIZE);
+        struct store_entry e = {0};
+        CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[first]), &id, &e), 0);
+        CU_ASSERT_EQUAL(e.length, SIZE);
     }
 }
 

@@ -24,7 +24,7 @@ static uint64_t bytes_of(unsigned count)
 {
     uint64_t bytes = 0;
     for (unsigned i = 0; i < count; i++)
-        bytes += SIZE - i;
+        bytes += (1 + (SIZE - i + BLOCK_SIZE - 1) / BLOCK_SIZE) * BLOCK_SIZE; /* and a header */
     return bytes;
 }
 

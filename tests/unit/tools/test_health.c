@@ -152,6 +152,10 @@ static void dead_servers_warn(void)
     targets[1].figures.bytes_used = 910;
     expect_one(HEALTH_WARN, "NEARLY_FULL  c2");
     healthy();
+    targets[1].figures.inodes_total = 1000;
+    targets[1].figures.inodes_free = 90;
+    expect_one(HEALTH_WARN, "NEARLY_FULL  c2 has less than 10 % of its inodes free");
+    healthy();
     targets[1].pace = PACE_ASIDE;
     expect_one(HEALTH_WARN, "SLOW  c2");
     healthy();

@@ -21,10 +21,11 @@ static int put_in(uint32_t shard, uint64_t inode, uint32_t size)
     return store_write(f.store, &w, NULL);
 }
 
-static bool holds(uint32_t shard, uint64_t chunks, uint64_t bytes)
+/* `blocks`: of data; each chunk has one more, its header. */
+static bool holds(uint32_t shard, uint64_t chunks, uint64_t blocks)
 {
     struct store_size size = store_shard_size(f.store, COPIES, shard);
-    if (size.chunks == chunks && size.bytes == bytes)
+    if (size.chunks == chunks && size.bytes == (chunks + blocks) * BLOCK_SIZE)
         return true;
     printf("# shard %x: %llu chunks, %llu bytes\n", shard, (unsigned long long)size.chunks,
            (unsigned long long)size.bytes);
@@ -40,15 +41,15 @@ static void sizes_follow_every_change(void)
     CU_ASSERT_TRUE(holds(SHARD, 0, 0));
     for (uint64_t i = 1; i <= CHUNKS; i++)
         CU_ASSERT_EQUAL(put_in(SHARD + i % 2, i, 1000), 0);
-    CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2, CHUNKS / 2 * 1000));
-    CU_ASSERT_TRUE(holds(SHARD + 1, CHUNKS / 2, CHUNKS / 2 * 1000));
+    CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2, CHUNKS / 2));
+    CU_ASSERT_TRUE(holds(SHARD + 1, CHUNKS / 2, CHUNKS / 2));
     CU_ASSERT_EQUAL(put_in(SHARD, 2, 5000), 0);
     CU_ASSERT_EQUAL(store_truncate(f.store, &first, (struct chunk_version){1, 2}, 10, NULL), 0);
     CU_ASSERT_EQUAL(store_delete(f.store, &third, true), 0);
     CU_ASSERT_EQUAL(store_delete(f.store, &third, true), -ERR_LOST_CHUNK);
     for (unsigned i = 0; i < 4; i++) {
-        CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2, (CHUNKS / 2 - 1) * 1000 + 5000));
-        CU_ASSERT_TRUE(holds(SHARD + 1, CHUNKS / 2 - 1, (CHUNKS / 2 - 2) * 1000 + 10));
+        CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2, CHUNKS / 2 + 1));
+        CU_ASSERT_TRUE(holds(SHARD + 1, CHUNKS / 2 - 1, CHUNKS / 2 - 1));
         CU_ASSERT_TRUE(holds(SHARD + 2, 0, 0));
         CU_ASSERT_EQUAL(check_faults(false), 0);
         if (i == 0)
@@ -65,10 +66,35 @@ static void sizes_follow_every_change(void)
     CU_ASSERT_TRUE(at.copies == COPIES && at.shard == SHARD + 1);
     CU_ASSERT_FALSE(store_next_shard(f.store, &at));
     CU_ASSERT_EQUAL(store_delete(f.store, &second, false), 0);
-    CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2 - 1, (CHUNKS / 2 - 1) * 1000));
+    CU_ASSERT_TRUE(holds(SHARD, CHUNKS / 2 - 1, CHUNKS / 2 - 1));
     CU_ASSERT_EQUAL(store_shard_size(f.store, 0, SHARD).chunks, 0);
     CU_ASSERT_EQUAL(store_shard_size(f.store, 255, SHARD).chunks, 0);
     CU_ASSERT_EQUAL(store_shard_size(f.store, COPIES, STORE_SHARD_MAX + 1).chunks, 0);
+}
+
+/* D21: holes take no space, what is reserved does; after each way of opening, too. */
+static void holes_are_not_counted(void)
+{
+    struct store_write far = {.id = id_of(1),
+                              .shard = SHARD,
+                              .copies = COPIES,
+                              .flags = STORE_WRITE_CREATE,
+                              .version = {1, 1},
+                              .offset = CHUNK_SIZE - sizeof data,
+                              .data = slice_of(data, sizeof data)};
+    CU_ASSERT_EQUAL(store_write(f.store, &far, NULL), 0);
+    CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1)); /* and a page of CRCs */
+    reopen_killed();
+    CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1));
+    reopen_scanned();
+    CU_ASSERT_TRUE(holds(SHARD, 1, 4 + 1));
+    CU_ASSERT_EQUAL(store_zero(f.store, &far.id, far.version, far.offset, BLOCK_SIZE, NULL), 0);
+    reopen_clean();
+    CU_ASSERT_TRUE(holds(SHARD, 1, 3 + 1));
+    struct chunk_id other = id_of(2);
+    CU_ASSERT_EQUAL(put_in(SHARD + 1, 2, 1000), 0);
+    CU_ASSERT_EQUAL(store_reserve(f.store, &other, 100 * BLOCK_SIZE), 0);
+    CU_ASSERT_TRUE(holds(SHARD + 1, 1, 100));
 }
 
 static unsigned trash_count(void)
@@ -117,7 +143,7 @@ static void shard_is_removed_in_parts(void)
         CU_ASSERT_EQUAL(store_remove_some(f.store, COPIES, SHARD, 256, &stop, &count), 0);
     } while (count > 0);
     CU_ASSERT_TRUE(holds(SHARD, 0, 0));
-    CU_ASSERT_TRUE(holds(SHARD + 1, 10, 1000));
+    CU_ASSERT_TRUE(holds(SHARD + 1, 10, 10));
     CU_ASSERT_EQUAL(trash_count(), CHUNKS - 1);
     reopen_clean();
     CU_ASSERT_TRUE(holds(SHARD, 0, 0));
@@ -127,6 +153,7 @@ static void shard_is_removed_in_parts(void)
 
 #define TESTS(T)                 \
     T(sizes_follow_every_change) \
+    T(holes_are_not_counted)     \
     T(shard_is_removed_in_parts)
 CU_TestInfo store_left_tests[] = {
 #define T(name) {#name, name},

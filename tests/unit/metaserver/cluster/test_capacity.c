@@ -156,6 +156,13 @@ static void full_disks_are_marked(void)
     world_set_space(2, 8000, 80);
     world_pass(3, NULL);
     CU_ASSERT_FALSE(is_full(2));
+    world.l.views[2].figures.inodes_total = 1000; /* its inodes count as its bytes do */
+    world.l.views[2].figures.inodes_free = 40;
+    world_pass(3, NULL);
+    CU_ASSERT_TRUE(is_full(3));
+    world.l.views[2].figures.inodes_free = 200;
+    world_pass(3, NULL);
+    CU_ASSERT_FALSE(is_full(3));
     world_finish();
 }
 

@@ -93,6 +93,19 @@ static void one_of_five(void)
     finish();
 }
 
+/* D21: the others have bytes enough, but inodes for one chunk each, of 5 bytes. */
+static void too_few_inodes(void)
+{
+    start(5, 2, 100);
+    for (unsigned i = 0; i < 5; i++) {
+        l.views[i].figures.inodes_total = 100;
+        l.views[i].figures.inodes_free = 1;
+    }
+    make(SET(2), 2);
+    EXPECT(SPACE, 0, slots_of(&l.f.table, 2).slots * 10, 4 * 5, 0);
+    finish();
+}
+
 /* Several targets are one plan: what one of them has free is not counted for the other. */
 static void two_of_five(void)
 {
@@ -364,6 +377,7 @@ static void owed(void)
 }
 
 #define TESTS(T)               \
+    T(too_few_inodes)          \
     T(one_of_five)             \
     T(two_of_five)             \
     T(another_drain)           \
