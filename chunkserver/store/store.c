@@ -127,7 +127,7 @@ int store_space(struct store *s, struct store_space *ret_space)
 
 bool store_has_inode(struct store *s, const struct chunk_id *id)
 {
-    struct store_space space;
+    struct store_space space = {0};
     struct store_entry entry;
     if (measure(s, &space) != 0)
         return true; /* the write will tell what is wrong */
