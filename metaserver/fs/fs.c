@@ -71,6 +71,19 @@ bool fs_is_command(uint16_t code)
     return row && row->run;
 }
 
+bool fs_understands(uint16_t code, struct slice body)
+{
+    struct rec_change change;
+    if (!fs_is_command(code) || msg_validate(code, body, WIRE_VERSION) != 0)
+        return false;
+    struct slice changes = msg_changes(code, body, WIRE_VERSION);
+    while (rec_change_next(&changes, &change))
+        if (!fs_is_command(change.code) ||
+            msg_validate(change.code, change.body, WIRE_VERSION) != 0)
+            return false;
+    return true;
+}
+
 bool fs_is_query(uint16_t code)
 {
     const struct row_of_ops *row = find_op(code);
@@ -379,20 +392,19 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     move_to(fs, index, term);
     *ret = (struct fs_result){0};
     bytes_clear(&fs->reply);
-    int status = fs_command_decode(envelope, &c);
-    if (status) {
-        finish_result(fs, ret, MSG_error_r, status);
-    } else {
-        o.now_ns = c.time_ns;
-        o.victim = c.victim;
-        o.own_from = c.own_from;
-        o.holders = c.holders;
-        execute(&o, c.code, c.body);
+    if (fs_command_decode(envelope, &c) != 0 || !fs_understands(c.code, c.body)) {
+        fs_abort_batch(fs);
+        return -ERR_VERSION;
     }
+    o.now_ns = c.time_ns;
+    o.victim = c.victim;
+    o.own_from = c.own_from;
+    o.holders = c.holders;
+    execute(&o, c.code, c.body);
     int64_t code = ret->status;
     state_mix(&fs->state, &code, sizeof code);
     state_mix(&fs->state, ret->body.data, ret->body.size);
-    status = fs->writer.failure;
+    int status = fs->writer.failure;
     if (status)
         fs_abort_batch(fs);
     return status;

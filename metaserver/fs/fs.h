@@ -112,7 +112,8 @@ struct fs_result {
 
 /* A batch is one write transaction of the store. Between begin and commit: fs_apply and fs_skip
  * with ascending indexes. After an error of begin, apply or commit the batch is gone, the state is
- * that of the last commit, and the replica must stop or be opened anew: -ERR_IO, -ERR_NO_SPACE. */
+ * that of the last commit, and the replica must stop or be opened anew: -ERR_IO, -ERR_NO_SPACE.
+ * -ERR_VERSION: an entry that this program does not understand; it is never passed over (R29). */
 int fs_begin_batch(struct fs *fs);
 int fs_commit_batch(struct fs *fs);
 void fs_abort_batch(struct fs *fs);
@@ -120,6 +121,9 @@ void fs_abort_batch(struct fs *fs);
 bool fs_is_ample(const struct fs *fs);
 int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
              struct fs_result *ret);
+/* Whether it is a command that can be decoded, with all changes in it. A leader must propose
+ * nothing else. Any thread. */
+bool fs_understands(uint16_t code, struct slice body);
 /* An entry that is not a command: a leader's no-op, a membership change. */
 int fs_skip(struct fs *fs, uint64_t index, uint64_t term);
 

@@ -112,6 +112,14 @@ static int apply_entry(struct metaserver *m, uint64_t index)
     if (entry->kind != RAFT_ENTRY_COMMAND)
         return fs_skip(m->fs, index, entry->term);
     int status = fs_apply(m->fs, index, entry->term, entry->payload, &result);
+    if (status == -ERR_VERSION) {
+        log_error(
+            "meta.entry_unknown",
+            "index=%llu term=%llu: this program does not understand that entry of the log, and "
+            "ends. Nothing was skipped. Start the release of Cairn that wrote it",
+            (unsigned long long)index, (unsigned long long)entry->term);
+        exit(3);
+    }
     if (status != 0)
         return status; /* the result is of a disk that failed, not of the command */
     if (!result.repeated)

@@ -346,6 +346,10 @@ static void propose_request(struct lend_change *c)
 
 void meta_propose_request(struct metaserver *m, struct rpc_request *take_request)
 {
+    if (!fs_understands(take_request->code, take_request->body)) { /* it would end all (R29) */
+        rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
+        return;
+    }
     struct pending *p = calloc(1, sizeof *p);
     CHECK(p != NULL);
     p->m = m;

@@ -79,14 +79,16 @@ static struct buf *spoil(struct slice payload, struct slice *ret_payload)
     static struct rec_change changes[2048];
     struct fs_command c;
     struct msg_meta_many many;
-    struct bytes body = {0}, out = {0};
+    struct bytes body = {0}, out = {0}, lock = {0};
     uint32_t count = 0;
     if (fs_command_decode(payload, &c) != 0 || c.code != MSG_meta_many ||
         decode_meta_many(c.body, WIRE_VERSION, &many) != 0 || many.changes.count < 2)
         return NULL;
     while (count < 2048 && rec_change_next(&many.changes.raw, &changes[count]))
         count++;
-    changes[between(0, count - 2)].code = MSG_meta_lock;
+    encode_meta_lock(&lock, &(struct msg_meta_lock){0});
+    changes[between(0, count - 2)] =
+        (struct rec_change){.code = MSG_meta_lock, .body = bytes_slice(&lock)};
     many.changes = (struct wire_list){.count = count, .items = changes};
     encode_meta_many(&body, &many);
     c.body = bytes_slice(&body);
@@ -96,6 +98,7 @@ static struct buf *spoil(struct slice payload, struct slice *ret_payload)
     *ret_payload = slice_of(buf->data, out.size);
     bytes_release(&out);
     bytes_release(&body);
+    bytes_release(&lock);
     raft.spoils = false;
     trace("a message with %u changes is spoiled", count);
     return buf;

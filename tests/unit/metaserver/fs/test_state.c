@@ -535,7 +535,8 @@ static void hashes_agree_and_differ(void)
     machine_stop(&b);
 }
 
-/* Entries of garbage, and real ones with flipped or missing bytes, are recorded errors. */
+/* Entries of garbage, and real ones with flipped or missing bytes, are recorded errors where they
+ * can be decoded. R29: else they are refused, and the state stays before them. */
 static void garbage_never_crashes(void)
 {
     struct prng p;
@@ -543,8 +544,9 @@ static void garbage_never_crashes(void)
     prng_init(&p, seed());
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
-    CU_ASSERT_EQUAL(fs_begin_batch(m.fs), 0);
+    unsigned applied = 0, refused = 0;
     for (unsigned i = 0; i < 20000; i++) {
+        struct fs_status now;
         uint8_t noise[200];
         uint16_t code = (uint16_t)(prng_chance(&p, 500) ? 0x0101 + prng_below(&p, 0x60)
                                                         : 0x0401 + prng_below(&p, 12));
@@ -556,13 +558,22 @@ static void garbage_never_crashes(void)
             store_u64(noise + 8, i + 1);
         }
         struct fs_command c = {.code = code, .body = slice_of(noise, size)};
+        while (i % 2 && c.body.size > 0 && !fs_understands(code, c.body))
+            c.body.size--;
         bytes_clear(&entry);
         fs_command_encode(&c, &entry);
         if (prng_chance(&p, 100))
             entry.size = prng_below(&p, entry.size + 1);
-        CU_ASSERT_EQUAL_FATAL(fs_apply(m.fs, ++m.index, 1, bytes_slice(&entry), &m.result), 0);
+        CU_ASSERT_EQUAL(fs_begin_batch(m.fs), 0);
+        int status = fs_apply(m.fs, m.index + 1, 1, bytes_slice(&entry), &m.result);
+        CU_ASSERT_FATAL(status == 0 ? fs_commit_batch(m.fs) == 0 : status == -ERR_VERSION);
+        CU_ASSERT_FATAL(status != 0 || m.result.status != -ERR_PROTOCOL);
+        m.index += status == 0;
+        *(status == 0 ? &applied : &refused) += 1;
+        fs_get_status(m.fs, &now);
+        CU_ASSERT_EQUAL_FATAL(now.applied_index, m.index);
     }
-    CU_ASSERT_EQUAL(fs_commit_batch(m.fs), 0);
+    CU_ASSERT(applied > 500 && refused > 500);
     CU_ASSERT_EQUAL(fs_view_renew(m.view), 0);
     machine_check(&m);
     bytes_release(&entry);
