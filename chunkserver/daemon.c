@@ -296,7 +296,9 @@ static void on_ended(void *arg, enum chunkserver_end how)
     if (u->failed)
         (void)err_set(ERR_TARGET_FAILED, &u->why, "the disk of %.150s has failed", u->target.data);
     else if (u->refused)
-        (void)err_set(ERR_REFUSED, &u->why, "the cluster knows %.80s under another number",
+        (void)err_set(ERR_REFUSED, &u->why,
+                      "the metadata knows %.80s under another number, or not at all; see "
+                      "register.refused in the log",
                       u->target.name);
     if (u->failed || u->refused)
         log_error("target.down", "name=%s why=\"%s\" still_serving=%u", u->target.name, u->why.text,

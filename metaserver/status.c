@@ -51,6 +51,10 @@ static void fill_target(struct metaserver *m, const struct target *t,
                                       .slots_in_sync = counts->in_sync,
                                       .slots_moving = counts->moving,
                                       .slots_last = counts->last,
+                                      .faults = t->faults,
+                                      .slots_went_back = counts->went_back,
+                                      .slots_awaited = counts->awaited,
+                                      .flushed_index = t->flushed_index,
                                       .heard_ms = UINT32_MAX};
     if (t->admin == TARGET_DRAINING) { /* it is not empty before all that it had is elsewhere */
         ret->slots += counts->owed;
@@ -129,6 +133,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .shards_under = summary.under,
         .shards_last_copy = summary.last_copy,
         .shards_unavailable = summary.unavailable,
+        .shards_waiting = summary.waiting,
         .copies_unformed = copies_unformed(m),
         .deletes_pending = counts.garbage_count,
         .space_level = (uint8_t)space_of_cluster(m),

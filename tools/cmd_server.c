@@ -1,5 +1,5 @@
-/* cairn server maintenance, activate, remove, forget; target remove, forget: what an operator wants
- * of chunkservers and their disks. */
+/* cairn server maintenance, activate, remove, forget; target remove, forget, accept: what an
+ * operator wants of chunkservers and their disks. */
 #include <stdio.h>
 #include <string.h>
 
@@ -418,4 +418,67 @@ int command_target_forget(const struct arguments *a)
                          "  cairn target drain %s     or, if it is gone for ever:  cairn target "
                          "forget %s --data-loss",
                          a->words[0], a->words[0]);
+}
+
+/* ---- accept ---- */
+
+/* EXIT_GOOD: nothing waits for them, or the operator has agreed to the loss. */
+static int agree_to_accept(const struct order *o, const struct arguments *a, bool *ret_loses)
+{
+    struct rec_target_status t;
+    char count[TEXT_SIZE];
+    uint64_t shards = 0;
+    unsigned faults = 0;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t)) {
+            shards += t.slots_went_back;
+            faults |= t.faults;
+        }
+    *ret_loses = shards > 0;
+    if (!faults)
+        return complain_text(EXIT_NOTHING, "there is no warning about %s: nothing to accept",
+                             o->set.text);
+    if (shards == 0)
+        return EXIT_GOOD;
+    if (!option_given(a, "data-loss"))
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is an older state of itself, and no other copy of %s "
+                             "shards has been compared with it\n"
+                             "  start the other servers, or put the right disk back\n"
+                             "  or, if both are gone for ever:  cairn target accept %s --data-loss",
+                             o->set.text, text_count(shards, count), o->set.text);
+    (void)fprintf(stderr,
+                  "%s shards go on with the newest copies that are up. WHAT WAS WRITTEN SINCE IS "
+                  "LOST: files read with their old contents, or as an error.\n",
+                  text_count(shards, count));
+    return confirm_or_refuse(option_given(a, "yes"), "accept that?");
+}
+
+int command_target_accept(const struct arguments *a)
+{
+    struct order o;
+    struct err_text why = {""};
+    struct bytes body = {0};
+    bool loses;
+    int code = order_begin(a, true, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    code = agree_to_accept(&o, a, &loses);
+    if (code == EXIT_GOOD) {
+        encode_target_accept(
+            &body, &(struct msg_target_accept){.targets = target_refs(&o.set), .data_loss = loses});
+        int status = admin_do(o.client, MSG_target_accept, &body, &why);
+        if (status == 0)
+            (void)printf("%s is accepted as it is\n", o.set.text);
+        else if (status == -ERR_REFUSED)
+            code = complain_text(EXIT_REFUSED,
+                                 "refused: %s is still being compared with the other copies, or is "
+                                 "down\n  try again later; see: cairn health",
+                                 o.set.text);
+        else
+            code = complain_text((enum exit_code)exit_of(status), "%s cannot be accepted: %s",
+                                 o.set.text, why.text);
+    }
+    order_release(&o);
+    return code;
 }

@@ -9,7 +9,8 @@ command_fn command_meta_ls, command_meta_checkpoint, command_meta_transfer, comm
     command_meta_add, command_meta_remove, command_meta_recover, command_fsck;
 command_fn command_server_drain, command_server_maintenance, command_server_activate,
     command_server_remove, command_server_forget;
-command_fn command_target_ls, command_target_drain, command_target_remove, command_target_forget;
+command_fn command_target_ls, command_target_drain, command_target_remove, command_target_forget,
+    command_target_accept;
 command_fn command_job_ls, command_job_show, command_job_set, command_job_pause, command_job_resume,
     command_job_cancel;
 command_fn command_config_get, command_config_set, command_config_show;

@@ -289,6 +289,31 @@ static void judge_ways(const struct msg_status_r *s, const struct rec_target_sta
             server_name(s, t, via));
 }
 
+static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
+{
+    char name[TARGET_NAME_MAX];
+    if (!t->faults || t->state == TARGET_OUT)
+        return;
+    (void)target_name(s, t->target, name);
+    if (t->slots_went_back > 0)
+        add(r, HEALTH_ERR,
+            "WENT_BACK  %s is an older state of itself, so %u shards serve nothing; start the "
+            "other "
+            "servers or put the right disk back; else: cairn target accept %s --data-loss",
+            name, t->slots_went_back, name);
+    else if (t->faults & DISK_WENT_BACK)
+        add_single(r, HEALTH_WARN,
+                   "WENT_BACK  %s came back as an older state of itself, and is mended from the "
+                   "other copies; find out why, then: cairn target accept %s",
+                   name, name);
+    else
+        add_single(r, HEALTH_WARN,
+                   "DISK_LACKED  %s has lost chunks that it had flushed, and gets them from the "
+                   "other copies; check the disk, then: cairn target accept %s",
+                   name, name);
+}
+
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
@@ -298,6 +323,7 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         const char *name = (const char *)t.name.data;
         if (t.state == TARGET_DOWN)
             judge_absent(s, &t, r);
+        judge_faults(s, &t, r);
         judge_pace(s, &t, r);
         judge_ways(s, &t, r);
         if (t.state == TARGET_FAILED)
@@ -387,6 +413,24 @@ static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
     bytes_release(&holders);
 }
 
+/* After a cold start (docs/authority.md). Shards that wait for nobody are told with their disk. */
+static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    struct bytes awaited = {0};
+    char names[TARGETS_TEXT_MAX];
+    while (rec_target_status_next(&cursor, &t))
+        if (t.slots_awaited > 0)
+            put_u32(&awaited, t.target);
+    if (awaited.size > 0)
+        add(r, HEALTH_ERR,
+            "WAITING  %u shards serve nothing until they have compared their copies; start %.80s, "
+            "or see return_wait in: cairn config show",
+            s->shards_waiting, targets_text(s, bytes_slice(&awaited), names));
+    bytes_release(&awaited);
+}
+
 /* It has heard nobody who is away, and not yet everybody who is there. */
 static void judge_new_leader(const struct msg_status_r *s, struct health_report *r)
 {
@@ -424,10 +468,11 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "LOST  %llu chunks have bytes that no server has, reading them is an error; restore "
             "their files from a backup, or delete them: chunk.lost in the servers' logs names them",
             (unsigned long long)r->figures.lost_chunks);
-    if (s->shards_unavailable)
+    judge_waiting(s, r);
+    if (s->shards_unavailable > s->shards_waiting)
         add(r, HEALTH_ERR,
             "UNAVAILABLE  %u shards have their last good copy on a dead server; start that server",
-            s->shards_unavailable);
+            s->shards_unavailable - s->shards_waiting);
     if (s->copies_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %u replicas cannot be written: start or add "

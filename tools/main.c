@@ -94,10 +94,10 @@ static const struct command dev_commands[] = {
     {                                                                                       \
         "yes", 'y', OPTION_SWITCH, NULL, "do not ask at the terminal"                       \
     }
-#define FORGET_OPTIONS                                                             \
-    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, "the only way; say it"}, \
-    {                                                                              \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask"                              \
+#define DATA_LOSS_OPTIONS(loss)                                    \
+    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)}, \
+    {                                                              \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask"              \
     }
 #define SERVER_DRAIN(word, how)                                                      \
     {                                                                                \
@@ -152,7 +152,7 @@ static const struct command server_commands[] = {
      .examples = "cairn server forget c4 --data-loss\n",
      .words_min = 1,
      .words_max = 64,
-     .options = {FORGET_OPTIONS}},
+     .options = {DATA_LOSS_OPTIONS("the only way; say it")}},
     {.name = NULL},
 };
 
@@ -186,7 +186,15 @@ static const struct command target_commands[] = {
      .examples = "cairn target forget c3.2 --data-loss\n",
      .words_min = 1,
      .words_max = 64,
-     .options = {FORGET_OPTIONS}},
+     .options = {DATA_LOSS_OPTIONS("the only way; say it")}},
+    {.name = "accept",
+     .run = command_target_accept,
+     .usage = "NAME... [--data-loss [--yes]]",
+     .summary = "clear the warning about a disk that went back or lost chunks",
+     .examples = "cairn target accept c3.2\n",
+     .words_min = 1,
+     .words_max = 64,
+     .options = {DATA_LOSS_OPTIONS("shards that wait for it take the newest copies that are up")}},
     {.name = NULL},
 };
 

@@ -189,7 +189,9 @@ json_t *targets_json(const struct msg_status_r *s)
     struct rec_target_status t;
     while (rec_target_status_next(&cursor, &t)) {
         struct server_row row = server_of_target(&t);
-        json_array_append_new(list, row_json(&row));
+        json_t *json = row_json(&row);
+        json_object_set_new(json, "flushed_index", json_of_number(t.flushed_index));
+        json_array_append_new(list, json);
     }
     return list;
 }

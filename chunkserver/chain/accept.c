@@ -72,6 +72,10 @@ static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
         attach(c, pending, op);
         return true;
     }
+    if (proof_holds_acks(c, k->shard)) { /* we may have got it while we were being filled */
+        refuse(c, op, -ERR_STALE);
+        return true;
+    }
     op->version = known->version;
     op->blocks = k->blocks;
     refuse(c, op, 0);

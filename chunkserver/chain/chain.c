@@ -174,6 +174,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
         chunk_exclusive_done(c, a, done);
         break;
     case ACTION_LOAD:
+    case ACTION_ADOPT:
     case ACTION_RESOLVE:
         chunk_load_done(c, a, done);
         break;
@@ -198,6 +199,8 @@ static void on_done(struct chain *c, const struct chain_done *done)
         k->pins--;
         chunk_run(c, k);
     }
+    if (k && proof_asks(a->shard))
+        resync_go_on(c, a->shard);
     free(a);
 }
 
@@ -260,6 +263,7 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
     case CHAIN_EVENT_RESYNC_FINISH:
     case CHAIN_EVENT_RESYNC_SEAL:
     case CHAIN_EVENT_REPAIR_READ:
+    case CHAIN_EVENT_WITNESS_READ:
         target_request(c, event);
         break;
     }

@@ -43,6 +43,7 @@
 #include "common/base/buf.h"
 #include "common/base/chunk.h"
 #include "common/base/err.h"
+#include "common/ring/shard_proof.h"
 #include "common/wire/codec.h"
 
 enum {
@@ -117,11 +118,13 @@ enum chain_event_kind {
     CHAIN_EVENT_RESYNC_FINISH,    /* msg.finish */
     CHAIN_EVENT_RESYNC_SEAL,      /* msg.seal */
     CHAIN_EVENT_REPAIR_READ,      /* msg.repair_read */
+    CHAIN_EVENT_WITNESS_READ,     /* msg.witness_read */
 };
 
 struct chain_member {
     uint32_t target;
-    uint8_t state; /* enum slot_state: INSYNC, LEAVING or SYNCING */
+    uint8_t state;   /* enum slot_state: INSYNC, LEAVING or SYNCING */
+    bool is_witness; /* SYNCING: the authority compares its chunks before it fills anybody */
 };
 
 /* One shard's chain as the table has it. Only shards in which our target is or was a member. */
@@ -133,6 +136,7 @@ struct chain_shard_view {
     uint32_t fence_ms;    /* operations of this epoch are not acknowledged before: 0, or lease +
                            * margin when a member of the view before lost INSYNC while the table
                            * still shows its server as up */
+    struct shard_proof proof;
     uint32_t member_count;
     struct chain_member members[CHAIN_MEMBERS_MAX]; /* write order: INSYNC and LEAVING, then
                                                      * SYNCING; OFFLINE ones are left out */
@@ -144,6 +148,19 @@ struct chain_inventory {
     bool suspect;    /* its version proves nothing */
     uint32_t length; /* STORE_LIST */
 };
+
+/* One member's copy of a chunk. */
+struct chain_copy {
+    bool exists, suspect, damaged, lost; /* as in struct chain_done */
+    struct chunk_version version;
+};
+/* The rule of docs/authority.md: whether `theirs` shall take the place of `ours`. Any thread. */
+bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_copy *ours);
+/* Whether `theirs`, usable or not, shows that `ours` is not old. Any thread. */
+bool chain_copy_is_vouched(const struct chain_copy *theirs, const struct chain_copy *ours);
+/* Whether `ours` is gone or unusable beside one that was flushed. That is a fault of its disk,
+ * unless the chunk was deleted, or written in its last minute. Any thread. */
+bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_copy *ours);
 
 /* In place of the CRC of a block whose bytes do not match it: equal to nothing. A block that has
  * this CRC by chance is copied once more than it needs. */
@@ -209,6 +226,7 @@ struct chain_event {
         const struct msg_resync_finish *finish;
         const struct msg_resync_seal *seal;
         const struct msg_repair_read *repair_read;
+        const struct msg_witness_read *witness_read;
     } u;
 };
 
@@ -228,9 +246,15 @@ enum chain_work_kind {
     CHAIN_WORK_STORE_SYNC,     /* all earlier changes of the chunk become durable */
     CHAIN_WORK_STORE_DELETE,   /* an absent chunk is a success */
     CHAIN_WORK_STORE_LOAD,     /* what is there: exists, version, suspect */
-    CHAIN_WORK_STORE_READ,     /* offset, length; keep; `verify`: check the blocks here */
-    CHAIN_WORK_STORE_LIST,     /* chunks of copies/shard with an id above `after`, count_max */
-    CHAIN_WORK_STORE_CRCS,     /* keep is set when it is for a peer */
+    /* A STORE_LOAD that first asks all `witnesses` for their copy. The best one that is better than
+     * ours (chain_copy_is_better) takes its place, durably and all at once. It is a suspect here if
+     * it was one there, or has blocks that are bad. With `went_back`, a copy of ours that no
+     * witness vouches for goes to the quarantine. Fails if a witness does not answer. */
+    CHAIN_WORK_STORE_ADOPT,
+    CHAIN_WORK_STORE_EXPORT, /* offset, length; keep: for witness_read_r */
+    CHAIN_WORK_STORE_READ,   /* offset, length; keep; `verify`: check the blocks here */
+    CHAIN_WORK_STORE_LIST,   /* chunks of copies/shard with an id above `after`, count_max */
+    CHAIN_WORK_STORE_CRCS,   /* keep is set when it is for a peer */
     /* After an unclean stop this replica is the authority: make every block of the chunk readable
      * (fetch bad ones from `target` by repair_read when it is not 0, accept the rest as they are,
      * counted), set `version`, clear the suspicion, make it durable. Of a damaged chunk all blocks
@@ -265,13 +289,14 @@ enum chain_work_kind {
     CHAIN_WORK_RESYNC_SEAL,
 
     /* to the metadata leader; no end is reported, the core repeats them while they matter */
-    CHAIN_WORK_REPORT, /* shard_report: copies, shard, epoch, target, report */
-    CHAIN_WORK_REFRESH /* fetch the shard table now */
+    CHAIN_WORK_REPORT,  /* shard_report: copies, shard, epoch, target, report */
+    CHAIN_WORK_LACKING, /* `target` came back without `chunk`; told once */
+    CHAIN_WORK_REFRESH  /* fetch the shard table now */
 };
 
 struct chain_work {
     enum chain_work_kind kind;
-    uint64_t id;      /* of the action; 0 for REPLY, REPORT, REFRESH */
+    uint64_t id;      /* of the action; 0 for REPLY, REPORT, LACKING, REFRESH */
     uint64_t request; /* REPLY */
     uint64_t result;  /* REPLY: id of the action whose result is sent or dropped */
     int status;       /* REPLY */
@@ -300,6 +325,8 @@ struct chain_work {
     uint32_t payload_size;
     struct slice crcs; /* borrowed likewise, little-endian u32 each */
     enum shard_report_kind report;
+    uint32_t witnesses[COPIES_MAX]; /* STORE_ADOPT: targets; 0 ends the list */
+    bool went_back;                 /* STORE_ADOPT: our disk did */
 };
 
 /* A zeroed struct is an empty list. chain_step appends; the caller sets count = 0. */
@@ -325,7 +352,8 @@ void chain_destroy(struct chain *c);
  *   -ERR_STALE_HANDLE  the chunk was deleted (D12, D14)
  *   -ERR_NO_SESSION    the client's session has ended
  *   -ERR_GAP           chain_op does not follow our version
- *   -ERR_NO_SPACE -ERR_BUSY -ERR_UNAVAILABLE -ERR_INVALID, and what the store reports */
+ *   -ERR_UNAVAILABLE   the shard waits for a witness (docs/authority.md)
+ *   -ERR_NO_SPACE -ERR_BUSY -ERR_INVALID, and what the store reports */
 void chain_step(struct chain *c, const struct chain_event *event, struct chain_work_list *work);
 
 /* When copies go on that rest for the clients' sake; 0 = none does. */

@@ -97,10 +97,11 @@ struct chunk_state {
 struct member {
     uint32_t target;
     uint8_t state;
-    bool complete;  /* syncing: its acks are waited for */
-    bool accused;   /* complete, and reported out of sync once since */
-    bool held_off;  /* unreachable or busy until retry_at_ms */
-    uint8_t report; /* enum shard_report_kind repeated until the next epoch; 0 = none */
+    bool is_witness;
+    bool is_awaited; /* syncing: its acks are waited for */
+    bool accused;    /* awaited, and reported out of sync once since */
+    bool held_off;   /* unreachable or busy until retry_at_ms */
+    uint8_t report;  /* enum shard_report_kind repeated until the next epoch; 0 = none */
     int64_t retry_at_ms, report_at_ms, progress_ms;
     uint32_t attempt;
     struct resync *job;
@@ -121,6 +122,10 @@ struct shard {
     bool fenced;
     bool store_retry; /* a chunk has a store_retry_ms to come */
     int64_t fence_until_ms;
+    struct shard_proof proof; /* of the view; zero unless we are in sync */
+    uint64_t first_epoch;     /* of this process: its versions are not below it */
+    bool wants_writes;        /* REPORT_WRITES is due in this epoch, */
+    int64_t writes_report_ms; /* and is sent next at this time */
     uint64_t source_job; /* the source's last resync of this target that began: others are over */
     uint64_t seq_floor;  /* versions up to it may exist at a peer though they failed here */
     struct member members[CHAIN_MEMBERS_MAX];
@@ -134,6 +139,7 @@ enum action_kind {
     ACTION_STORE_OP = 1, /* content op or sync */
     ACTION_EXCLUSIVE,
     ACTION_LOAD,
+    ACTION_ADOPT,
     ACTION_RESOLVE,
     ACTION_READ,
     ACTION_PASS, /* the result answers `request` as it is */
@@ -260,6 +266,21 @@ void shard_tick(struct chain *c, struct shard *s);
 void shard_free(struct chain *c, struct shard *s);
 void shard_fence_lift(struct chain *c, struct shard *s);
 
+/* proof.c: the authority after a cold start */
+/* Whether a chunk is compared with the witnesses when it is loaded. */
+bool proof_asks(const struct shard *s);
+void proof_load(struct chain *c, struct chunk_state *k);
+/* Something waits to be acknowledged. True: it must go on waiting, for the next epoch. */
+bool proof_holds_acks(struct chain *c, struct shard *s);
+/* Clients wait until the witnesses are compared. */
+bool proof_is_urgent(const struct shard *s);
+/* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */
+bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,
+                const struct chain_inventory *peer);
+/* A walk with a witness has ended. */
+void proof_walked(struct chain *c, struct resync *job);
+void proof_tick(struct chain *c, struct shard *s);
+
 /* entry.c: requests */
 void entry_client(struct chain *c, const struct chain_event *event);
 void entry_chain_op(struct chain *c, const struct chain_event *event);
@@ -323,7 +344,9 @@ struct chunk_copy;
 struct resync {
     struct shard *shard;
     unsigned member;
-    uint64_t serial; /* changes with each start: answers of earlier starts are ignored */
+    bool compares;    /* with a witness: the walk loads chunks here, and nothing is sent */
+    bool is_compared; /* that has ended; the job waits for the next epoch */
+    uint64_t serial;  /* changes with each start: answers of earlier starts are ignored */
     enum resync_state state;
     int64_t retry_at_ms;
     bool walked;            /* the inventories are through */
@@ -347,6 +370,7 @@ void resync_start_jobs(struct chain *c, struct shard *s); /* after a new view */
 void resync_stop_jobs(struct chain *c, struct shard *s);
 void resync_restart(struct chain *c, struct resync *job);
 void resync_run(struct chain *c, struct resync *job);
+void resync_go_on(struct chain *c, struct shard *s); /* all jobs that can */
 void resync_tick(struct chain *c, struct shard *s);
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);

@@ -45,17 +45,17 @@ static const char *job_check(const struct shard *s, unsigned i)
 {
     const struct resync *job = s->members[i].job;
     if (!job)
-        return s->members[i].complete ? "complete without a job" : NULL;
+        return s->members[i].is_awaited ? "complete without a job" : NULL;
     if (!shard_is_last(s))
         return "a resync without being its source";
-    if (s->members[i].complete != (job->state >= RESYNC_SEALING))
+    if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))
         return "complete in the wrong state";
     LIST_EACH(node, &s->chunks)
     {
         const struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
         if ((k->mirrored & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))
             return "a chunk is mirrored and to be copied";
-        if (s->members[i].complete && !(k->mirrored & member_bit(i)))
+        if (s->members[i].is_awaited && !(k->mirrored & member_bit(i)))
             return "a chunk is not mirrored to a complete member";
     }
     return NULL;

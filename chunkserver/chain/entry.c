@@ -169,6 +169,10 @@ void entry_op(struct chain *c, struct op *take_op)
         op_refuse(c, op, -ERR_STALE);
         return;
     }
+    if (s->proof.waits) {
+        op_refuse(c, op, -ERR_UNAVAILABLE);
+        return;
+    }
     if (op->kind == OP_READ) {
         read_start(c, s, op);
         return;

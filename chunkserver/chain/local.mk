@@ -16,6 +16,7 @@ noinst_LIBRARIES += %D%/libchain.a
     %D%/order.c \
     %D%/own_store.c \
     %D%/pace.c \
+    %D%/proof.c \
     %D%/read.c \
     %D%/resync.c \
     %D%/resync_copy.c \

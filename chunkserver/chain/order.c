@@ -118,6 +118,10 @@ static void load_if_needed(struct chain *c, struct chunk_state *k)
         return; /* is_replaced */
     k->reload = k->look = false;
     k->load = CHUNK_LOADING;
+    if (proof_asks(k->shard) && !tombstone_has(c, &k->id)) {
+        proof_load(c, k);
+        return;
+    }
     struct chain_action *a = action_create(c, ACTION_LOAD, k->shard, k);
     work_action(c, CHAIN_WORK_STORE_LOAD, k->shard, a)->listed = !list_empty(&k->copies);
 }
@@ -191,8 +195,13 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
 static void loaded_damaged(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
-    if (k->reload || !shard_is_insync(s)) {
+    if (k->reload || !shard_is_insync(s) || s->proof.waits || tombstone_has(c, &k->id)) {
         k->latest = (struct chunk_version){0};
+        return;
+    }
+    /* A loss would get a new version, and win over the copy of a witness that is merely late. */
+    if (s->proof.away > 0 && list_empty(&k->copies)) {
+        load_failed(c, k, -ERR_CORRUPT);
         return;
     }
     if (s->insync_count == 1 && jobs_look_again(c, k)) {
@@ -208,8 +217,11 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
 {
     struct chunk_state *k = a->chunk;
     CHECK(k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING);
+    /* Also one that failed may have left a suspect in the store. */
+    if (a->kind == ACTION_ADOPT && (done->status || done->suspect))
+        c->options.has_suspects = true;
     if (done->status) {
-        load_failed(c, k, done->status);
+        load_failed(c, k, a->kind == ACTION_ADOPT ? -ERR_UNAVAILABLE : done->status);
         return;
     }
     if (a->kind == ACTION_RESOLVE) {
@@ -228,7 +240,8 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
         loaded_damaged(c, k);
         return;
     }
-    if (k->suspect && !k->reload && shard_is_insync(k->shard) && k->shard->insync_count == 1)
+    if (k->suspect && !k->reload && shard_is_insync(k->shard) && k->shard->insync_count == 1 &&
+        !k->shard->proof.waits)
         resolve(c, k);
 }
 
@@ -280,6 +293,8 @@ static bool settle(struct chain *c, struct chunk_state *k)
 {
     bool progress = false;
     if (k->shard->fenced && shard_is_insync(k->shard))
+        return false;
+    if ((!list_empty(&k->pending) || !list_empty(&k->syncs)) && proof_holds_acks(c, k->shard))
         return false;
     while (!list_empty(&k->pending)) {
         struct op *op = CONTAINER_OF(k->pending.next, struct op, node);

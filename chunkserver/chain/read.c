@@ -72,7 +72,8 @@ void read_start(struct chain *c, struct shard *s, struct op *take_op)
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
     struct chunk_state *k = chunk_find(c, &take_op->id);
-    if (!error && c->options.has_suspects) {
+    bool loads = c->options.has_suspects || proof_asks(s);
+    if (!error && loads) {
         k = chunk_get(c, s, &take_op->id);
         if (!k || k->arrival_count >= c->options.chunk_pending_max)
             error = -ERR_BUSY;
@@ -80,7 +81,7 @@ void read_start(struct chain *c, struct shard *s, struct op *take_op)
     if (error) {
         op_answer(c, take_op, error);
         op_destroy(c, take_op);
-    } else if (c->options.has_suspects) {
+    } else if (loads) {
         k->arrival_count++;
         list_append(&k->arrivals, &take_op->node);
         chunk_run(c, k);

@@ -1,5 +1,6 @@
 /* Resync of one syncing member, seen from the last in-sync one: walk both inventories, hand the
- * chunks that differ to resync_copy.c, then seal and report. */
+ * chunks that differ to resync_copy.c, then seal and report. The same walk compares a witness
+ * (proof.c). */
 #include "chunkserver/chain/chain_internal.h"
 
 #include <stdlib.h>
@@ -25,7 +26,7 @@ static bool is_copying(const struct resync *job, const struct chunk_id *id)
 
 bool resync_covers(const struct resync *job, const struct chunk_id *id)
 {
-    if (!resync_is_active(job) || map_get_bytes(&job->redo_map, chunk_key(id)) ||
+    if (!resync_is_active(job) || job->compares || map_get_bytes(&job->redo_map, chunk_key(id)) ||
         is_copying(job, id))
         return false;
     return job->walked || (job->started && chunk_id_compare(id, &job->cursor) <= 0);
@@ -59,7 +60,7 @@ static void job_reset(struct chain *c, struct resync *job)
     job->serial = 0;
     job->outstanding = 0;
     job->walked = job->started = job->sealed = false;
-    job->shard->members[job->member].complete = false;
+    job->shard->members[job->member].is_awaited = false;
     LIST_EACH(node, &job->shard->chunks)
     {
         CONTAINER_OF(node, struct chunk_state, shard_node)->mirrored &=
@@ -94,13 +95,16 @@ void resync_stop_jobs(struct chain *c, struct shard *s)
 
 void resync_start_jobs(struct chain *c, struct shard *s)
 {
-    if (!shard_is_last(s))
+    if (!shard_is_last(s) || s->proof.waits)
         return;
     for (unsigned i = s->insync_count; i < s->member_count; i++) {
+        if (proof_asks(s) && !s->members[i].is_witness)
+            continue;
         struct resync *job = calloc(1, sizeof *job);
         CHECK(job != NULL);
         job->shard = s;
         job->member = i;
+        job->compares = proof_asks(s);
         job->retry_at_ms = c->now_ms;
         list_init(&job->redo);
         map_init(&job->redo_map, c->options.incarnation);
@@ -156,7 +160,8 @@ void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, b
     }
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
-        if (!resync_is_active(job) || (k->mirrored & member_bit(i)) || is_copying(job, &k->id))
+        if (!resync_is_active(job) || job->compares || (k->mirrored & member_bit(i)) ||
+            is_copying(job, &k->id))
             continue;
         if (creates && !map_get_bytes(&job->redo_map, chunk_key(&k->id)))
             k->mirrored |= member_bit(i);
@@ -214,7 +219,8 @@ static void list_next(struct chain *c, struct resync *job)
     job->state = RESYNC_LISTING;
     job->own_listed = job->peer_listed = false;
     job->own_next = job->peer_next = 0;
-    redo_busy_chunks(c, job);
+    if (!job->compares)
+        redo_busy_chunks(c, job);
     if (job->state != RESYNC_LISTING)
         return;
     (void)job_call(c, job, CHAIN_WORK_STORE_LIST, STEP_OWN);
@@ -223,7 +229,8 @@ static void list_next(struct chain *c, struct resync *job)
 
 static void job_begin(struct chain *c, struct resync *job)
 {
-    if (c->now_ms < job->retry_at_ms || c->job_count >= c->options.resync_jobs_max)
+    bool has_place = c->job_count < c->options.resync_jobs_max || proof_is_urgent(job->shard);
+    if (c->now_ms < job->retry_at_ms || job->is_compared || !has_place)
         return;
     c->job_count++;
     job->serial = chain_next_id(c);
@@ -273,6 +280,11 @@ static bool walk_next(struct chain *c, struct resync *job, struct chunk_id *ret_
         job->peer_next += order >= 0;
         *ret_id = order <= 0 ? own->id : peer->id;
         *ret_new_length = order < 0 && !own->suspect ? own->length : 0;
+        if (job->compares) {
+            if (proof_look(c, job, order <= 0 ? own : NULL, order >= 0 ? peer : NULL))
+                return true;
+            continue;
+        }
         bool equal = order == 0 && version_equal(own->version, peer->version) && !own->suspect &&
                      !peer->suspect;
         if (!equal)
@@ -309,7 +321,7 @@ static void seal(struct chain *c, struct resync *job)
 {
     job->state = RESYNC_SEALING;
     struct member *m = &job->shard->members[job->member];
-    m->complete = true;
+    m->is_awaited = true;
     m->progress_ms = c->now_ms;
     /* What a copy brought over was not forwarded, but from now on its ack counts. */
     shard_resend(c, job->shard, job->member);
@@ -328,10 +340,14 @@ static void batch_end(struct chain *c, struct resync *job)
         job->started = true;
     }
     mirror_covered(job);
-    if (!job->walked)
+    if (!job->walked) {
         list_next(c, job);
-    else if (list_empty(&job->redo))
+    } else if (list_empty(&job->redo) && job->compares) {
+        job_reset(c, job);
+        proof_walked(c, job);
+    } else if (list_empty(&job->redo)) {
         seal(c, job);
+    }
 }
 
 /* Copies for a slot that merely moves, all others being there, while clients ask. */
@@ -448,4 +464,11 @@ void resync_tick(struct chain *c, struct shard *s)
         if (job->state == RESYNC_WAITING || job->state == RESYNC_COPYING)
             resync_run(c, job);
     }
+}
+
+void resync_go_on(struct chain *c, struct shard *s)
+{
+    for (unsigned i = 0; i < s->member_count; i++)
+        if (s->members[i].job)
+            resync_run(c, s->members[i].job);
 }

@@ -310,6 +310,10 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
         return;
     switch (copy->state) {
     case COPY_LOADING:
+        if (copy->job->compares) { /* the load has done it */
+            copy_destroy(c, copy);
+            break;
+        }
         if (!k->exists) {
             copy->own_known = copy->peer_known = true;
             copy->state = COPY_RUNNING;

@@ -109,6 +109,25 @@ static void on_repair_read(struct chain *c, const struct chain_event *event)
     w->verify = true;
 }
 
+/* The authority asks what is here. A change that an earlier source began must have ended. */
+static void on_witness_read(struct chain *c, const struct chain_event *event)
+{
+    const struct msg_witness_read *m = event->u.witness_read;
+    struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    const struct chunk_state *k = chunk_find(c, &m->id);
+    int error = source_check(c, s, &m->shard, m->sender);
+    if (!error && k && !chunk_store_is_idle(k))
+        error = -ERR_BUSY;
+    if (error) {
+        work_reply(c, event->request, error);
+        return;
+    }
+    struct chain_work *w = pass(c, s, event->request, CHAIN_WORK_STORE_EXPORT, true);
+    w->chunk = m->id;
+    w->offset = m->offset;
+    w->length = m->length;
+}
+
 static struct op *change_op(struct chain *c, const struct chain_event *event)
 {
     struct op *op;
@@ -195,6 +214,9 @@ void target_request(struct chain *c, const struct chain_event *event)
         break;
     case CHAIN_EVENT_REPAIR_READ:
         on_repair_read(c, event);
+        break;
+    case CHAIN_EVENT_WITNESS_READ:
+        on_witness_read(c, event);
         break;
     default:
         on_change(c, event);

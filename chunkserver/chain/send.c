@@ -13,7 +13,7 @@ bool op_remote_is_done(const struct shard *s, const struct op *op)
     if (next < s->insync_count)
         return (op->acked & member_bit(next)) != 0;
     for (unsigned i = s->insync_count; i < s->member_count; i++)
-        if (s->members[i].complete && !(op->acked & member_bit(i)))
+        if (s->members[i].is_awaited && !(op->acked & member_bit(i)))
             return false;
     return true;
 }
@@ -228,7 +228,7 @@ static bool waits_for(const struct shard *s, unsigned member)
     unsigned next = (unsigned)s->self + 1;
     if (next < s->insync_count)
         return member == next;
-    return s->members[member].complete;
+    return s->members[member].is_awaited;
 }
 
 static bool has_unacked(const struct shard *s, unsigned member)
@@ -253,7 +253,7 @@ static bool has_unacked(const struct shard *s, unsigned member)
 static void progress_check(struct chain *c, struct shard *s, unsigned member)
 {
     struct member *m = &s->members[member];
-    if (s->fenced || s->pending_count == 0) {
+    if (s->fenced || s->proof.has_complete || s->pending_count == 0) {
         m->progress_ms = c->now_ms;
         return;
     }

@@ -77,6 +77,7 @@ static struct shard *shard_create(struct chain *c, const struct chain_shard_view
     s->copies = view->copies;
     s->number = view->shard;
     s->self = -1;
+    s->first_epoch = view->epoch;
     list_init(&s->chunks);
     list_init(&s->held);
     (void)map_put(&c->shards, shard_key(view->copies, view->shard), s);
@@ -109,6 +110,7 @@ static void members_set(struct chain *c, struct shard *s, const struct chain_sha
     for (unsigned i = 0; i < view->member_count; i++) {
         s->members[i] = (struct member){.target = view->members[i].target,
                                         .state = view->members[i].state,
+                                        .is_witness = view->members[i].is_witness,
                                         .progress_ms = c->now_ms};
         if (s->members[i].target == c->options.target)
             s->self = (int)i;
@@ -186,11 +188,13 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
         return;
     if (!s)
         s = shard_create(c, view);
-    bool was_member = s->self >= 0;
+    bool was_member = s->self >= 0, has_waited = s->proof.waits;
     resync_stop_jobs(c, s);
     members_set(c, s, view);
     s->epoch = view->epoch;
     s->source_job = 0;
+    s->proof = shard_is_insync(s) ? view->proof : (struct shard_proof){0};
+    s->wants_writes = false;
     int64_t fence_ms = c->now_ms + view->fence_ms;
     if (fence_ms > s->fence_until_ms)
         s->fence_until_ms = fence_ms;
@@ -199,7 +203,9 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
     {
         chunk_fail_arrivals(c, CONTAINER_OF(node, struct chunk_state, shard_node), -ERR_STALE);
     }
-    if (was_member && shard_is_insync(s))
+    /* What is in memory was not compared with the witnesses of this view. */
+    bool loads_anew = has_waited || s->proof.waits || proof_asks(s);
+    if (was_member && shard_is_insync(s) && !loads_anew)
         shard_continue(c, s);
     else
         shard_lose_place(c, s);
@@ -235,5 +241,6 @@ void shard_tick(struct chain *c, struct shard *s)
         op_destroy(c, op);
     }
     members_tick(c, s);
+    proof_tick(c, s);
     resync_tick(c, s);
 }

@@ -48,6 +48,14 @@ static bool needs_fence(const struct shard_table *table, const struct shard *now
            may_still_read(table, now, before, then->move.incoming, before->incarnation[COPIES_MAX]);
 }
 
+static bool is_witness(const struct shard *s, uint32_t target)
+{
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (s->slot[i].target == target)
+            return (s->slot[i].marks & SLOT_WITNESS) != 0;
+    return false;
+}
+
 /* One above the last epoch of its table, and below the first of the next (shard_table_unform). */
 static bool view_of_nobody(const struct target *self, const struct view_before *before,
                            struct chain_shard_view *ret_view)
@@ -82,13 +90,15 @@ bool view_make(const struct shard_table *table, uint32_t target, const struct vi
         .epoch = s->epoch,
         .incarnation = self->incarnation,
         .fence_ms = needs_fence(table, s, before, target) ? fence_ms : 0,
+        .proof = shard_proof(s),
         .member_count = chain.member_count,
     };
     for (unsigned i = 0; i < chain.member_count; i++)
         view.members[i] = (struct chain_member){chain.member[i],
                                                 i >= chain.insync_count            ? SLOT_SYNCING
                                                 : chain.member[i] == chain.leaving ? SLOT_LEAVING
-                                                                                   : SLOT_INSYNC};
+                                                                                   : SLOT_INSYNC,
+                                                is_witness(s, chain.member[i])};
     *ret_view = view;
     return true;
 }

@@ -298,6 +298,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
     tell_position(s);
+    atomic_store(&s->flushed_index, s->label.flushed_index);
     return error == 0
                ? 0
                : err_set((enum err)(-err_from_errno(error)), why, "label: %s", strerror(error));
@@ -357,6 +358,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .target = s->label.target,
                                         .incarnation = s->label.incarnation,
                                         .memory_since = s->label.memory_since,
+                                        .number = s->label.number,
                                         .start = how};
     *ret_store = s;
     return 0;
@@ -422,6 +424,26 @@ struct store_position store_position(struct store *s)
     struct store_position position = s->position;
     unlock_mutex(&s->told_lock);
     return position;
+}
+
+int store_set_number(struct store *s, uint32_t number)
+{
+    lock_mutex(&s->label_lock);
+    s->label.number = number;
+    int status = store_failed(s, NULL),
+        error = status == 0 ? label_write(s->label_fd, &s->label) : 0;
+    unlock_mutex(&s->label_lock);
+    return error == 0 ? status : store_fail(s, "write of the label", error);
+}
+
+void store_hear_index(struct store *s, uint64_t index)
+{
+    atomic_store(&s->heard_index, index);
+}
+
+uint64_t store_flushed_index(struct store *s)
+{
+    return atomic_load(&s->flushed_index);
 }
 
 struct store_counters store_counters(struct store *s)

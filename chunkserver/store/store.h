@@ -64,6 +64,7 @@ struct store_info {
     uint64_t incarnation;  /* unique per open: a restarted target is a different member */
     uint64_t memory_since; /* the first incarnation after the last power cut, or unmount, without an
                               orderly stop: none since has lost what was only in the page cache */
+    uint32_t number;       /* in the cluster, as store_set_number left it; 0 = none yet */
     enum store_start start;
 };
 
@@ -113,6 +114,15 @@ struct store_position {
 };
 int store_see_position(struct store *s, struct store_position position);
 struct store_position store_position(struct store *s); /* NON-BLOCKING: what is durable of it */
+
+/* Makes the number that the cluster has given this target durable in its label. */
+int store_set_number(struct store *s, uint32_t number);
+
+/* How far the label has come, for finding a disk that went back (docs/authority.md). The caller
+ * tells the newest log index that it has heard of. The next checkpoint flushes all that was written
+ * before, and then puts that index into the label. Both NON-BLOCKING. */
+void store_hear_index(struct store *s, uint64_t index);
+uint64_t store_flushed_index(struct store *s);
 
 /* ---- reading and writing ---- */
 
@@ -188,7 +198,9 @@ int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_vers
 int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version version,
                uint32_t offset, uint32_t size, struct store_fault *ret_fault);
 
-/* Gives the chunk another version and leaves its content alone (end of a resync). */
+/* Gives the chunk another version and leaves its content alone (end of a resync). The content is
+ * flushed first: after a power cut the version must not lie over old blocks, for it may win (H2).
+ */
 int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_version version);
 
 /* Removes the chunk, also on a full disk and with a lost header. `quarantine`: keeps the file under
@@ -316,9 +328,52 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
                         const struct store_seen *seen);
 
 /* Takes the bytes of a suspect chunk's block as they are and gives them a new CRC, for the case
- * that no peer has a good copy. Counted. -ERR_REFUSED when the chunk is not suspect, or the block
+ * that no peer has a good copy. An append that never reached the disk is cut off instead: it
+ * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, or the block
  * is known to be lost: rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
+
+/* ---- a whole copy, from one target to another ---- */
+
+/* The values travel in witness_read_r. */
+enum store_block {
+    STORE_BLOCK_GOOD = 0,
+    STORE_BLOCK_TORN = 1, /* fails its check, and store_accept_block would take it */
+    STORE_BLOCK_BAD = 2,  /* fails its check otherwise, or cannot be read */
+};
+
+struct store_copy {
+    struct chunk_version version;
+    uint32_t length, reserved; /* bytes */
+    uint32_t shard;
+    uint8_t copies;
+    bool damaged, suspect, has_lost; /* enum store_entry_flags */
+};
+
+/* `count` blocks, with a CRC and an enum store_block for each. */
+struct store_blocks {
+    uint32_t first, count;
+    uint8_t *data;
+    uint32_t *crcs;
+    uint8_t *states;
+};
+
+/* Tells what the copy is, after a look at its file, and fills in `blocks`. Their count ends with
+ * the chunk; a damaged one has none. */
+int store_export(struct store *s, const struct chunk_id *id, struct store_blocks *blocks,
+                 struct store_copy *ret_copy);
+
+/* Builds what store_export has given elsewhere. Nothing shows of it before store_import_end, which
+ * puts it in the place of what is here, durably; that goes to trash/. A bad or torn block is taken
+ * from the old copy if it has that CRC there; else a bad one is lost. -ERR_CORRUPT: a good one does
+ * not match its CRC. The reserve of the disk may be used up. One thread at a time for an import;
+ * nobody else may change the chunk meanwhile. Abort accepts NULL. */
+struct store_import;
+int store_import_begin(struct store *s, const struct chunk_id *id, const struct store_copy *copy,
+                       struct store_import **ret_import);
+int store_import_put(struct store_import *im, const struct store_blocks *blocks);
+int store_import_end(struct store_import *take_import);
+void store_import_abort(struct store_import *take_import);
 
 /* ---- losses: what nobody has any more ---- */
 
@@ -331,26 +386,13 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
 int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                       uint32_t count, const uint32_t *crcs, uint32_t *ret_new_count);
 
-/* In place of a version's `seq`: the last one that there was at the end of that epoch of the shard.
- */
-#define STORE_SEQ_LAST UINT64_MAX
-
 /* Puts in place of a damaged chunk one of the same version and length in which all is lost; durable
- * on return. Where nothing is known of it, it is as long as can be, and `last_epoch` says after
- * which epoch of its shard it was not written any more (0 = unknown). What there was is kept in
+ * on return. Where nothing is known of it, it is as long as can be. What there was is kept in
  * trash/ as by store_put_away. `ret_given_up`: it was damaged; if not, it stays. */
-int store_give_up(struct store *s, const struct chunk_id *id, uint64_t last_epoch,
-                  bool *ret_given_up);
-
-/* Another member has a chunk that was given up without its length, and it ends at `length`: what is
- * lost behind that is holes, and the chunk ends there, too, or behind what was written since.
- * `ret_ended` says that this has happened; nothing happens to others. -ERR_BUSY: it has not the
- * version `seen` any more. */
-int store_find_end(struct store *s, const struct chunk_id *id, struct chunk_version seen,
-                   uint32_t length, bool *ret_ended);
+int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up);
 
 /* Whether a block that fails its check is known to be lost, and the version whose bytes belong
- * there if it has no CRC (0xffffffff in store_crcs), perhaps with STORE_SEQ_LAST; zero when there
+ * there if it has no CRC (0xffffffff in store_crcs); zero when there
  * is none. */
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost,
                      struct chunk_version *ret_version);

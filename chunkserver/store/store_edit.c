@@ -161,7 +161,9 @@ int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version 
 int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_version version)
 {
     struct chunk *c;
-    int status = edit_begin(s, id, &c, NULL);
+    int status = store_sync(s, id);
+    if (status == 0)
+        status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
     c->header.version = version;
@@ -184,6 +186,28 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
     return edit_end(s, c, chunk_write_header(s, c, all));
 }
 
+/* D8: the header has reached the disk, and the appended blocks from here to the end have not. */
+static bool is_unwritten_end(const struct chunk *c, uint32_t block)
+{
+    uint32_t end = block_end(c->header.length);
+    for (uint32_t i = block; i < end / BLOCK_SIZE; i++)
+        if (chunk_crc(c, i) == 0)
+            return false;
+    off_t data = lseek(c->fd, (off_t)(DATA_AT + (uint64_t)block * BLOCK_SIZE), SEEK_DATA);
+    return data < 0 ? errno == ENXIO : (uint64_t)data >= DATA_AT + end;
+}
+
+/* The same within a last block that is not full: zeros are what it held before the append. */
+static void drop_unwritten_bytes(struct chunk *c, uint32_t block, const uint8_t *data)
+{
+    uint32_t start = block * BLOCK_SIZE, size = c->header.length - start;
+    if (size >= BLOCK_SIZE)
+        return;
+    while (size > 1 && data[size - 1] == 0)
+        size--;
+    c->header.length = start + size;
+}
+
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block)
 {
     struct chunk *c;
@@ -199,6 +223,12 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         chunk_let_go(s, c, false);
         return status;
     }
+    if (is_unwritten_end(c, block)) {
+        uint32_t end = block_end(c->header.length);
+        c->header.length = block * BLOCK_SIZE;
+        COUNT(s, blocks_accepted);
+        return edit_end(s, c, clear(s, c, c->header.length, end, NULL));
+    }
     status =
         store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size);
     if (status != 0) {
@@ -206,6 +236,7 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         return status == -ERR_CORRUPT ? -ERR_REFUSED : status;
     }
     memset(data + size, 0, BLOCK_SIZE - size);
+    drop_unwritten_bytes(c, block, data);
     uint32_t crc = chunk_block_crc(id, block, data);
     chunk_set_crcs(c, block, 1, &crc);
     COUNT(s, blocks_accepted);

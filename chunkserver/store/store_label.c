@@ -51,6 +51,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u64(slot + 80, l->generation_clean);
     memcpy(slot + 88, l->instance, INSTANCE_SIZE);
     put_u64(slot + 104, l->memory_since);
+    put_u64(slot + 112, l->flushed_index);
+    put_u32(slot + 120, l->number);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -67,6 +69,8 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .position = {get_u64(slot + 64), get_u64(slot + 72)},
         .generation_clean = get_u64(slot + 80),
         .memory_since = get_u64(slot + 104),
+        .flushed_index = get_u64(slot + 112),
+        .number = get_u32(slot + 120),
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
     };

@@ -148,7 +148,7 @@ int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block,
 /* ---- a chunk as a whole ---- */
 
 /* In memory: all blocks lost, none of their CRCs known. */
-static void fill_lost(struct chunk *c, const struct chunk_header *was, uint64_t last_epoch)
+static void fill_lost(struct chunk *c, const struct chunk_header *was)
 {
     uint32_t unknown[CRC_BATCH], count = (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE;
     memset(unknown, 0xff, sizeof unknown);
@@ -159,22 +159,33 @@ static void fill_lost(struct chunk *c, const struct chunk_header *was, uint64_t 
         chunk_set_crcs(c, block, count - block < CRC_BATCH ? count - block : CRC_BATCH, unknown);
     for (uint32_t block = 0; block < count; block += LOST_GROUP)
         header_set_lost(&c->header, block, true);
-    if (was->version.epoch == 0 && last_epoch != 0)
-        c->header.lost_version = (struct chunk_version){last_epoch, STORE_SEQ_LAST};
-    else if (!(was->flags & HEADER_SUSPECT))
+    if (!(was->flags & HEADER_SUSPECT))
         c->header.lost_version = was->version;
 }
 
-/* The new file gets its name when it is whole: at no time is there nothing, which after a power cut
- * would look as if the chunk had never been. What is left of the old one stays in trash/. */
-static int take_name(struct store *s, struct chunk *c, const char *made, const char *name)
+int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME_SIZE], int *ret_fd)
+{
+    store_trash_name("", name, ret_made);
+    size_t size = strlen(ret_made);
+    CHECK(size + 1 < TRASH_NAME_SIZE);
+    memcpy(ret_made + size, "+", 2); /* no other file there is called so */
+    *ret_fd = openat(s->trash, ret_made, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int error = *ret_fd < 0 ? errno : 0;
+    if (error == EMFILE || error == ENFILE)
+        return -ERR_LIMIT;
+    if (error != 0 && names_is_bad_inode(s, error)) /* of a bad trash/, when the disk is there */
+        error = ENOSPC;
+    return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);
+}
+
+int store_take_name(struct store *s, int fd, const char *made, const char *name, const char *prefix)
 {
     char kept[TRASH_NAME_SIZE];
-    store_trash_name(TRASH_KEPT, name, kept);
+    store_trash_name(prefix, name, kept);
     int error = linkat(s->root, name, s->trash, kept, 0) == 0 ? 0 : errno;
     if (error == ENOSPC || error == EDQUOT || names_is_bad_trash(s, name, error))
         return -ERR_NO_SPACE; /* it may be all that is left of the chunk */
-    if (fdatasync(c->fd) != 0)
+    if (fdatasync(fd) != 0)
         return store_fail(s, "flush of a chunk", errno);
     error = names_from_trash(s, made, name);
     if (error == ENOENT) { /* its folder is gone, too */
@@ -186,7 +197,7 @@ static int take_name(struct store *s, struct chunk *c, const char *made, const c
     return error == 0 ? 0 : store_write_error(s, "rename from trash", error);
 }
 
-static int make_lost(struct store *s, struct chunk *c, uint64_t last_epoch)
+static int make_lost(struct store *s, struct chunk *c)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};
     char name[FILE_NAME_SIZE], made[TRASH_NAME_SIZE];
@@ -194,16 +205,11 @@ static int make_lost(struct store *s, struct chunk *c, uint64_t last_epoch)
     enum chunk_state state = c->state;
     bool known = was.version.epoch != 0 && !(was.flags & HEADER_SUSPECT);
     store_file_name(&e, name);
-    store_trash_name("", name, made);
-    made[strlen(made) - 1] = '+'; /* no other file there is called so */
     int status = intent_cover(s, c, true);
+    if (status == 0)
+        status = store_open_draft(s, name, made, &c->fd);
     if (status != 0)
         return status;
-    c->fd = openat(s->trash, made, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    int error = c->fd < 0 ? errno : 0;
-    if (error != 0) /* of a bad trash/, when the disk is there */
-        return store_write_error(s, "create of a chunk",
-                                 names_is_bad_inode(s, error) ? ENOSPC : error);
     /* Of unknown length: as long as can be, or what lies behind its end would read as zeros. */
     c->header = (struct chunk_header){.id = c->id,
                                       .version = was.version,
@@ -213,12 +219,12 @@ static int make_lost(struct store *s, struct chunk *c, uint64_t last_epoch)
     struct block_range all = {0, (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE};
     all.last -= all.last > 0;
     status = chunk_want_tail(s, c, all);
-    fill_lost(c, &was, last_epoch);
+    fill_lost(c, &was);
     c->state = CHUNK_PRESENT;
     if (status == 0)
         status = chunk_write_header(s, c, all);
     if (status == 0)
-        status = take_name(s, c, made, name);
+        status = store_take_name(s, c->fd, made, name, TRASH_KEPT);
     if (status == 0)
         return 0;
     (void)unlinkat(s->trash, made, 0);
@@ -228,8 +234,22 @@ static int make_lost(struct store *s, struct chunk *c, uint64_t last_epoch)
     return status;
 }
 
-int store_give_up(struct store *s, const struct chunk_id *id, uint64_t last_epoch,
-                  bool *ret_given_up)
+int chunk_end_renamed(struct store *s, struct chunk *c, int status)
+{
+    if (status == 0) {
+        lock_mutex(&s->cache.lock);
+        c->created_count = c->write_count + 1;
+        unlock_mutex(&s->cache.lock);
+        chunk_publish(s, c, true);
+    }
+    chunk_unlock(c);
+    if (status == 0)
+        status = chunk_flush(s, c);
+    chunk_unref(s, c);
+    return status;
+}
+
+int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
 {
     struct chunk *c;
     CHECK_OBJ(s, STORE_MAGIC);
@@ -239,66 +259,13 @@ int store_give_up(struct store *s, const struct chunk_id *id, uint64_t last_epoc
     if (status != 0)
         return status;
     bool is_damaged = c->state == CHUNK_DAMAGED || c->state == CHUNK_LOST;
-    if (c->state == CHUNK_ABSENT)
-        status = -ERR_LOST_CHUNK;
-    else if (is_damaged)
-        status = make_lost(s, c, last_epoch);
-    if (status == 0 && is_damaged) {
-        lock_mutex(&s->cache.lock);
-        c->created_count = c->write_count + 1; /* its name is to be flushed, too */
-        unlock_mutex(&s->cache.lock);
-        chunk_publish(s, c, true);
+    if (is_damaged) {
+        status = chunk_end_renamed(s, c, make_lost(s, c));
+    } else {
+        status = c->state == CHUNK_ABSENT ? -ERR_LOST_CHUNK : 0;
+        chunk_let_go(s, c, false);
     }
-    chunk_unlock(c);
-    if (status == 0 && is_damaged)
-        status = chunk_flush(s, c);
-    chunk_unref(s, c);
     if (status == 0)
         *ret_given_up = is_damaged;
     return status;
-}
-
-static uint32_t blocks_of(uint32_t length)
-{
-    return (length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-}
-
-/* Gives the chunk's new length. */
-static uint32_t end_losses(struct chunk *c, uint32_t length)
-{
-    static const uint32_t hole = 0;
-    uint32_t end = length, last = length / BLOCK_SIZE;
-    /* Whole blocks were written since the loss, perhaps this one. */
-    if (length % BLOCK_SIZE != 0 && chunk_crc(c, last) != 0 && chunk_crc(c, last) != CRC_LOST)
-        end = (last + 1) * BLOCK_SIZE;
-    for (uint32_t block = blocks_of(length); block < blocks_of(c->header.length); block++) {
-        if (header_is_lost(&c->header, block) && chunk_crc(c, block) == CRC_LOST)
-            chunk_set_crcs(c, block, 1, &hole);
-        else if (chunk_crc(c, block) != 0)
-            end = (block + 1) * BLOCK_SIZE;
-    }
-    return end < c->header.length ? end : c->header.length;
-}
-
-int store_find_end(struct store *s, const struct chunk_id *id, struct chunk_version seen,
-                   uint32_t length, bool *ret_ended)
-{
-    struct chunk *c;
-    int status = edit_begin(s, id, &c, NULL);
-    if (status != 0)
-        return status;
-    bool is_same = chunk_version_compare(&c->header.version, &seen) == 0;
-    if (!is_same || c->header.length != CHUNK_SIZE || length >= CHUNK_SIZE ||
-        c->header.lost_version.seq != STORE_SEQ_LAST) {
-        chunk_let_go(s, c, false);
-        if (is_same)
-            *ret_ended = false;
-        return is_same ? 0 : -ERR_BUSY;
-    }
-    c->header.length = end_losses(c, length);
-    struct block_range changed = {blocks_of(length), CHUNK_BLOCK_COUNT - 1};
-    status = chunk_write_header(s, c, changed);
-    if (status == 0)
-        *ret_ended = true;
-    return edit_end(s, c, status);
 }

@@ -38,6 +38,8 @@ struct label {
     uint64_t incarnation;
     uint64_t memory_since; /* see struct store_info */
     struct store_position position;
+    uint64_t flushed_index; /* see store_hear_index */
+    uint32_t number;
     uint64_t generation_clean;       /* intents up to this generation need no look */
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */
     bool clean;                      /* closed in order */
@@ -180,6 +182,8 @@ struct store {
     struct label label;
     pthread_mutex_t told_lock;      /* guards `position` and `failure`, which the loop asks for */
     struct store_position position; /* the label's, once it is durable */
+    atomic_uint_fast64_t heard_index,
+        flushed_index; /* the second: the label's, once it is durable */
     struct intent_log intents;
     struct store_index index;
     struct cache cache;
@@ -286,6 +290,17 @@ static inline bool chunk_has_place(const struct chunk *c, uint32_t block)
 
 /* store_lost.c: before a header is written, what was lost of the changed blocks and is not now */
 void lost_settle(struct chunk *c, struct block_range changed);
+
+/* A file in trash/ that will become the chunk file `name`; `ret_made` is its name there. */
+int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME_SIZE],
+                     int *ret_fd);
+/* Flushes the draft and renames it: at no time is there nothing, which after a power cut would look
+ * as if the chunk had never been. What was there stays in trash/, with `prefix`. */
+int store_take_name(struct store *s, int fd, const char *made, const char *name,
+                    const char *prefix);
+/* Ends what chunk_acquire began. With `status` 0 the chunk is such a draft now: its name is
+ * flushed. */
+int chunk_end_renamed(struct store *s, struct chunk *c, int status);
 
 /* store_index.c */
 int index_open(struct store *s);

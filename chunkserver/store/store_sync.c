@@ -193,7 +193,7 @@ static void wait_for_changes(struct store *s)
  * that was cut short is taken up again before the next generation may begin and reuse its area. */
 int store_checkpoint(struct store *s)
 {
-    uint64_t old = atomic_load(&s->intents.generation);
+    uint64_t old = atomic_load(&s->intents.generation), heard = atomic_load(&s->heard_index);
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
     if (s->label.generation_clean + 1 == old)
@@ -208,7 +208,11 @@ int store_checkpoint(struct store *s)
     lock_mutex(&s->label_lock);
     s->label.generation_clean = old;
     s->label.index_good = index_good;
+    if (heard != 0)
+        s->label.flushed_index = heard;
     int error = label_write(s->label_fd, &s->label);
+    if (error == 0)
+        atomic_store(&s->flushed_index, s->label.flushed_index);
     unlock_mutex(&s->label_lock);
     if (error != 0)
         return store_fail(s, "write of the label", error);

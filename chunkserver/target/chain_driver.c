@@ -45,17 +45,21 @@ static void report(struct chunkserver *cs, const struct chain_work *w)
         struct store_size size = store_shard_size(cs->store, w->copies, w->shard);
         m.chunks = size.chunks;
         m.bytes = size.bytes;
-        /* A place among the resync jobs is free; the next one begins with a tick. */
-        loop_timer_start_ms(&cs->tick, 1);
         log_debug("resync.finish", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
                   w->target, (unsigned long long)w->epoch);
     } else if (w->report == REPORT_LEFT)
         log_debug("shard.left", "shard=%u-%x epoch=%llu", w->copies, w->shard,
                   (unsigned long long)w->epoch);
+    else if (w->report == REPORT_WRITES || w->report == REPORT_COMPARED)
+        log_debug(w->report == REPORT_WRITES ? "shard.writes" : "shard.compared",
+                  "shard=%u-%x epoch=%llu", w->copies, w->shard, (unsigned long long)w->epoch);
     else
         log_info(w->report == REPORT_SILENT ? "member.silent" : "member.out_of_sync",
                  "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard, w->target,
                  (unsigned long long)w->epoch);
+    /* A place among the resync jobs is free; the next one begins with a tick. */
+    if (w->report == REPORT_SYNCED || w->report == REPORT_COMPARED)
+        loop_timer_start_ms(&cs->tick, 1);
     report_send(cs, &m);
 }
 
@@ -83,6 +87,12 @@ static void carry_out(struct chunkserver *cs, const struct chain_work *w)
         break;
     case CHAIN_WORK_REFRESH:
         table_refresh(cs);
+        break;
+    case CHAIN_WORK_LACKING:
+        lacking_note(cs, w->target, &w->chunk);
+        break;
+    case CHAIN_WORK_STORE_ADOPT:
+        adopt_start(cs, w);
         break;
     case CHAIN_WORK_STORE_RESOLVE:
     case CHAIN_WORK_STORE_REPAIR:

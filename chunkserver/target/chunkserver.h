@@ -36,10 +36,8 @@ struct chunkserver_config {
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
     uint32_t stray_grace_ms;    /* what has left is kept so long; 0 = 60 s */
-    uint32_t return_ms; /* the first of a shard to return waits so long for those that were in sync,
-                         * too, before it decides about what it cannot read; 0 = 30 s */
-    uint32_t hang_ms;   /* a disk that ends nothing for so long is as good as gone; 0 = 60 s */
-    uint32_t probe_ms;  /* the disk is asked for its label once in this time; 0 = 30 s */
+    uint32_t hang_ms;      /* a disk that ends nothing for so long is as good as gone; 0 = 60 s */
+    uint32_t probe_ms;     /* the disk is asked for its label once in this time; 0 = 30 s */
     uint32_t inventory_ms; /* all chunks are offered to the leader once in this time; 0 = 1 h */
     uint32_t doubt_ms;     /* dead is what is called so twice, so far apart; 0 = 10 min */
 };
@@ -47,7 +45,7 @@ struct chunkserver_config {
 enum chunkserver_end {
     CHUNKSERVER_STOPPED, /* after chunkserver_stop, or to begin anew: another may be created */
     CHUNKSERVER_FAILED,  /* the disk has failed, and the leader was told if it could be reached */
-    CHUNKSERVER_REFUSED, /* the leader gives this target another id than it had before */
+    CHUNKSERVER_REFUSED, /* the metadata knows this disk under another number, or not at all */
 };
 
 /* Called once, on the loop. Must not destroy the chunkserver from inside. */

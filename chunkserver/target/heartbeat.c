@@ -14,6 +14,7 @@ enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, CARRIES_MAX = 2
 struct beat {
     struct chunkserver *cs;
     int64_t sent_ms;
+    uint64_t lacking_end;
     bool failed, has_strangers; /* who wait for what it brings */
 };
 
@@ -84,6 +85,19 @@ static const char *own_address(struct chunkserver *cs)
     return NULL;
 }
 
+static void number_run(struct work *work)
+{
+    struct chunkserver *cs = CONTAINER_OF(work, struct chunkserver, heartbeat.number_work);
+    work->status = store_set_number(cs->store, cs->target);
+}
+
+static void number_done(struct work *work)
+{
+    struct chunkserver *cs = CONTAINER_OF(work, struct chunkserver, heartbeat.number_work);
+    if (!cs->closing)
+        store_status_note(cs, work->status);
+}
+
 static void registered(struct chunkserver *cs, const struct msg_target_register_r *m)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -98,6 +112,9 @@ static void registered(struct chunkserver *cs, const struct msg_target_register_
     if (cs->target == 0) {
         cs->target = cs->identity.node = m->target;
         driver_start(cs, m->target);
+        h->number_work = (struct work){.run = number_run, .done = number_done};
+        if (cs->info.number != m->target)
+            (void)work_submit(cs->pool, &h->number_work);
     }
     table_refresh(cs);
     heartbeat_now(cs);
@@ -113,10 +130,18 @@ static void on_register(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (status == 0)
         status = decode_target_register_r(reply->body, reply->version, &m);
-    if (status == 0 && term_take(cs, m.term, 0))
+    if (status == 0 && term_take(cs, m.term, 0)) {
         registered(cs, &m);
-    else if (status != 0)
+    } else if (status == -ERR_OTHER_HISTORY) {
+        log_error("register.refused",
+                  "name=%s data=%s: this disk has chunks, and the metadata has never known it: the "
+                  "metadata was wiped, or put back to an older state. Nothing was changed here. "
+                  "Restore the metadata; or empty this directory to give its chunks up",
+                  cs->config.name, cs->config.data);
+        chunkserver_end(cs, CHUNKSERVER_REFUSED);
+    } else if (status != 0) {
         log_warn("register.failed", "error=%s detail=\"%s\"", err_name(status), reply->detail);
+    }
 }
 
 static void register_send(struct chunkserver *cs)
@@ -130,6 +155,7 @@ static void register_send(struct chunkserver *cs)
         log_warn("register.failed", "error=UNREACHABLE detail=\"there is no way to a metaserver\"");
         return;
     }
+    uint32_t number = cs->target ? cs->target : cs->info.number;
     struct msg_target_register m = {.uuid = cs->info.target,
                                     .incarnation = cs->info.incarnation,
                                     .memory_since = cs->info.memory_since,
@@ -138,7 +164,9 @@ static void register_send(struct chunkserver *cs)
                                     .host = slice_str(cs->config.host),
                                     .bytes_total = space->bytes_total,
                                     .bytes_used = space->bytes_used,
-                                    .bytes_reserve = space->bytes_reserve};
+                                    .bytes_reserve = space->bytes_reserve,
+                                    .flushed_index = store_flushed_index(cs->store),
+                                    .target = space->chunk_count > 0 ? number : 0};
     bytes_clear(&cs->body);
     encode_target_register(&cs->body, &m);
     struct rpc_call_options options = {.code = MSG_target_register,
@@ -174,6 +202,8 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     struct heartbeat *h = &cs->heartbeat;
     if (!term_take(cs, m->term, m->index))
         return;
+    if (m->lease_ms != 0 && m->index >= h->index_told) /* answers may overtake each other */
+        store_hear_index(cs->store, m->index);
     h->term_told = m->index_term;
     h->index_told = m->index;
     guests_take(&cs->guests, m); /* before the lease: see guests.h */
@@ -184,6 +214,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
         return;
     }
     h->lease_ms = m->lease_ms;
+    lacking_told(cs, b->lacking_end);
     /* Counted from the moment of sending: the leader counts from the later one of receiving. */
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
@@ -265,13 +296,16 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
                               .disk_ms = housekeeping_work_ms(cs),
-                              .carries = slice_str(carries)};
+                              .carries = slice_str(carries),
+                              .flushed_index = store_flushed_index(cs->store),
+                              .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = malloc(sizeof *b);
     CHECK(b != NULL);
     bytes_clear(&cs->body);
     encode_heartbeat(&cs->body, &m);
     *b = (struct beat){.cs = cs,
                        .sent_ms = clock_now_ms(),
+                       .lacking_end = cs->lacking.first + cs->lacking.count,
                        .failed = failed,
                        .has_strangers = cs->strangers != NULL};
     h->beat_ms = loop_now_ms();

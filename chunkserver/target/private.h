@@ -25,8 +25,7 @@ enum {
     CHUNKSERVER_MAGIC = 0x63687364,
     TICK_MS = 50,
     HEARTBEAT_MS = 500,
-    RETURN_MS = 30000, /* chunkserver_config.return_ms: after a power cut all start together */
-    HANG_MS = 60000,   /* chunkserver_config.hang_ms */
+    HANG_MS = 60000, /* chunkserver_config.hang_ms */
     HEARTBEAT_DEADLINE_MS = 1500,
     LEASE_DEFAULT_MS = 3000, /* until the leader has told its own */
     LEASE_MARGIN_MS = 500,
@@ -61,7 +60,10 @@ struct store_action {
     struct store_read read;
     uint32_t *read_crcs;
     struct chain_inventory *entries;
-    bool put_away; /* a copy of another version made room for a loss */
+    struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
+    uint8_t *states;
+    bool was_damaged; /* a copy that could not be used made room for the source's */
+    bool put_away;    /* a copy of another version made room for a loss */
 };
 
 /* A call to another chunkserver that is an action of the core. */
@@ -131,7 +133,7 @@ struct heartbeat {
     uint64_t term_told, index_told; /* the newest entry that an answer named */
     uint64_t beat_ms;               /* when the last one was sent */
     bool seeing;
-    struct work see_work;
+    struct work see_work, number_work;
     bool failing;
     bool silent; /* because the disk hangs */
     char address[SOCK_TEXT_SIZE];
@@ -156,10 +158,16 @@ struct copy_tasks {
 struct table_fetch {
     bool fetching, again;
     uint32_t changed; /* shards, since the last log line */
-    /* By copies and shard: the epoch with which this process came into it; 0 = not seen yet. */
-    uint64_t *first_epochs[COPIES_MAX + 1];
-    uint64_t first_ms; /* when the first of them was seen */
     struct loop_timer again_timer;
+};
+
+/* Chunks that we or a witness came back without (adopt.c). When it is full, more are dropped: one
+ * is enough to name a disk. */
+enum { LACKING_MAX = 256 };
+struct lacking {
+    struct rec_chunk_lacking rows[LACKING_MAX];
+    uint32_t count;
+    uint64_t first; /* how many were told before rows[0] */
 };
 
 /* What the disk holds of shards that have left (stray.c). */
@@ -267,6 +275,7 @@ struct chunkserver {
     struct deletes deletes;
     struct copy_tasks copy_tasks;
     struct table_fetch table_fetch;
+    struct lacking lacking;
     struct stray stray;
     struct dead_chunks dead_chunks;
     struct housekeeping housekeeping;
@@ -396,9 +405,6 @@ void stray_release(struct chunkserver *cs); /* after */
 void table_refresh(struct chunkserver *cs);
 void table_start(struct chunkserver *cs);
 void table_stop(struct chunkserver *cs);
-/* After this epoch of the shard, no process of this target before us was a member of it; 0 =
- * unknown. */
-uint64_t table_last_epoch_before(const struct chunkserver *cs, const struct wire_shardref *shard);
 /* Takes over an answer and tells the core. Exposed for tests. */
 int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */
@@ -411,6 +417,16 @@ bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, u
 void dead_chunks_start(struct chunkserver *cs);
 void dead_chunks_tick(struct chunkserver *cs);
 void dead_chunks_release(struct chunkserver *cs);
+
+/* ---- adopt.c ---- */
+
+/* CHAIN_WORK_STORE_ADOPT. */
+void adopt_start(struct chunkserver *cs, const struct chain_work *item);
+/* CHAIN_WORK_STORE_EXPORT, on a worker. */
+int adopt_export(struct store_action *a);
+void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id);
+/* The leader has the rows before `end`, which is first + count of the time of a heartbeat. */
+void lacking_told(struct chunkserver *cs, uint64_t end);
 
 /* ---- repair.c ---- */
 

@@ -33,16 +33,11 @@ struct repair {
     struct buf *data; /* of the peer */
     uint32_t crc;
     struct chunk_version peer_version;
-    uint64_t peer_epoch; /* in which it was in sync last, while it is not; else 0 */
-    uint32_t peer_length;
-    bool peer_is_older;  /* it left before the chunk was lost: no block of it will do */
-    uint64_t last_epoch; /* of those before this process */
-    bool is_too_early;   /* RESOLVE: one that may have what is bad here is about to return */
-    bool is_just_back;   /* it is here, and may not know yet that it is to answer */
     uint32_t repaired, accepted, lost;
-    bool unheard; /* a member that may have the block gave no answer */
-    bool known;   /* `block` was lost before */
-    bool is_new;  /* something was lost that was not */
+    bool unheard;       /* a member that may have the block gave no answer */
+    bool has_witnesses; /* they have just answered, and are waited for */
+    bool known;         /* `block` was lost before */
+    bool is_new;        /* something was lost that was not */
     struct work work;
 };
 
@@ -168,10 +163,8 @@ static int scan(struct repair *r)
 {
     struct store_entry e;
     int status = store_stat(r->cs->store, &r->id, &e);
-    if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->is_too_early)
-        return -ERR_UNAVAILABLE;
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
-        status = store_give_up(r->cs->store, &r->id, r->last_epoch, &r->is_new);
+        status = store_give_up(r->cs->store, &r->id, &r->is_new);
         if (status == 0)
             status = store_stat(r->cs->store, &r->id, &e);
     }
@@ -207,16 +200,10 @@ static int own_state(struct repair *r, struct own *ret_own)
     return status;
 }
 
-/* A chunk of which nothing was known at our start was not written since. Who was in sync until then
- * has all that was acknowledged of it, and those who left before may not (D2). */
 static bool has_what_was_lost(const struct repair *r, const struct own *own)
 {
-    if (own->crc != (uint32_t)CRC_LOST || own->lost_version.epoch == 0)
-        return false;
-    if (own->lost_version.seq != STORE_SEQ_LAST)
-        return chunk_version_compare(&r->peer_version, &own->lost_version) == 0;
-    return r->peer_epoch >= own->lost_version.epoch &&
-           r->peer_version.epoch <= own->lost_version.epoch;
+    return own->crc == (uint32_t)CRC_LOST &&
+           chunk_version_compare(&r->peer_version, &own->lost_version) == 0;
 }
 
 /* The peer's bytes are ours when the CRC we kept says so. Without it they are when they belong to
@@ -245,7 +232,7 @@ static int nobody_has_it(struct repair *r)
 {
     uint32_t new_count = 0;
     int status = -ERR_REFUSED;
-    if (r->is_too_early || (r->is_just_back && r->unheard && !r->known))
+    if (r->unheard && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
         status = store_accept_block(r->cs->store, &r->id, r->block);
@@ -263,12 +250,6 @@ static int nobody_has_it(struct repair *r)
 static int take_over(struct repair *r, const struct own *own)
 {
     const struct store_seen seen = {own->version, &own->crc};
-    bool has_ended = false;
-    int status = 0;
-    if (own->lost && own->lost_version.seq == STORE_SEQ_LAST)
-        status = store_find_end(r->cs->store, &r->id, own->version, r->peer_length, &has_ended);
-    if (status != 0 || (has_ended && r->block * BLOCK_SIZE >= r->peer_length))
-        return status; /* this block is behind it */
     return store_repair_blocks(r->cs->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
 }
 
@@ -286,7 +267,6 @@ static int put(struct repair *r)
             status = take_over(r, &own);
             r->repaired += status == 0;
         } else if (status == 0) {
-            r->peer_is_older = r->data && own.lost && own.lost_version.seq == STORE_SEQ_LAST;
             status = r->target_next < r->target_count ? -ERR_CORRUPT : nobody_has_it(r);
         }
     }
@@ -329,9 +309,6 @@ static void put_done(struct work *work)
     struct repair *r = CONTAINER_OF(work, struct repair, work);
     buf_unref(r->data);
     r->data = NULL;
-    if (r->peer_is_older)
-        drop_target(r);
-    r->peer_is_older = false;
     if (r->cs->closing)
         repair_end(r, -ERR_CLOSED);
     else if (work->status == -ERR_CORRUPT && r->target_next < r->target_count)
@@ -355,15 +332,6 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
         drop_target(r);
 }
 
-static uint64_t last_in_sync(const struct repair *r, uint32_t target)
-{
-    const struct shard *s = shard_table_shard(&r->cs->table, r->shard.copies, r->shard.shard);
-    for (unsigned i = 0; s && i < r->shard.copies; i++)
-        if (s->slot[i].target == target)
-            return s->slot[i].held_epoch;
-    return 0;
-}
-
 /* What lies behind the end of its copy is a hole. */
 static void take_block(struct repair *r, struct rpc_reply *reply)
 {
@@ -380,8 +348,6 @@ static void take_block(struct repair *r, struct rpc_reply *reply)
         r->data = buf_create(BLOCK_SIZE);
     }
     r->peer_version = (struct chunk_version){m.version_epoch, m.version_seq};
-    r->peer_epoch = last_in_sync(r, r->targets[r->target_next - 1]);
-    r->peer_length = m.chunk_length;
 }
 
 static void on_blocks(void *arg, struct rpc_reply *reply)
@@ -420,7 +386,7 @@ static void scan_done(struct work *work)
     }
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&r->id, chunk);
-    if (!r->known && !r->is_too_early)
+    if (!r->known)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
     r->target_next = 0;
     ask(r);
@@ -446,32 +412,12 @@ static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kin
     r->kind = kind;
     r->id = *id;
     r->shard = *shard;
-    r->last_epoch = table_last_epoch_before(cs, shard);
+    const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
+    r->has_witnesses = s && shard_proof(s).present > 0;
     struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
     for (unsigned i = 0; i < chain.member_count; i++) /* also who is being filled may have it */
         targets_add(r, chain.member[i]);
     return r;
-}
-
-/* We are the first of our shard to return, and alone. What is bad here becomes the chunk's content,
- * or is lost, and goes to the others: they may have better, and after a power cut they start when
- * we do. */
-static bool is_too_early(const struct chunkserver *cs, struct repair *r)
-{
-    uint32_t wait_ms = cs->config.return_ms ? cs->config.return_ms : RETURN_MS;
-    const struct shard *s = shard_table_shard(&cs->table, r->shard.copies, r->shard.shard);
-    bool is_one_away = false;
-    if (!s || r->last_epoch == 0 || loop_now_ms() - cs->table_fetch.first_ms >= wait_ms)
-        return false;
-    for (unsigned i = 0; i < r->shard.copies; i++) {
-        if (s->slot[i].held_epoch < r->last_epoch)
-            continue;
-        r->is_just_back = s->slot[i].state == SLOT_SYNCING;
-        if (r->is_just_back)
-            return false; /* it is asked */
-        is_one_away = true;
-    }
-    return is_one_away;
 }
 
 void repair_start(struct chunkserver *cs, const struct chain_work *item)
@@ -485,7 +431,6 @@ void repair_start(struct chunkserver *cs, const struct chain_work *item)
     r->at = resolve ? 0 : item->offset;
     r->end = resolve ? CHUNK_SIZE : item->offset + item->length;
     targets_add(r, item->target);
-    r->is_too_early = resolve && is_too_early(cs, r);
     submit(r, scan_run, scan_done);
 }
 

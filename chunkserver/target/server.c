@@ -83,6 +83,24 @@ static void reply_read(struct pending *p, const struct store_action *a)
     rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&cs->body), &part, part.size ? 1 : 0);
 }
 
+static void reply_witness(struct pending *p, const struct store_action *a)
+{
+    size_t count = a->read.size / BLOCK_SIZE;
+    struct msg_witness_read_r m = {.version_epoch = a->copy.version.epoch,
+                                   .version_seq = a->copy.version.seq,
+                                   .chunk_length = a->copy.length,
+                                   .reserved = a->copy.reserved,
+                                   .suspect = a->copy.suspect,
+                                   .damaged = a->copy.damaged,
+                                   .has_lost = a->copy.has_lost,
+                                   .crcs = slice_of(a->read_crcs, count * CRC_SIZE),
+                                   .states = slice_of(a->states, count)};
+    struct net_slice part = {a->data, 0, a->read.size};
+    bytes_clear(&p->cs->body);
+    encode_witness_read_r(&p->cs->body, &m);
+    rpc_reply(p->rpc, MSG_witness_read_r, bytes_slice(&p->cs->body), &part, part.size ? 1 : 0);
+}
+
 static void reply_inventory(struct pending *p, const struct store_action *a)
 {
     uint32_t count = a->action.done.entry_count;
@@ -152,6 +170,8 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         reply_plain(p, version);
     else if (p->rpc->code == MSG_chunk_read || p->rpc->code == MSG_repair_read)
         reply_read(p, result);
+    else if (p->rpc->code == MSG_witness_read)
+        reply_witness(p, result);
     else if (p->rpc->code == MSG_resync_inventory)
         reply_inventory(p, result);
     else
@@ -172,6 +192,7 @@ union request {
     struct msg_resync_finish finish;
     struct msg_resync_seal seal;
     struct msg_repair_read repair_read;
+    struct msg_witness_read witness_read;
 };
 
 /* The event points into `m`, which points into the request's body. */
@@ -193,10 +214,16 @@ static int event_decode(const struct rpc_request *q, union request *m, struct ch
         CASE(resync_finish, finish, CHAIN_EVENT_RESYNC_FINISH);
         CASE(resync_seal, seal, CHAIN_EVENT_RESYNC_SEAL);
         CASE(repair_read, repair_read, CHAIN_EVENT_REPAIR_READ);
+        CASE(witness_read, witness_read, CHAIN_EVENT_WITNESS_READ);
     default:
         return -ERR_NOT_SUPPORTED;
     }
 #undef CASE
+}
+
+static bool are_blocks(uint32_t offset, uint32_t length)
+{
+    return length <= READ_SIZE_MAX && length % BLOCK_SIZE == 0 && offset % BLOCK_SIZE == 0;
 }
 
 /* Limits of this daemon; what concerns chunks and chains is checked by the core. */
@@ -205,9 +232,10 @@ static int limits_check(const struct chunkserver *cs, const struct chain_event *
     if (e->kind == CHAIN_EVENT_READ && e->u.read->length > READ_SIZE_MAX &&
         !(e->u.read->flags & CHUNK_READ_CRCS))
         return -ERR_INVALID;
-    if (e->kind == CHAIN_EVENT_REPAIR_READ &&
-        (e->u.repair_read->length > READ_SIZE_MAX || e->u.repair_read->length % BLOCK_SIZE ||
-         e->u.repair_read->offset % BLOCK_SIZE))
+    if ((e->kind == CHAIN_EVENT_REPAIR_READ &&
+         !are_blocks(e->u.repair_read->offset, e->u.repair_read->length)) ||
+        (e->kind == CHAIN_EVENT_WITNESS_READ &&
+         !are_blocks(e->u.witness_read->offset, e->u.witness_read->length)))
         return -ERR_INVALID;
     bool client = e->kind == CHAIN_EVENT_WRITE || e->kind == CHAIN_EVENT_CHANGE ||
                   e->kind == CHAIN_EVENT_READ;

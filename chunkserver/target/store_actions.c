@@ -233,6 +233,7 @@ static int run_crcs(struct store_action *a)
     int status = store_stat(a->cs->store, &w->chunk, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
         /* The source asks: nothing of a chunk without header can be used, it is copied anew. */
+        a->was_damaged = true;
         status = store_delete(a->cs->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
     }
@@ -245,6 +246,7 @@ static int run_crcs(struct store_action *a)
     CHECK(a->read_crcs != NULL);
     status = store_crcs(a->cs->store, &w->chunk, a->read_crcs, &count, &a->action.done.version);
     if ((status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT) && w->keep) {
+        a->was_damaged = true;
         status = store_delete(a->cs->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
     }
@@ -406,6 +408,8 @@ static int run(struct store_action *a)
         return run_load(a);
     case CHAIN_WORK_STORE_READ:
         return run_serve(a);
+    case CHAIN_WORK_STORE_EXPORT:
+        return adopt_export(a);
     case CHAIN_WORK_STORE_LIST:
         return run_list(a);
     case CHAIN_WORK_STORE_CRCS:
@@ -429,8 +433,8 @@ bool store_action_is_ours(enum chain_work_kind kind)
 {
     return kind >= CHAIN_WORK_STORE_WRITE && kind <= CHAIN_WORK_RESYNC_COPY &&
            kind != CHAIN_WORK_STORE_RESOLVE && kind != CHAIN_WORK_STORE_REPAIR &&
-           kind != CHAIN_WORK_FORWARD && kind != CHAIN_WORK_RESYNC_INVENTORY &&
-           kind != CHAIN_WORK_RESYNC_CRCS;
+           kind != CHAIN_WORK_STORE_ADOPT && kind != CHAIN_WORK_FORWARD &&
+           kind != CHAIN_WORK_RESYNC_INVENTORY && kind != CHAIN_WORK_RESYNC_CRCS;
 }
 
 static void action_free(struct driver_action *take_action)
@@ -441,6 +445,7 @@ static void action_free(struct driver_action *take_action)
     free(a->crcs);
     free(a->read_crcs);
     free(a->entries);
+    free(a->states);
     free(a);
 }
 
@@ -453,6 +458,7 @@ static void log_damaged(struct chunkserver *cs, const struct chain_work *w)
         return;
     cs->damaged_epoch = w->epoch;
     cs->damaged = w->chunk;
+    lacking_note(cs, cs->target, &w->chunk);
     chunk_id_format(&w->chunk, chunk);
     log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
              w->copies, w->shard);
@@ -462,7 +468,7 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&a->item.chunk, chunk);
-    if (a->action.done.damaged)
+    if (a->action.done.damaged || a->was_damaged)
         log_damaged(cs, &a->item);
     else if (a->put_away)
         log_warn("chunk.put_away",

@@ -10,7 +10,7 @@ enum { FETCH_DEADLINE_MS = 2000, FETCH_GAP_MS = 20 };
 
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies)
 {
-    if (s->move.incoming != 0)
+    if (s->move.incoming != 0 || shard_proof(s).went_back)
         return false;
     for (unsigned i = 0; i < copies; i++) {
         const struct target *target = shard_table_target(&cs->table, s->slot[i].target);
@@ -75,42 +75,6 @@ static void remember_going(const struct chunkserver *cs, const struct msg_shard_
             view_remember(&cs->table, (uint8_t)copies, n, ret_before++);
 }
 
-/* Our registration has raised the epoch of each of our shards. Those who registered after us have
- * raised it again before we saw it, so the leader says which one was ours where it matters; any
- * later one is true, too, but fewer members count as complete by it. */
-static uint64_t epoch_of_ours(const struct chunkserver *cs, const struct shard *s, unsigned copies)
-{
-    for (unsigned i = 0; i < copies; i++)
-        if (s->slot[i].target == cs->target && s->slot[i].took_epoch != 0)
-            return s->slot[i].took_epoch;
-    return s->epoch;
-}
-
-static void note_first_epoch(struct chunkserver *cs, const struct view_before *row)
-{
-    const struct target *self = shard_table_target(&cs->table, cs->target);
-    const struct shard *s = shard_table_shard(&cs->table, row->copies, row->number);
-    uint64_t **epochs = &cs->table_fetch.first_epochs[row->copies];
-    if (!s || !self || self->incarnation != cs->info.incarnation)
-        return;
-    if (!*epochs) {
-        *epochs = calloc(SHARD_COUNT_MAX, sizeof **epochs);
-        CHECK(*epochs != NULL);
-    }
-    if (cs->table_fetch.first_ms == 0)
-        cs->table_fetch.first_ms = loop_now_ms();
-    if ((*epochs)[row->number] == 0)
-        (*epochs)[row->number] = epoch_of_ours(cs, s, row->copies);
-}
-
-uint64_t table_last_epoch_before(const struct chunkserver *cs, const struct wire_shardref *shard)
-{
-    const uint64_t *epochs =
-        shard->copies <= COPIES_MAX ? cs->table_fetch.first_epochs[shard->copies] : NULL;
-    uint64_t first = epochs && shard->shard < SHARD_COUNT_MAX ? epochs[shard->shard] : 0;
-    return first > 0 ? first - 1 : 0;
-}
-
 int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;
@@ -131,7 +95,6 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
         for (uint32_t i = 0; i < count; i++) {
             const struct shard *s =
                 shard_table_shard(&cs->table, before[i].copies, before[i].number);
-            note_first_epoch(cs, &before[i]);
             if ((s ? s->epoch : 0) == before[i].shard.epoch)
                 continue;
             changed++;
@@ -197,6 +160,4 @@ void table_start(struct chunkserver *cs)
 void table_stop(struct chunkserver *cs)
 {
     loop_timer_stop(&cs->table_fetch.again_timer);
-    for (unsigned copies = 0; copies <= COPIES_MAX; copies++)
-        free(cs->table_fetch.first_epochs[copies]);
 }

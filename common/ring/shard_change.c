@@ -18,11 +18,13 @@ static const uint8_t moves[4] = {
 void slot_set(const struct shard *s, struct slot *slot, enum slot_state to)
 {
     CHECK(moves[slot->state] & 1u << to);
-    if (slot->state == SLOT_INSYNC && to != SLOT_LEAVING)
+    if (slot->state == SLOT_INSYNC && to != SLOT_LEAVING) {
         slot->held_epoch = s->epoch;
-    else if (to == SLOT_INSYNC)
+        slot->marks = SLOT_COMPLETE;
+    } else if (to == SLOT_INSYNC) {
         slot->held_epoch = slot->left_epoch = 0;
-    slot->took_epoch = 0;
+        slot->marks = 0;
+    }
     slot->state = to;
 }
 
@@ -31,6 +33,7 @@ void shard_changed(struct shard_table *t, struct shard *s, uint64_t version)
     CHECK(version >= s->changed_version);
     if (!s->move.incoming)
         s->move.outgoing = 0;
+    marks_settle(s);
     s->epoch++;
     s->changed_version = version;
     t->version = version;
@@ -65,12 +68,13 @@ void slot_give(const struct shard *s, struct slot *slot, uint32_t to)
         slot->left_epoch = 0;
     }
     slot->target = to;
+    slot->marks &= (uint8_t)~SLOT_WITNESS;
     if (slot->state == SLOT_SYNCING)
         slot_set(s, slot, SLOT_OFFLINE);
     slot_set(s, slot, SLOT_SYNCING);
 }
 
-static struct target *target_of(struct shard_table *t, uint32_t id)
+struct target *shard_target_of(struct shard_table *t, uint32_t id)
 {
     return (struct target *)(uintptr_t)shard_table_target(t, id);
 }
@@ -129,16 +133,18 @@ void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined)
 
 /* Targets or slots have changed: whoever can do less than another one in sync goes. Where nobody is
  * there all keep their places: these are the last good copies, out of reach. */
-static bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies)
+bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies)
 {
     bool changed = move_settle_in_sync(t, s, copies);
     enum target_rank best = shard_best_other(t, s, copies, 0);
     for (unsigned i = 0; i < copies; i++) {
         struct slot *slot = &s->slot[i];
-        enum target_rank needed = slot_is_good(slot) ? best : RANK_UP;
-        if (slot->state == SLOT_OFFLINE || target_rank(t, slot->target) >= needed)
+        bool is_witness = (slot->marks & SLOT_WITNESS) != 0; /* is asked, however slow it is */
+        enum target_rank needed = slot_is_good(slot) ? best : is_witness ? RANK_ASIDE : RANK_UP;
+        bool is_there = target_rank(t, slot->target) >= needed;
+        if (slot->state == SLOT_OFFLINE ? !(is_witness && is_there) : is_there)
             continue;
-        slot_set(s, slot, SLOT_OFFLINE);
+        slot_set(s, slot, is_there ? SLOT_SYNCING : SLOT_OFFLINE);
         changed = true;
     }
     changed = move_settle_short(t, s, copies) || changed;
@@ -147,8 +153,8 @@ static bool shard_settle(const struct shard_table *t, struct shard *s, unsigned 
 
 /* ---- register ---- */
 
-/* `id`, in sync while no other in-sync target is up, becomes the authority: each acknowledged write
- * is on it. The others are down and would only stall the chain. */
+/* `id`, in sync while no other in-sync target is up, becomes the authority. The others are down
+ * and would only stall the chain. */
 static bool others_go_offline(struct shard *s, unsigned copies, uint32_t id)
 {
     bool changed = false;
@@ -177,53 +183,42 @@ static void process_replaced(struct shard *s, unsigned copies, struct slot *slot
         slot_set(s, slot, SLOT_SYNCING);
 }
 
-/* `id` is the authority now. Whoever waits for a sync of what was written before must hear that it
- * may be gone (P1). */
-static void authority_forgot(struct shard *s, bool has_forgotten)
+/* It is in sync, and no other that is in sync is up. */
+static bool become_authority(const struct shard_table *t, struct shard *s, unsigned copies,
+                             const struct comeback *c)
 {
-    if (has_forgotten)
+    bool changed = others_go_offline(s, copies, c->target);
+    /* A client that waits for a sync of what was written before must hear that it may be gone
+     * (P1). */
+    if (c->has_forgotten)
         s->forgot_epoch = s->epoch + 1;
+    changed = shard_settle(t, s, copies) || changed;
+    return (c->was_away && proof_begin(t, s, copies, c)) || changed;
 }
 
-/* One that was on its way into the shard. */
-static bool incoming_register(struct shard_table *t, struct shard *s, unsigned copies, uint32_t id,
-                              bool is_new_process, bool has_forgotten)
+/* The slots of one shard when a target has come (back) up. A new process raises the epoch even
+ * where no slot moves: what its predecessor, or anyone about it, reported must not count any more,
+ * and it may have lost writes whose versions it would otherwise give out again. */
+static bool shard_register(struct shard_table *t, struct shard *s, unsigned copies,
+                           const struct comeback *c)
 {
-    if (s->move.state == SLOT_INSYNC && shard_best_other(t, s, copies, id) == RANK_DOWN) {
-        authority_forgot(s, has_forgotten);
-        return others_go_offline(s, copies, id);
-    }
-    if (s->move.state == SLOT_INSYNC && is_new_process)
-        move_revert(s, copies, true);
-    return is_new_process;
-}
-
-/* The slots of one shard when `id` has come (back) up. A new process raises the epoch even where no
- * slot moves: what its predecessor, or anyone about it, reported must not count any more, and it
- * may have lost writes whose versions it would otherwise give out again. */
-static bool shard_register(struct shard_table *t, struct shard *s, unsigned copies, uint32_t id,
-                           bool is_new_process, bool has_forgotten)
-{
-    bool changed = false;
+    uint32_t id = c->target;
+    bool changed = c->is_new_process;
     struct slot *slot = shard_slot_of(s, copies, id);
-    if (s->move.incoming == id)
-        changed = incoming_register(t, s, copies, id, is_new_process, has_forgotten);
-    else if (!slot)
-        return false;
-    else if (slot->state == SLOT_OFFLINE) {
-        changed = is_new_process || target_is_up(t, id);
-        if (target_is_up(t, id))
-            slot_set(s, slot, SLOT_SYNCING);
-    } else if (slot_is_good(slot) && shard_best_other(t, s, copies, id) == RANK_DOWN) {
-        changed = others_go_offline(s, copies, id) || is_new_process;
-        authority_forgot(s, has_forgotten);
-        slot = shard_slot_of(s, copies, id);
-        if (changed && slot)
-            slot->took_epoch = s->epoch + 1;
-    } else if (is_new_process) {
-        process_replaced(s, copies, slot);
+    if (!slot && s->move.incoming != id)
+        return marks_register(s, copies, c);
+    if (shard_has_in_sync(s, copies, id) && shard_best_other(t, s, copies, id) == RANK_DOWN) {
+        changed = become_authority(t, s, copies, c) || changed;
+    } else if (!slot) { /* on its way into the shard */
+        if (s->move.state == SLOT_INSYNC && c->is_new_process)
+            move_revert(s, copies, true);
+    } else if (slot->state == SLOT_OFFLINE && target_is_up(t, id)) {
+        slot_set(s, slot, SLOT_SYNCING);
         changed = true;
+    } else if (c->is_new_process) {
+        process_replaced(s, copies, slot);
     }
+    changed = marks_register(s, copies, c) || changed;
     return shard_settle(t, s, copies) || changed;
 }
 
@@ -267,13 +262,21 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     if (status != 0)
         return status;
     const struct target *found = shard_table_target_by_uuid(t, &r->uuid);
-    struct target *target = found ? target_of(t, found->id) : add_target(t);
+    struct target *target = found ? shard_target_of(t, found->id) : add_target(t);
     if (!target)
         return -ERR_LIMIT;
-    bool is_new_process = !found || target->incarnation != r->incarnation;
     if (found && target->incarnation > r->incarnation)
         return -ERR_STALE; /* a message of a process that has been replaced */
-    bool has_forgotten = found && r->memory_since > target->incarnation;
+    struct comeback c = {.target = target->id,
+                         .has_forgotten = found && r->memory_since > target->incarnation};
+    disk_register(t, target, version, r->flushed_index, &c);
+    c.is_new_process = !found || target->incarnation != r->incarnation || c.went_back;
+    /* H8: the same process may be a virtual machine that was put back with its memory. */
+    c.was_away = c.is_new_process || target->state != TARGET_UP;
+    known.flushed_index = target->flushed_index;
+    known.right_from = target->right_from;
+    known.right_before = target->right_before;
+    known.faults = target->faults;
     known.id = target->id;
     known.uuid = r->uuid;
     known.state = TARGET_UP;
@@ -290,9 +293,9 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[copies][i];
-            if (is_new_process)
+            if (c.is_new_process)
                 epoch_at_least(s, copies, known.id, r->epoch_min);
-            if (shard_register(t, s, copies, known.id, is_new_process, has_forgotten))
+            if (shard_register(t, s, copies, &c))
                 shard_changed(t, s, version);
         }
     *ret_target = known.id;
@@ -316,7 +319,7 @@ bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t
 {
     bool any = false;
     for (unsigned i = 0; i < count; i++) {
-        struct target *target = target_of(t, targets[i]);
+        struct target *target = shard_target_of(t, targets[i]);
         if (!target || target->state != TARGET_UP || target->incarnation != incarnations[i])
             continue;
         target->state = TARGET_DOWN;
@@ -327,7 +330,7 @@ bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t
 
 bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t id)
 {
-    struct target *target = target_of(t, id);
+    struct target *target = shard_target_of(t, id);
     if (!target || target->state == TARGET_FAILED || target->state == TARGET_OUT)
         return false;
     target->state = TARGET_FAILED;
@@ -339,7 +342,7 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
 {
     bool any = false;
     for (unsigned i = 0; i < count; i++) {
-        struct target *target = target_of(t, targets[i]);
+        struct target *target = shard_target_of(t, targets[i]);
         any = any || (target && target->aside != aside);
         if (target)
             target->aside = aside;
@@ -351,10 +354,10 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             bool changed = false;
             for (unsigned k = 0; k < count; k++)
-                changed =
-                    (target_is_up(t, targets[k]) &&
-                     shard_register(t, &t->shards[copies][i], copies, targets[k], false, false)) ||
-                    changed;
+                changed = (target_is_up(t, targets[k]) &&
+                           shard_register(t, &t->shards[copies][i], copies,
+                                          &(struct comeback){.target = targets[k]})) ||
+                          changed;
             if (changed)
                 shard_changed(t, &t->shards[copies][i], version);
         }
@@ -380,7 +383,7 @@ static void settle_moves_of(struct shard_table *t, uint64_t version, const struc
 int shard_table_set_admin(struct shard_table *t, uint64_t version, uint32_t id,
                           enum target_admin admin)
 {
-    struct target *target = target_of(t, id);
+    struct target *target = shard_target_of(t, id);
     if (!target)
         return -ERR_NO_ENTRY;
     if (target->admin != admin)
@@ -398,7 +401,7 @@ int shard_table_set_admin(struct shard_table *t, uint64_t version, uint32_t id,
 int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_t id,
                                 uint64_t for_ms)
 {
-    struct target *target = target_of(t, id);
+    struct target *target = shard_target_of(t, id);
     if (!target)
         return -ERR_NO_ENTRY;
     target->admin = TARGET_MAINTENANCE;
@@ -410,7 +413,7 @@ int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_
 bool shard_table_set_weight(struct shard_table *t, uint64_t version,
                             const struct rec_target_weight *w)
 {
-    struct target *target = target_of(t, w->target);
+    struct target *target = shard_target_of(t, w->target);
     if (!target)
         return false;
     target->weight = w->weight;
@@ -466,8 +469,13 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
     struct slot *slot = s ? shard_slot_of(s, report->copies, report->target) : NULL;
     if (!s || !shard_has_in_sync(s, report->copies, report->reporter))
         return false;
+    struct shard_proof proof = shard_proof(s);
     bool changed;
-    if (slot && slot->state != SLOT_LEAVING && report->kind == REPORT_SYNCED)
+    if (report->kind == REPORT_WRITES || report->kind == REPORT_COMPARED)
+        changed = !proof.waits && proof_report(s, (enum shard_report_kind)report->kind);
+    else if (report->kind == REPORT_SYNCED && (proof.waits || proof.present > 0))
+        changed = false;
+    else if (slot && slot->state != SLOT_LEAVING && report->kind == REPORT_SYNCED)
         changed = synced(t, s, slot, report);
     else if (slot && slot->state != SLOT_LEAVING &&
              (report->kind == REPORT_OUT_OF_SYNC || report->kind == REPORT_SILENT))
@@ -492,10 +500,13 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copie
         s->move.incoming == new_target || !target_may_receive(t, new_target) ||
         shard_best_other(t, s, copies, 0) == RANK_DOWN)
         return false;
+    if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))
+        return false;
     /* One that could not be filled has no room, and is not to get its share back. */
     bool was_lost = slot->state == SLOT_OFFLINE;
     slot_give(s, slot, new_target);
-    target_of(t, old_target)->rebalance = was_lost || target_of(t, old_target)->rebalance;
+    shard_target_of(t, old_target)->rebalance =
+        was_lost || shard_target_of(t, old_target)->rebalance;
     shard_changed(t, s, version);
     return true;
 }

@@ -11,14 +11,12 @@
 /* The whole table goes in one answer: what its rows take at most, as messages.tbl has them. */
 enum {
     TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1,
-    HELD_SIZE = 8, /* of a slot, in rec_shard_slots.held */
-    SHARD_ROW = 1 + 4 + 8 + 4 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE, /* and its slots */
+    SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE, /* and its slots */
     SLOTS_OF_ALL = COPIES_MAX * (COPIES_MAX + 1) / 2,
     ANSWER_REST = 64,
-    ANSWER_MAX =
-        TARGET_COUNT_MAX * TARGET_ROW +
-        SHARD_COUNT_MAX * (COPIES_MAX * SHARD_ROW + SLOTS_OF_ALL * (SLOT_PACKED_SIZE + HELD_SIZE)) +
-        ANSWER_REST,
+    ANSWER_MAX = TARGET_COUNT_MAX * TARGET_ROW +
+                 SHARD_COUNT_MAX * (COPIES_MAX * SHARD_ROW + SLOTS_OF_ALL * SLOT_PACKED_SIZE) +
+                 ANSWER_REST,
 };
 _Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the shard table must fit a frame");
 
@@ -27,7 +25,7 @@ size_t shard_pack_slots(const struct shard *s, unsigned copies, uint8_t ret_byte
     uint8_t *at = ret_bytes;
     for (unsigned i = 0; i < copies; i++, at += SLOT_PACKED_SIZE) {
         store_u32(at, s->slot[i].target);
-        at[4] = (uint8_t)s->slot[i].state;
+        at[4] = (uint8_t)(s->slot[i].state | s->slot[i].marks);
     }
     if (s->move.incoming != 0 || s->move.outgoing != 0) {
         store_u32(at, s->move.incoming);
@@ -59,11 +57,13 @@ int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_sh
         return -ERR_PROTOCOL;
     struct shard s = *ret_shard;
     for (unsigned i = 0; i < copies; i++) {
-        uint8_t state = bytes.data[i * SLOT_PACKED_SIZE + 4];
+        uint8_t marks = bytes.data[i * SLOT_PACKED_SIZE + 4] & SLOT_MARKS;
+        uint8_t state = bytes.data[i * SLOT_PACKED_SIZE + 4] ^ marks;
         if (state > SLOT_LEAVING)
             return -ERR_PROTOCOL;
         s.slot[i] = (struct slot){.target = load_u32(bytes.data + i * SLOT_PACKED_SIZE),
-                                  .state = (enum slot_state)state};
+                                  .state = (enum slot_state)state,
+                                  .marks = marks};
     }
     s.move = (struct shard_move){0};
     s.forgot_epoch = has_forgot ? load_u64(bytes.data + bytes.size - FORGOT_PACKED_SIZE) : 0;
@@ -76,40 +76,6 @@ int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_sh
                                      .state = (enum slot_state)at[8]};
     }
     *ret_shard = s;
-    return 0;
-}
-
-enum { HELD_SIZE_MAX = COPIES_MAX * HELD_SIZE };
-
-static bool is_in_sync(const struct slot *slot)
-{
-    return slot->state == SLOT_INSYNC || slot->state == SLOT_LEAVING;
-}
-
-/* Most shards have all slots in sync, and send nothing. */
-static size_t pack_held(const struct shard *s, unsigned copies, uint8_t ret_bytes[HELD_SIZE_MAX])
-{
-    bool any = false;
-    for (unsigned i = 0; i < copies; i++) {
-        const struct slot *slot = &s->slot[i];
-        store_u64(ret_bytes + (size_t)i * HELD_SIZE,
-                  is_in_sync(slot) ? slot->took_epoch : slot->held_epoch);
-        any = any || slot->held_epoch;
-    }
-    return any ? (size_t)copies * HELD_SIZE : 0;
-}
-
-static int unpack_held(const struct rec_shard_slots *row, struct shard *s)
-{
-    if (row->held.size != 0 && row->held.size != (size_t)row->copies * HELD_SIZE)
-        return -ERR_PROTOCOL;
-    for (unsigned i = 0; i < row->copies && row->held.size != 0; i++) {
-        uint64_t epoch = load_u64(row->held.data + (size_t)i * HELD_SIZE);
-        struct slot *slot = &s->slot[i];
-        if (epoch > row->epoch || (epoch == row->epoch && !is_in_sync(slot)))
-            return -ERR_PROTOCOL;
-        *(is_in_sync(slot) ? &slot->took_epoch : &slot->held_epoch) = epoch;
-    }
     return 0;
 }
 
@@ -175,8 +141,7 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
     struct rec_target_info *targets = calloc(t->target_count + 1, sizeof *targets);
     struct rec_shard_slots *shards = calloc(shard_total + 1, sizeof *shards);
     uint8_t(*packed)[SLOTS_PACKED_MAX] = calloc(shard_total + 1, sizeof *packed);
-    uint8_t(*held)[HELD_SIZE_MAX] = calloc(shard_total + 1, sizeof *held);
-    CHECK(targets != NULL && shards != NULL && packed != NULL && held != NULL);
+    CHECK(targets != NULL && shards != NULL && packed != NULL);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *target = &t->targets[i];
         targets[i] = (struct rec_target_info){
@@ -206,7 +171,6 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
                 .shard = i,
                 .epoch = s->epoch,
                 .slots = slice_of(packed[count], size),
-                .held = slice_of(held[count], pack_held(s, copies, held[count])),
             };
             count++;
         }
@@ -222,7 +186,6 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
     free(targets);
     free(shards);
     free(packed);
-    free(held);
 }
 
 int shard_table_put_target(struct shard_table *t, const struct target *target)
@@ -308,8 +271,6 @@ static int read_shard(const struct shard_table *t, const struct rec_shard_slots 
 {
     unsigned in_sync = 0, leaving = 0;
     int status = shard_unpack_slots(row->slots, row->copies, ret_shard);
-    if (status == 0)
-        status = unpack_held(row, ret_shard);
     if (status != 0 || row->epoch == 0 || row->shard >= t->shard_count)
         return -ERR_PROTOCOL;
     for (unsigned i = 0; i < row->copies; i++) {

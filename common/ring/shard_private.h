@@ -28,14 +28,45 @@ bool target_is_up(const struct shard_table *t, uint32_t id); /* RANK_UP */
  * has the data now. */
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
                                   unsigned copies, uint32_t target);
+/* shard_table_target, to be changed. */
+struct target *shard_target_of(struct shard_table *t, uint32_t id);
 /* NULL when it has none. */
 struct slot *shard_slot_of(struct shard *s, unsigned copies, uint32_t target);
+/* Makes the states of the slots fit those of their targets; true when something changed. */
+bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies);
 /* NULL unless it is formed and has this epoch. */
 struct shard *shard_at_epoch(struct shard_table *t, unsigned copies, uint32_t shard,
                              uint64_t epoch);
 /* A slot that became in sync goes behind the other in-sync ones: its predecessors may hold
  * operations that it has not seen, the reverse may not happen. */
 void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined);
+
+/* ---- returns (shard_return.c); each true when something changed ---- */
+
+/* A target that is up again. */
+struct comeback {
+    uint32_t target;
+    bool was_away;       /* it registers; else it is merely no longer put aside */
+    bool is_new_process; /* or knows as little as one: its disk went back */
+    bool has_forgotten;  /* it has lost its page cache */
+    bool went_back;
+    bool is_restored; /* with went_back: it is the disk of before it went back the last time */
+};
+/* Compares the label of a target that registers with what the log knows of it. Sets the last two
+ * of `c`. */
+void disk_register(const struct shard_table *t, struct target *target, uint64_t version,
+                   uint64_t flushed_index, struct comeback *c);
+/* The target has just become the only one in sync. */
+bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
+                 const struct comeback *c);
+/* REPORT_WRITES or REPORT_COMPARED, of an in-sync member in the present epoch. */
+bool proof_report(struct shard *s, enum shard_report_kind kind);
+/* For the slots in which the target was in sync last, and is not now. */
+bool marks_register(struct shard *s, unsigned copies, const struct comeback *c);
+/* Nothing is expected any more of targets that were removed. */
+bool marks_remove(const struct shard_table *t, struct shard *s, unsigned copies);
+/* What follows from the marks; part of each change. */
+void marks_settle(struct shard *s);
 
 /* ---- moves (shard_move.c); each true when something changed ---- */
 

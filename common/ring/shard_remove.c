@@ -111,6 +111,7 @@ static struct slot *slot_for(const struct shard_table *t, struct shard *s, unsig
         if (was_its) {
             slot->instead_of = 0;
             slot->left_epoch = 0;
+            slot->marks = 0;
         }
     }
     CHECK(found != NULL);
@@ -192,6 +193,7 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned c
         }
     }
     changed = move_settle_filling(t, s, copies) || changed;
+    changed = marks_remove(t, s, copies) || changed;
     if (!authority)
         replace_authority(t, s, copies, number);
     return changed;

@@ -227,10 +227,17 @@ static int check_slots(const struct shard_table *t, unsigned copies, uint32_t nu
             if (s->slot[i].target == s->slot[j].target)
                 return err_set(ERR_CORRUPT, why, "shard %u-%x: target %u twice", copies, number,
                                s->slot[i].target);
-        bool up = target_is_up(t, target->id);
+        bool up =
+            target_rank(t, target->id) >= (s->slot[i].marks & SLOT_WITNESS ? RANK_ASIDE : RANK_UP);
         if (slot_is_good(&s->slot[i]) && (s->slot[i].instead_of || s->slot[i].held_epoch))
             return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u is in sync and waits", copies,
                            number, i);
+        unsigned allowed = slot_is_good(&s->slot[i]) ? SLOT_EARLY | SLOT_WENT_BACK
+                           : s->slot[i].instead_of   ? SLOT_COMPLETE | SLOT_FORGOT
+                                                     : SLOT_COMPLETE | SLOT_FORGOT | SLOT_WITNESS;
+        if (s->slot[i].marks & ~allowed)
+            return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has marks that do not fit it",
+                           copies, number, i);
         if (slot_is_good(&s->slot[i]) && target->state == TARGET_OUT)
             return err_set(ERR_CORRUPT, why, "shard %u-%x: in sync on target %u, which was removed",
                            copies, number, target->id);

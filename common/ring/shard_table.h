@@ -19,13 +19,14 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/ring/ring.h"
+#include "common/ring/shard_proof.h"
 #include "common/wire/codec.h"
 
 enum {
     SHARD_COUNT_MAX = 65536,
     TARGET_COUNT_MAX = 4096,
     TARGET_TEXT_MAX = 80,
-    SLOT_PACKED_SIZE = 5, /* u32 target, u8 state, in rec_shard_slots.slots */
+    SLOT_PACKED_SIZE = 5, /* u32 target, u8 state and marks, in rec_shard_slots.slots */
     MOVE_PACKED_SIZE = 9, /* u32 incoming, u32 outgoing, u8 state, behind them when there is one */
     FORGOT_PACKED_SIZE = 8, /* u64 forgot_epoch, last, when it is not 0 */
     SLOTS_PACKED_MAX = COPIES_MAX * SLOT_PACKED_SIZE + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE,
@@ -53,19 +54,35 @@ struct target {
     /* Of TARGET_MAINTENANCE, else 0; only the state machine knows them. It ends so long after its
      * command, whose version tells one maintenance from the next; 0 ms = no end. */
     uint64_t maintenance_ms, maintenance_version;
+    /* Only the state machine knows the rest. The label of its disk has had this number: a disk
+     * that registers with a lower one went back in time. */
+    uint64_t flushed_index;
+    uint64_t right_from, right_before; /* it went back: the right disk has a number in this range */
+    uint8_t faults;                    /* enum disk_faults, until an operator has seen them */
+};
+
+/* What decides which copy counts after all in-sync members were down (docs/authority.md). The bits
+ * share a byte with the state of the slot. */
+enum slot_marks {
+    /* Of a slot that is not in sync. They speak of the target that was in sync there last, which
+     * is `instead_of` if the slot was given away. */
+    SLOT_COMPLETE = 1u << 2, /* no write or sync was acknowledged without it */
+    SLOT_WITNESS = 1u << 3,  /* it was complete when the authority returned, and was not compared */
+    SLOT_FORGOT = 1u << 4,   /* it has lost its page cache since it was in sync */
+    /* Of the only in-sync slot. */
+    SLOT_EARLY = 1u << 5,     /* it returned less than return_wait ago */
+    SLOT_WENT_BACK = 1u << 6, /* its disk is an older state of itself, and was not compared */
+    SLOT_MARKS = SLOT_COMPLETE | SLOT_WITNESS | SLOT_FORGOT | SLOT_EARLY | SLOT_WENT_BACK,
 };
 
 struct slot {
     uint32_t target;
     enum slot_state state;
-    /* 0 while the slot is in sync. */
-    uint32_t instead_of; /* whose slot it was when it was given away: until its data is here; only
-                          * the state machine knows it */
+    uint8_t marks; /* enum slot_marks */
+    /* 0 while the slot is in sync. Only the state machine knows them. */
+    uint32_t instead_of; /* whose slot it was when it was given away: until its data is here */
     uint64_t left_epoch; /* held_epoch of that one, which keeps its copy so long */
     uint64_t held_epoch; /* of the shard when this target was last in sync; 0 = never */
-    /* In sync: the epoch that its process brought as the first to return of all that were. Kept by
-     * who applied that, in no row; 0 = unknown, or there was no such thing. */
-    uint64_t took_epoch;
 };
 
 /* A slot on its way to another target. SYNCING: the incoming one is being filled beside the slot,
@@ -161,6 +178,11 @@ bool shard_table_owes(const struct shard_table *t, const uint32_t *targets, unsi
 /* INSYNC or LEAVING: it has every acknowledged write. */
 bool shard_has_in_sync(const struct shard *s, unsigned copies, uint32_t target);
 
+/* What its marks add up to. */
+struct shard_proof shard_proof(const struct shard *s);
+/* Whether a slot of the target has SLOT_WENT_BACK: nothing has vouched for that shard yet. */
+bool shard_table_has_went_back(const struct shard_table *t, uint32_t target);
+
 /* ---- changes: each true when something changed ----
  *
  * The shards that a command changed are those whose changed_version is the command's. */
@@ -168,19 +190,28 @@ bool shard_has_in_sync(const struct shard *s, unsigned copies, uint32_t target);
 struct target_registration {
     struct uuid uuid;
     uint64_t incarnation;
-    uint64_t memory_since; /* incarnation since which nothing acknowledged was lost with a page
-                              cache: by the machine's start, or the disk's mount */
+    uint64_t memory_since;  /* incarnation since which nothing acknowledged was lost with a page
+                               cache: by the machine's start, or the disk's mount */
+    uint64_t flushed_index; /* of its label */
     struct slice name, address, host; /* longer than TARGET_TEXT_MAX - 1: -ERR_NAME_TOO_LONG */
     uint32_t weight;                  /* of a target that is new; a known one keeps its own */
     uint64_t epoch_min; /* of a new process: the epochs that its shards get are above this */
 };
 
 /* A chunkserver process came up (or came back after its lease ran out). Gives the target's id. A
- * new incarnation is not in sync, except where no other in-sync target is up: every acknowledged
- * write is on each in-sync copy, so the first one to return is the authority there and the others,
- * which are down, go OFFLINE. */
+ * new incarnation is not in sync, except where no other in-sync target is up. There it is the
+ * authority, the others go OFFLINE, and the complete ones become its witnesses. */
 int shard_table_register(struct shard_table *t, uint64_t version,
                          const struct target_registration *r, uint32_t *ret_target);
+/* return_wait is over for this process: its shards go on without the witnesses that are away. */
+bool shard_table_end_wait(struct shard_table *t, uint64_t version, uint32_t target,
+                          uint64_t incarnation);
+/* What the leader has learned about a disk; false for another process than the one that is up. No
+ * shard changes, nor does the table's version. */
+bool shard_table_note_disk(struct shard_table *t, const struct rec_disk_news *news);
+/* An operator has seen the faults of this disk. Shards that wait because it went back take the best
+ * of what is left, and so may lose data (D19). False: it has no faults. */
+bool shard_table_accept(struct shard_table *t, uint64_t version, uint32_t target);
 /* The leases of these targets (with these incarnations; others are skipped) have run out. Those
  * that went together are given together: where all in-sync targets of a shard are gone they all
  * stay in sync, and the first one to return is the authority. */
@@ -213,7 +244,7 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies);
 bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies);
 /* What a chain member reports about `target` for exactly this epoch: REPORT_SYNCED by the source,
  * REPORT_OUT_OF_SYNC and REPORT_SILENT by anyone in sync, REPORT_LEFT by a leaving target about
- * itself. */
+ * itself, REPORT_WRITES by anyone in sync and REPORT_COMPARED by the authority about the shard. */
 bool shard_table_report(struct shard_table *t, uint64_t version,
                         const struct msg_shard_report *report);
 /* An in-sync slot whose target is up shall go to `incoming`, which is up and has no slot of the
@@ -230,7 +261,8 @@ bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned c
                              uint32_t shard, uint64_t epoch);
 /* An OFFLINE slot, or a SYNCING one whose target has no room for it, gets another target, which
  * starts SYNCING. Refused while no in-sync target is up: there is nothing to copy from, and the
- * OFFLINE copy may turn out to be the best that is left. */
+ * OFFLINE copy may turn out to be the best that is left. Likewise while the shard waits, and for a
+ * witness that is there. */
 bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
                          uint64_t epoch, uint32_t old_target, uint32_t new_target);
 

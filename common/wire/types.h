@@ -223,8 +223,20 @@ enum target_pace { PACE_UNKNOWN, PACE_QUICK, PACE_SLOW, PACE_ASIDE };
 /* LEAVING: in sync and written like the others, but it reads no more; its successor is in sync. */
 enum slot_state { SLOT_OFFLINE = 0, SLOT_SYNCING = 1, SLOT_INSYNC = 2, SLOT_LEAVING = 3 };
 /* LEFT: a leaving target about itself, that it has stopped reading. SILENT: it acknowledges
- * nothing; out of sync, if the leader finds that neither it nor the reporter is slow (B13). */
-enum shard_report_kind { REPORT_SYNCED = 1, REPORT_OUT_OF_SYNC, REPORT_LEFT, REPORT_SILENT };
+ * nothing; out of sync, if the leader finds that neither it nor the reporter is slow (B13).
+ * WRITES: the shard is about to acknowledge something without its complete slots. COMPARED: the
+ * authority has the highest version of each chunk that the witnesses of this epoch have. */
+enum shard_report_kind {
+    REPORT_SYNCED = 1,
+    REPORT_OUT_OF_SYNC,
+    REPORT_LEFT,
+    REPORT_SILENT,
+    REPORT_WRITES,
+    REPORT_COMPARED
+};
+/* What a disk was caught at. WENT_BACK: it registered with an older label than it has had. LACKED:
+ * chunks that it had flushed were missing or unusable. */
+enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2 };
 
 /* RESERVE: of a write without bytes: all before its offset gets its place on the disks; with offset
  * 0 the places are given back that nothing was written to. */

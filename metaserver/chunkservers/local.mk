@@ -13,6 +13,8 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/jobs.c \
     %D%/jobs.h \
     %D%/jobs_text.c \
+    %D%/returns.c \
+    %D%/returns.h \
     %D%/slow.c \
     %D%/slow.h \
     %D%/targets.c \

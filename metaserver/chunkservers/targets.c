@@ -9,6 +9,7 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/garbage.h"
+#include "metaserver/chunkservers/returns.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
 
@@ -51,7 +52,10 @@ static void on_registered(struct metaserver *m, uint32_t target,
     h->figures.bytes_total = ask->bytes_total;
     h->figures.bytes_used = ask->bytes_used;
     h->figures.bytes_reserve = ask->bytes_reserve;
-    h->failed = false;
+    h->failed = h->has_waited = false;
+    h->flushed_index = 0;
+    /* A machine that lost power may lack what it had not flushed. */
+    h->kept_index = ask->memory_since == ask->incarnation ? ask->flushed_index : UINT64_MAX;
     h->deleted_batch = 0;
     m->plan_at_ms = 0;
 }
@@ -116,6 +120,12 @@ bool targets_may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
+    if (known && ask.flushed_index < known->flushed_index)
+        log_warn(
+            "target.went_back",
+            "target=%u name=%s flushed_index=%llu was=%llu: its disk is an older state of itself",
+            known->id, known->name, (unsigned long long)ask.flushed_index,
+            (unsigned long long)known->flushed_index);
     bool is_new_process = known && known->incarnation != ask.incarnation;
     /* The planner takes offline together what was not heard within the lease; only if that cannot
      * be done is nobody kept waiting for ever. */
@@ -152,6 +162,8 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->figures = ask->figures;
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
+    /* A higher one is from before the metadata was put back. The next checkpoint replaces it. */
+    h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
     (void)snprintf(h->carries, sizeof h->carries, "%.*s", (int)ask->carries.size,
                    (const char *)ask->carries.data);
     h->table_version = ask->table_version;
@@ -202,9 +214,12 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.table_version = t->version;
     if (target && target->incarnation == ask.incarnation) {
         struct target_heard *h = heard_of(m, ask.target);
-        if (target->state == TARGET_UP && !ask.failed && !is_going_offline(m, ask.target)) {
+        /* H8: a process that went back with its machine must register, which deals with that. */
+        if (target->state == TARGET_UP && !ask.failed && !is_going_offline(m, ask.target) &&
+            ask.flushed_index >= target->flushed_index) {
             r.lease_ms = (uint32_t)m->options.lease;
             take_figures(m, h, &ask);
+            returns_heard(m, &ask);
             copies_heard(m, &ask);
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);
@@ -458,6 +473,7 @@ void targets_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), seen = meta_applied(m);
     struct leader_view look;
+    returns_tick(m);
     if (m->commands_under_way > 0 || now < m->plan_at_ms)
         return;
     m->is_data_ample = have_ample_room(m);

@@ -28,7 +28,13 @@ struct target_heard {
     uint32_t disk_ms;      /* of the last heartbeat; 0 = nothing was done */
     char carries[256];     /* of the last heartbeat, too */
     uint64_t disk_slow_ms; /* since when its disk is much slower than others; 0 = it is not */
-    bool is_told;          /* this process sent a heartbeat: the figures are its own */
+    /* For returns.h. */
+    uint64_t flushed_index; /* of its label */
+    uint64_t
+        kept_index;  /* it came back with all that was written before this entry; 0 = not known */
+    bool lacked;     /* DISK_LACKED is to be logged */
+    bool has_waited; /* none of its slots has SLOT_EARLY */
+    bool is_told;    /* this process sent a heartbeat: the figures are its own */
     bool failed;
 };
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target);

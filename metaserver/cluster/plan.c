@@ -147,6 +147,8 @@ static void count_transfers(const struct planning *p, unsigned copies, uint32_t 
     }
     for (unsigned i = 0; i < chain.insync_count; i++)
         standing_of(p, chain.member[i])->in_sync++;
+    if (shard_proof(s).waits)
+        return; /* nothing is sent, perhaps for a long time */
     for (unsigned i = chain.insync_count; i < chain.member_count; i++) {
         syncing[standing_of(p, chain.member[i]) - p->standings]++;
         if (plan_is_stuck(p, chain.member[i]))

@@ -34,6 +34,11 @@ static unsigned good_copies(const struct planning *p, const struct shard *s, uns
     return good;
 }
 
+static bool is_out_of_time(const struct planning *p, const struct standing_of *s)
+{
+    return p->view->now_ms >= s->silent_since_ms + p->options->down_out_ms;
+}
+
 /* A server that restarts is worth waiting for; a failed disk is not, nor is the last good one of
  * three or more copies a place to wait at. With two copies each missing one leaves one, so there
  * the wait is for all (docs/placement.md). */
@@ -45,17 +50,20 @@ static bool is_lost(const struct planning *p, const struct standing_of *s, unsig
         return true;
     if (s->is_maintained) /* it said that it comes back */
         return s->standing == STANDING_DOWN && copies >= 3 && good == 1;
-    return s->standing == STANDING_DOWN &&
-           ((copies >= 3 && good == 1) ||
-            p->view->now_ms >= s->silent_since_ms + p->options->down_out_ms);
+    return s->standing == STANDING_DOWN && ((copies >= 3 && good == 1) || is_out_of_time(p, s));
 }
 
 /* Gone for good, or on its way to a disk that is full. */
 static bool needs_another(const struct planning *p, const struct slot *slot, unsigned copies,
                           unsigned good)
 {
+    const struct standing_of *s = standing_of(p, slot->target);
+    /* H5: it may have the only good copy, and is not asked any more once its slot is given away. */
+    if (slot->marks & SLOT_WITNESS)
+        return slot->state == SLOT_OFFLINE &&
+               (s->standing == STANDING_FAILED || (!s->is_maintained && is_out_of_time(p, s)));
     return slot->state == SLOT_OFFLINE
-               ? is_lost(p, standing_of(p, slot->target), copies, good)
+               ? is_lost(p, s, copies, good)
                : slot->state == SLOT_SYNCING && plan_is_stuck(p, slot->target);
 }
 
@@ -113,7 +121,7 @@ static void find_lost(const struct planning *p, unsigned copies, uint32_t shard,
         cancel_move(p, s, copies, shard);
         return;
     }
-    unsigned good = good_copies(p, s, copies);
+    unsigned good = shard_proof(s).waits ? 0 : good_copies(p, s, copies);
     uint32_t gone = 0;
     for (unsigned i = 0; good > 0 && i < copies && !gone; i++)
         if (needs_another(p, &s->slot[i], copies, good))

@@ -30,6 +30,10 @@ static void count_shard(const struct shard_table *table, unsigned copies, const 
         return;
     unsigned good = good_copies(table, copies, s);
     summary->shards++;
+    if (good > 0 && shard_proof(s).waits) {
+        summary->waiting++;
+        good = 0;
+    }
     summary->full += good == copies;
     summary->under += good > 0 && good < copies;
     summary->last_copy += good == 1 && copies > 1;
@@ -49,7 +53,8 @@ struct cluster_summary cluster_summarize(const struct shard_table *table, unsign
 static void count_slots(const struct shard_table *table, unsigned copies, const struct shard *s,
                         bool is_used, struct slot_counts *counts)
 {
-    bool is_last = is_used && copies > 1 && good_copies(table, copies, s) == 1;
+    bool waits = is_used && shard_proof(s).waits;
+    bool is_last = is_used && !waits && copies > 1 && good_copies(table, copies, s) == 1;
     for (unsigned i = 0; i < copies; i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *t = shard_table_target(table, slot->target);
@@ -60,6 +65,9 @@ static void count_slots(const struct shard_table *table, unsigned copies, const 
         its->in_sync += is_good(slot->state);
         its->moving += s->move.incoming != 0 && s->move.outgoing == t->id;
         its->last += is_last && is_good(slot->state) && t->state == TARGET_UP;
+        its->early += (slot->marks & SLOT_EARLY) != 0;
+        its->went_back += waits && (slot->marks & SLOT_WENT_BACK);
+        its->awaited += waits && (slot->marks & SLOT_WITNESS) && slot->state == SLOT_OFFLINE;
         if (before)
             counts[before - table->targets].owed++;
     }

@@ -11,7 +11,8 @@ struct cluster_summary {
     uint32_t full;        /* all slots in sync and up */
     uint32_t under;       /* some, not all */
     uint32_t last_copy;   /* of these: one, while more are wanted */
-    uint32_t unavailable; /* none: its in-sync targets are down */
+    uint32_t unavailable; /* none: its in-sync targets are down, or it waits */
+    uint32_t waiting;     /* of these: its authority is up, and waits (struct shard_proof) */
 };
 
 /* `unused`: tables that do not count, bit n for that of n copies. */
@@ -23,6 +24,8 @@ struct slot_counts {
     uint32_t moving; /* to another target */
     uint32_t owed;   /* given away because it had gone, and not filled there yet; not in `slots` */
     uint32_t last;   /* of the summary's `last_copy`: those whose copy is here */
+    uint32_t early, went_back; /* with SLOT_EARLY; with SLOT_WENT_BACK, in a shard that waits */
+    uint32_t awaited;          /* it is a witness that is away, in a shard that waits */
 };
 
 /* What each target of the table has, in the table's order; a slot on its way to it counts. The

@@ -26,6 +26,10 @@ static int parse(const struct config_row *row, const char *text, uint64_t *ret)
 {
     struct err_text why;
     int status;
+    if (row->max == UINT64_MAX && strcmp(text, "forever") == 0) {
+        *ret = UINT64_MAX;
+        return 0;
+    }
     if (row->kind == CONF_SIZE)
         status = conf_parse_size(text, ret, &why);
     else if (row->kind == CONF_TIME)

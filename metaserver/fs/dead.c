@@ -1,4 +1,4 @@
-/* Which chunks can never be part of a file again. */
+/* Which chunks are part of a file, and which can never be again. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -36,4 +36,18 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
         return status;
     *ret_dead = status != 0 || slot.generation != id->generation;
     return 0;
+}
+
+int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status = inode_get(v, id->inode, &i);
+    if (status == 0)
+        status = S_ISREG(i.mode) ? chunk_get(v, &i, id->index, &slot) : -ERR_NO_ENTRY;
+    if (status == 0 && slot.generation != id->generation)
+        status = -ERR_NO_ENTRY;
+    if (status == 0)
+        *ret_index = i.data_version;
+    return status;
 }

@@ -224,6 +224,9 @@ int fs_find_chunk(struct fs_view *view, const struct chunk_id *id);
  * is formed. */
 int fs_chunk_is_dead(struct fs_view *view, const struct chunk_id *id, uint64_t session,
                      bool *ret_dead);
+/* The log index of the last change of contents of the chunk's file. -ERR_NO_ENTRY: no file has this
+ * chunk now. */
+int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index);
 
 /* The shard table as of the last applied entry; valid until the next batch. */
 const struct shard_table *fs_shard_table(const struct fs *fs);

@@ -35,6 +35,10 @@ static void put_target(struct fs *fs, const struct target *t)
     put_u8(&row, (uint8_t)t->state);
     put_u64(&row, t->incarnation);
     put_u32(&row, t->weight);
+    put_u64(&row, t->flushed_index);
+    put_u64(&row, t->right_from);
+    put_u64(&row, t->right_before);
+    put_u8(&row, t->faults);
     uint8_t admin = (uint8_t)(t->admin | (t->rebalance ? ROW_REBALANCE : 0) |
                               (t->full ? ROW_FULL : 0) | (t->aside ? ROW_ASIDE : 0));
     if (admin != 0)
@@ -63,7 +67,9 @@ int target_unpack(struct slice value, struct target *ret)
     uint8_t state, admin = TARGET_ACTIVE;
     if (!get_uuid(&in, &ret->uuid) || !text_get(&in, ret->name) || !text_get(&in, ret->address) ||
         !text_get(&in, ret->host) || !get_u8(&in, &state) || !get_u64(&in, &ret->incarnation) ||
-        !get_u32(&in, &ret->weight) || (in.at != in.end && !get_u8(&in, &admin)) ||
+        !get_u32(&in, &ret->weight) || !get_u64(&in, &ret->flushed_index) ||
+        !get_u64(&in, &ret->right_from) || !get_u64(&in, &ret->right_before) ||
+        !get_u8(&in, &ret->faults) || (in.at != in.end && !get_u8(&in, &admin)) ||
         (admin & ~ROW_MARKS) > TARGET_MAINTENANCE ||
         ((admin & ~ROW_MARKS) == TARGET_MAINTENANCE &&
          (!get_u64(&in, &ret->maintenance_ms) || !get_u64(&in, &ret->maintenance_version))) ||
@@ -181,6 +187,20 @@ static uint64_t epoch_min(uint64_t term)
     return term << EPOCH_TERM_SHIFT;
 }
 
+/* D4: the disk has chunks under a number that this metadata has not given to it. Its chunks would
+ * be taken for strays, or for those of new files. One that was removed had a number that is free.
+ */
+static bool is_of_other_history(const struct shard_table *t, const struct msg_target_register *m)
+{
+    const struct target *holder = shard_table_target(t, m->target);
+    uint32_t last = t->target_count ? t->targets[t->target_count - 1].id : 0;
+    if (m->target == 0)
+        return false;
+    if (holder)
+        return memcmp(&holder->uuid, &m->uuid, sizeof m->uuid) != 0;
+    return m->target > last && m->target >= t->target_next;
+}
+
 int op_target_register(struct op *o, const struct msg_target_register *m)
 {
     if (o->fs->state.copies == 0)
@@ -191,12 +211,15 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
     if (memchr(m->name.data, 0, m->name.size) || memchr(m->address.data, 0, m->address.size) ||
         memchr(m->host.data, 0, m->host.size))
         return -ERR_INVALID; /* the row could not be read back */
+    if (is_of_other_history(&o->fs->table, m))
+        return -ERR_OTHER_HISTORY;
     int status = removed_check(o->view, &m->uuid, m->incarnation);
     if (status || o->check_only)
         return status;
     struct target_registration r = {.uuid = m->uuid,
                                     .incarnation = m->incarnation,
                                     .memory_since = m->memory_since,
+                                    .flushed_index = m->flushed_index,
                                     .name = m->name,
                                     .address = m->address,
                                     .host = m->host,
@@ -265,6 +288,50 @@ int op_target_aside(struct op *o, const struct msg_target_aside *m)
         targets[count++] = ref.target;
     return table_done(
         o, shard_table_set_aside(&o->fs->table, o->index, targets, count, m->aside != 0));
+}
+
+int op_target_waited(struct op *o, const struct msg_target_waited *m)
+{
+    struct rec_target_life life;
+    struct slice cursor = m->targets.raw;
+    bool changed = false;
+    if (o->check_only)
+        return 0;
+    while (rec_target_life_next(&cursor, &life))
+        changed |= shard_table_end_wait(&o->fs->table, o->index, life.target, life.incarnation);
+    return table_done(o, changed);
+}
+
+int op_target_disks(struct op *o, const struct msg_target_disks *m)
+{
+    struct rec_disk_news news;
+    struct slice cursor = m->disks.raw;
+    bool changed = false;
+    if (o->check_only)
+        return 0;
+    while (rec_disk_news_next(&cursor, &news))
+        changed |= shard_table_note_disk(&o->fs->table, &news);
+    return table_done(o, changed);
+}
+
+/* All of them or none. */
+int op_target_accept(struct op *o, const struct msg_target_accept *m)
+{
+    struct rec_target_ref ref;
+    struct slice cursor = m->targets.raw;
+    bool changed = false;
+    while (rec_target_ref_next(&cursor, &ref)) {
+        if (!target_known(o->fs, ref.target))
+            return -ERR_NO_ENTRY;
+        if (!m->data_loss && shard_table_has_went_back(&o->fs->table, ref.target))
+            return -ERR_REFUSED;
+    }
+    if (o->check_only)
+        return 0;
+    cursor = m->targets.raw;
+    while (rec_target_ref_next(&cursor, &ref))
+        changed |= shard_table_accept(&o->fs->table, o->index, ref.target);
+    return table_done(o, changed);
 }
 
 int op_shard_report(struct op *o, const struct msg_shard_report *m)

@@ -136,6 +136,10 @@ struct metaserver {
     struct jobs *jobs;
     struct copies *copies;
     unsigned commands_under_way; /* of the planner */
+    struct {
+        uint64_t look_at_ms, news_at_ms;
+        unsigned under_way; /* commands */
+    } returns;
     uint64_t plan_at_ms, moving_until_ms;
     struct garbage *garbage;
     struct checkpointer *checkpointer;

@@ -47,6 +47,11 @@ refuse() {
 
 cluster_up() { timeout 60 "$cairn" dev up --dir "$D" --mount "$M" "$@" > "$work/up.out" 2>&1 || {
     sed 's/^/# /' "$work/up.out"; not_ok "cluster starts"; exit 1; }; }
+# few_shards COUNT OPTIONS...: makes a cluster that has so many shards when it is started, so that each start costs less.
+few_shards() {
+    local count=$1; shift
+    cluster_up "$@" && cluster_down && rm -r "$D"/[cm][0-9]*/data && sed -i "/^\[cluster\]/a shards = $count" "$D"/m[0-9]*/metaserver.conf
+}
 # cluster_for USER: what another user needs to go past the mount: a folder like $D, with a key that he may read. Prints it.
 cluster_for() { install -d -o "$1" "$work/of-$1" && install -o "$1" -m 600 "$D/metaservers" "$D/key" "$work/of-$1" && echo "$work/of-$1"; }
 

@@ -30,6 +30,7 @@ t0052-one-by-one             HISTORIES=50
 t0053-histories              HISTORIES=50
 t0054-locks                  CYCLES=10000
 t0056-answered-first         ROUNDS=50
+t0057-spoilt-disks           ROUNDS=100
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000

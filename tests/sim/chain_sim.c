@@ -314,6 +314,7 @@ static void dispatch(struct world *w, struct sim_event *e)
         break;
     case SIM_LEADER:
         sim_schedule(w, 50, SIM_LEADER);
+        leader_end_waits(w);
         leader_check(w);
         break;
     case SIM_CLIENT:
@@ -378,8 +379,8 @@ static void world_init(struct world *w, uint64_t seed)
     CHECK(w->servers != NULL);
     for (unsigned shard = 0; shard < SHARDS_MAX; shard++)
         for (unsigned chunk = 0; chunk < CHUNKS; chunk++)
-            w->history[shard][chunk].acked = w->history[shard][chunk].synced =
-                w->history[shard][chunk].read_floor = -1;
+            w->history[shard][chunk] = (struct history){
+                .acked = -1, .synced = -1, .read_floor = -1, .told = -1, .promised = -1};
     program_start(w);
     for (unsigned i = 0; i < CLIENTS; i++)
         sim_schedule(w, 300 + i, SIM_CLIENT)->peer = i;

@@ -42,6 +42,7 @@ struct stored {
     struct content now, durable;
     bool suspect;
     bool damaged; /* its file is gone; `now` is what the index remembers */
+    bool spoilt;  /* old or gone, and not looked at since (chain_sim_spoil.c) */
     bool writing; /* a change is under way: `change` would be torn by a crash */
     struct chain_work change;
     struct content change_source; /* of a RESYNC_WRITE */
@@ -82,6 +83,8 @@ struct server {
     struct chain *chain;
     struct chain_work_list work;
     struct stored store[SHARDS_MAX][CHUNKS];
+    struct content backup[SHARDS_MAX][CHUNKS];
+    uint64_t memory_since; /* as in struct target_registration; 0 = the next process */
     double clock_rate;
     int64_t clock_offset_ms;
     int64_t paused_until_ms, no_space_until_ms, slow_until_ms, table_late_until_ms;
@@ -103,7 +106,7 @@ struct leader {
     uint64_t version; /* of the last command */
     struct shard_table table;
     uint8_t copies[SHARDS_MAX], row[SHARDS_MAX]; /* where shard i stands in the table */
-    int64_t heard_ms[SERVERS_MAX], down_ms[SERVERS_MAX];
+    int64_t heard_ms[SERVERS_MAX], down_ms[SERVERS_MAX], registered_ms[SERVERS_MAX];
 };
 
 /* One version of a chunk, as every replica that has it must have it. */
@@ -116,7 +119,9 @@ struct history {
     struct node *nodes;
     int count;
     int acked, synced, read_floor; /* -1: nothing yet */
-    bool broken;                   /* unsynced data was lost: until it is resolved no claims */
+    int told, promised; /* acked and synced as clients heard it, whatever authorities took since */
+    bool forsaken;      /* all complete members have lost it */
+    bool broken;        /* unsynced data was lost: until it is resolved no claims */
     bool power_broken;
     bool lost; /* at some time no in-sync copy was whole */
     unsigned resets, reads_reset;
@@ -210,7 +215,8 @@ struct world {
     struct client clients[CLIENTS];
     bool faults;
     unsigned sleepy; /* of 1000 operations after so many a client sleeps, and its table gets old */
-    uint64_t events_done, ops_done, moves, moved, lost;
+    bool spoilt[SHARDS_MAX]; /* until it is whole again: its witnesses are waited for */
+    uint64_t events_done, ops_done, moves, moved, lost, spoilt_count, adopted;
     bool failed;
     bool trace;
 };
@@ -266,6 +272,8 @@ void leader_found(struct world *w, unsigned server, uint64_t incarnation);
 bool leader_register(struct world *w, unsigned server, uint64_t incarnation);
 /* After each command: what it changed keeps the rules, and every acknowledged write is there. */
 void leader_look(struct world *w);
+/* Ends the wait of those that have been back for return_wait. */
+void leader_end_waits(struct world *w);
 void leader_release(struct world *w);
 
 /* ---- what each program brings ---- */
@@ -310,6 +318,8 @@ void oracle_read(struct world *w, const struct client *client, int status,
                  const struct content *content);
 void oracle_insync_check(struct world *w, unsigned shard);
 void oracle_authority(struct world *w, unsigned shard, unsigned server);
+/* The authority goes on with this copy of the chunk, which it has adopted, or which was spoilt. */
+void oracle_proven(struct world *w, unsigned server, unsigned shard, unsigned chunk);
 void oracle_end(struct world *w);
 
 #endif

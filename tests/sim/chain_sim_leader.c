@@ -114,6 +114,7 @@ void leader_check(struct world *w)
 {
     declare_offline(w);
     for (unsigned i = 0; i < w->shard_count; i++) {
+        spoil_look(w, i);
         replace_lost(w, i);
         if (w->faults)
             move_some(w, i);

@@ -18,7 +18,7 @@ static void lose_chunk(struct world *w, unsigned server)
     unsigned slot = (unsigned)prng_below(&w->prng, SLOTS);
     unsigned chunk = slot * GENERATIONS + w->generation[shard][slot];
     bool everywhere = prng_chance(&w->prng, 300);
-    for (unsigned i = 0; i < w->server_count; i++)
+    for (unsigned i = 0; i < w->server_count && !w->spoilt[shard]; i++)
         if (everywhere || i == server)
             store_vanish(w, i, shard, chunk);
     oracle_insync_check(w, shard);
@@ -29,6 +29,12 @@ void program_fault(struct world *w)
     unsigned i = (unsigned)prng_below(&w->prng, w->server_count);
     if (prng_chance(&w->prng, 100))
         lose_chunk(w, i);
+    if (prng_chance(&w->prng, 500))
+        spoil_back_up(w, i);
+    if (w->seed % 2 == 0 && prng_chance(&w->prng, 150)) {
+        spoil_stop_all(w);
+        return;
+    }
     int64_t until_ms = w->now_ms + (int64_t)prng_between(&w->prng, 50, 3000);
     unsigned choice = (unsigned)prng_below(&w->prng, 12);
     switch (choice) {
@@ -77,8 +83,8 @@ void program_release(struct world *w)
 
 void program_event(struct world *w, struct sim_event *e)
 {
-    (void)w;
-    UNREACHABLE("event %u", (unsigned)e->kind);
+    (void)e;
+    spoil_and_start(w);
 }
 
 bool program_is_quiet(const struct world *w)
@@ -97,7 +103,7 @@ void program_end(struct world *w)
 }
 
 static struct {
-    uint64_t operations, moves, moved, lost;
+    uint64_t operations, moves, moved, lost, spoilt, adopted;
 } totals;
 
 void program_count(struct world *w)
@@ -106,6 +112,8 @@ void program_count(struct world *w)
     totals.moves += w->moves;
     totals.moved += w->moved;
     totals.lost += w->lost;
+    totals.spoilt += w->spoilt_count;
+    totals.adopted += w->adopted;
 }
 
 void program_print(void)
@@ -113,6 +121,8 @@ void program_print(void)
     printf("# %lu client operations, %lu of %lu moves of slots completed, %lu chunk files lost\n",
            (unsigned long)totals.operations, (unsigned long)totals.moved,
            (unsigned long)totals.moves, (unsigned long)totals.lost);
+    printf("# %lu copies spoilt at cold starts, %lu adopted\n", (unsigned long)totals.spoilt,
+           (unsigned long)totals.adopted);
 }
 
 int main(void)

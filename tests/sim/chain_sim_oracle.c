@@ -213,6 +213,12 @@ static void chunk_check(struct world *w, unsigned shard, unsigned chunk)
         if (!server->alive || !leader_is_insync(w, shard, i) ||
             leader_target(w, i)->incarnation != server->incarnation)
             continue;
+        struct stored *s = &server->store[shard][chunk];
+        struct shard_proof proof = shard_proof(leader_shard(w, shard));
+        if (leader_chain(w, shard).insync_count > 1 && !h->broken)
+            s->spoilt = false; /* it was filled */
+        else if (s->spoilt && proof.present + proof.away == 0)
+            oracle_proven(w, i, shard, chunk);
         const char *fault = member_fault(w, h, shard, chunk, i);
         if (fault)
             sim_fail(w, "shard %u chunk %u: in-sync server %u %s", shard, chunk, i, fault);
@@ -289,6 +295,8 @@ void oracle_acked(struct world *w, unsigned server, const struct client *client,
     bool synced = client->kind == CHAIN_SYNC || (client->flags & CHUNK_WRITE_SYNC);
     if (synced && node >= 0 && (h->synced < 0 || descends(h, node, h->synced)))
         h->synced = node;
+    h->told = node > h->told ? node : h->told;
+    h->promised = synced && node > h->promised ? node : h->promised;
     if (h->read_floor < 0 || descends(h, h->acked, h->read_floor))
         h->read_floor = h->acked;
     chunk_check(w, client->shard, client->chunk);
@@ -338,6 +346,10 @@ void oracle_authority(struct world *w, unsigned shard, unsigned server)
         const struct stored *s = &w->servers[server].store[shard][chunk];
         h->resets++;
         h->deleted = h->deleted && !(power && s->now.exists);
+        if (s->spoilt) { /* until oracle_proven */
+            h->broken = true;
+            continue;
+        }
         if (s->suspect && s->now.exists) {
             h->broken = true;
             h->power_broken = h->power_broken || power;
@@ -354,6 +366,35 @@ void oracle_authority(struct world *w, unsigned shard, unsigned server)
             h->synced = -1;
         h->broken = h->power_broken = false;
     }
+}
+
+/* What clients may count on: all that was acknowledged, unless a sync of it would be refused. */
+static int owed_node(const struct world *w, const struct history *h, unsigned shard)
+{
+    bool is_forgotten =
+        h->told >= 0 && h->nodes[h->told].version.epoch < leader_shard(w, shard)->forgot_epoch;
+    return is_forgotten ? h->promised : h->told;
+}
+
+void oracle_proven(struct world *w, unsigned server, unsigned shard, unsigned chunk)
+{
+    struct history *h = history_of(w, shard, chunk);
+    struct stored *s = &w->servers[server].store[shard][chunk];
+    if (!s->now.exists && h->forsaken)
+        h->told = h->promised = -1;
+    int owed = owed_node(w, h, shard), node = s->now.exists ? node_find(h, s->now.version) : -1;
+    bool is_there = s->suspect || node >= owed;
+    for (unsigned i = 0; is_there && s->now.exists && i < BLOCKS; i++)
+        is_there = value_is_legal(h, i, s->now.block[i], owed);
+    if (!is_there && !is_dropped(w, shard, chunk))
+        sim_fail(w, "shard %u chunk %u: %s data is gone after the cold start of server %u", shard,
+                 chunk, owed == h->promised ? "synced" : "acknowledged", server);
+    s->spoilt = h->forsaken = h->deleted = h->power_broken = false;
+    h->resets++;
+    h->broken = s->suspect;
+    h->acked = h->read_floor = s->suspect ? owed : node;
+    h->synced =
+        h->promised >= 0 && (s->suspect || descends(h, node, h->promised)) ? h->promised : -1;
 }
 
 void oracle_end(struct world *w)

@@ -39,6 +39,7 @@ void server_start(struct world *w, unsigned i)
     chain_options_defaults(&options);
     s->alive = true;
     s->incarnation = ++w->next;
+    s->memory_since = s->memory_since ? s->memory_since : s->incarnation;
     options.target = i + 1;
     options.incarnation = s->incarnation;
     for (unsigned k = 0; k < SHARDS_MAX * CHUNKS; k++)
@@ -84,6 +85,7 @@ void server_crash(struct world *w, unsigned i, bool power)
     sim_trace(w, "server %u crashes, %s", i, power ? "power lost" : "killed");
     s->alive = false;
     s->power_lost = s->power_lost || power;
+    s->memory_since = power ? 0 : s->memory_since;
     chain_destroy(s->chain);
     s->chain = NULL;
     results_drop(s);
@@ -282,6 +284,8 @@ static void carry_out(struct world *w, unsigned i, const struct chain_work *work
         e = sim_schedule(w, sim_delay(w, 2), SIM_REPORT_AT);
         e->server = i;
         e->work = *work;
+        break;
+    case CHAIN_WORK_LACKING:
         break;
     case CHAIN_WORK_REFRESH:
         s->table_seen = UINT64_MAX;

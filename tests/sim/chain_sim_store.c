@@ -211,6 +211,7 @@ static int change_finish(struct world *w, unsigned server, const struct chain_wo
 {
     struct stored *s = stored_of(w, server, work);
     bool full = w->servers[server].no_space_until_ms > w->now_ms;
+    bool was_there = s->now.exists;
     s->writing = false;
     if (full && prng_chance(&w->prng, 500) &&
         (work->kind == CHAIN_WORK_STORE_WRITE || work->kind == CHAIN_WORK_STORE_RESYNC_WRITE)) {
@@ -226,6 +227,9 @@ static int change_finish(struct world *w, unsigned server, const struct chain_wo
     if (work->kind == CHAIN_WORK_STORE_RESYNC_WRITE ||
         work->kind == CHAIN_WORK_STORE_RESYNC_FINISH) {
         resync_change(s, work);
+        if (is_completing(work) &&
+            (work->kind == CHAIN_WORK_STORE_RESYNC_FINISH || was_there)) /* store_set_version */
+            s->durable = s->now;
         if (is_completing(work))
             oracle_finished(w, server, sim_shard_of(&work->chunk), sim_chunk_number(&work->chunk));
         return 0;
@@ -289,17 +293,67 @@ static void list_crcs(struct stored *s, const struct chain_work *work, struct re
         ret_result->crcs[ret_result->crc_count++] = block_crc(s->now.block[i]);
 }
 
+static struct chain_copy copy_of(const struct stored *s)
+{
+    return (struct chain_copy){.exists = s->now.exists,
+                               .suspect = s->suspect,
+                               .damaged = s->damaged,
+                               .lost = !content_is_whole(&s->now),
+                               .version = s->now.version};
+}
+
+/* As adopt.c does, all at once. */
+static int adopt(struct world *w, unsigned server, const struct chain_work *work)
+{
+    struct stored *own = stored_of(w, server, work);
+    const struct stored *best = own;
+    for (unsigned k = 0; k < COPIES_MAX && work->witnesses[k]; k++) {
+        unsigned from = work->witnesses[k] - 1;
+        const struct stored *peer = stored_of(w, from, work);
+        if (!server_serves(w, from) || w->cut[server][from] || w->cut[from][server] ||
+            peer->writing ||
+            shard_table_chain(&w->servers[from].table, work->copies, work->shard).epoch !=
+                work->epoch)
+            return -ERR_UNREACHABLE;
+        struct chain_copy theirs = copy_of(peer), ours = copy_of(best);
+        if (chain_copy_is_better(&theirs, &ours))
+            best = peer;
+    }
+    if (best == own)
+        return 0;
+    *own = (struct stored){
+        .now = best->now, .durable = best->now, .suspect = best->suspect, .spoilt = true};
+    w->adopted++;
+    return 0;
+}
+
+/* The authority is about to rely on what it has. */
+static void look_at(struct world *w, unsigned server, const struct chain_work *work)
+{
+    unsigned shard = sim_shard_of(&work->chunk);
+    const struct shard *seen =
+        shard_table_shard(&w->servers[server].table, work->copies, work->shard);
+    if (stored_of(w, server, work)->spoilt && leader_is_insync(w, shard, server) &&
+        (work->kind == CHAIN_WORK_STORE_ADOPT || !shard_proof(seen).waits))
+        oracle_proven(w, server, shard, sim_chunk_number(&work->chunk));
+}
+
 int store_finish(struct world *w, unsigned server, const struct chain_work *work,
                  struct result *ret_result, struct chain_done *done)
 {
     struct stored *s = stored_of(w, server, work);
     if (is_change(work->kind))
         return change_finish(w, server, work);
+    if (work->kind == CHAIN_WORK_STORE_ADOPT && adopt(w, server, work) != 0)
+        return -ERR_UNREACHABLE;
+    if (work->kind >= CHAIN_WORK_STORE_LOAD && work->kind <= CHAIN_WORK_STORE_READ)
+        look_at(w, server, work);
     ret_result->content = s->now;
     switch (work->kind) {
     case CHAIN_WORK_STORE_SYNC:
         s->durable = s->now;
         return s->damaged ? -ERR_CORRUPT : 0;
+    case CHAIN_WORK_STORE_ADOPT:
     case CHAIN_WORK_STORE_LOAD:
         done->exists = s->now.exists;
         done->suspect = s->suspect;

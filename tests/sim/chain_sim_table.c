@@ -8,6 +8,8 @@
 
 #include "common/base/banned.h"
 
+enum { RETURN_WAIT_MS = 1500 };
+
 unsigned sim_shard_at(const struct world *w, unsigned copies, uint32_t row)
 {
     unsigned i = 0;
@@ -64,7 +66,8 @@ void leader_look(struct world *w)
             continue;
         sim_trace(w, "leader: shard %u epoch %lu:", i, (unsigned long)s->epoch);
         for (unsigned k = 0; k < w->leader.copies[i]; k++)
-            sim_trace(w, "    server %u state %u", s->slot[k].target - 1, s->slot[k].state);
+            sim_trace(w, "    server %u state %u marks %x", s->slot[k].target - 1, s->slot[k].state,
+                      s->slot[k].marks);
         if (s->move.incoming)
             sim_trace(w, "    server %u state %u for server %u", s->move.incoming - 1,
                       s->move.state, s->move.outgoing - 1);
@@ -87,7 +90,10 @@ static bool is_authority(const struct world *w, unsigned shard, unsigned server)
 static struct target_registration registration(const struct world *w, unsigned server,
                                                uint64_t incarnation, char text[2][TARGET_TEXT_MAX])
 {
+    uint64_t since = w->servers[server].memory_since;
     struct target_registration r = {.incarnation = incarnation,
+                                    .memory_since =
+                                        since && since < incarnation ? since : incarnation,
                                     .weight = 1000,
                                     .epoch_min = incarnation / 4 << 20}; /* as by a new term */
     (void)snprintf(text[0], TARGET_TEXT_MAX, "s%u", server);
@@ -128,8 +134,25 @@ bool leader_register(struct world *w, unsigned server, uint64_t incarnation)
             oracle_authority(w, i, server);
     CHECK(shard_table_register(&w->leader.table, ++w->leader.version, &r, &id) == 0);
     CHECK(id == server + 1);
+    w->leader.registered_ms[server] = w->now_ms;
     leader_look(w);
     if (w->servers[server].alive && w->servers[server].incarnation == incarnation)
         w->servers[server].power_lost = false;
     return true;
+}
+
+void leader_end_waits(struct world *w)
+{
+    struct leader *l = &w->leader;
+    for (unsigned i = 0; i < w->shard_count; i++)
+        if (w->spoilt[i])
+            return; /* the promise is for members that are back in time */
+    for (unsigned i = 0; i < w->server_count; i++) {
+        if (l->registered_ms[i] == 0 || w->now_ms < l->registered_ms[i] + RETURN_WAIT_MS ||
+            !leader_is_up(w, i))
+            continue;
+        l->registered_ms[i] = 0;
+        if (shard_table_end_wait(&l->table, ++l->version, i + 1, leader_target(w, i)->incarnation))
+            leader_look(w);
+    }
 }

@@ -46,7 +46,7 @@ check_LIBRARIES += %D%/libchainsim.a
     chunkserver/chain/lease.c \
     chunkserver/chain/views.c
 %C%_sim_chain_SOURCES = \
-    %D%/chain_sim_leader.c %D%/chain_sim_leader.h \
+    %D%/chain_sim_spoil.c %D%/chain_sim_leader.c %D%/chain_sim_leader.h \
     %D%/chain_sim_main.c
 %C%_sim_chain_LDADD = %D%/libchainsim.a $(CHAIN_LIBS)
 # The planner over chains, with leaders that fail.

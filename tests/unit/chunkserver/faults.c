@@ -26,7 +26,7 @@ static atomic_bool holding, holding_reads, spoilt, killed, sealed;
 static _Atomic ino_t bad_inodes[INODES_MAX];
 static atomic_uint bad_inode_count;
 static atomic_bool full;
-static atomic_uint held_count, flushes_to_fail, slow_us;
+static atomic_uint held_count, flushes_to_fail, flushes_to_pass, slow_us;
 
 static bool is_under(int fd, const char *part)
 {
@@ -68,6 +68,12 @@ void disk_let_go(void)
 bool disk_holds_somebody(void)
 {
     return atomic_load(&held_count) > 0;
+}
+
+void disk_fail_flush_after(unsigned good_count)
+{
+    atomic_store(&flushes_to_pass, good_count);
+    disk_fail_flushes(1);
 }
 
 void disk_fail_flushes(unsigned count)
@@ -179,7 +185,9 @@ int fdatasync(int fd)
 {
     if (!may_change(fd))
         return -1;
-    if (atomic_load(&flushes_to_fail) > 0) {
+    if (atomic_load(&flushes_to_pass) > 0) {
+        (void)atomic_fetch_sub(&flushes_to_pass, 1);
+    } else if (atomic_load(&flushes_to_fail) > 0) {
         (void)atomic_fetch_sub(&flushes_to_fail, 1);
         errno = EIO;
         return -1;

@@ -116,7 +116,6 @@ void server_start(unsigned i)
                                         .stray_grace_ms = f.stray_grace_ms,
                                         .inventory_ms = f.inventory_ms,
                                         .doubt_ms = f.doubt_ms,
-                                        .return_ms = f.return_ms ? f.return_ms : 1,
                                         .hang_ms = f.hang_ms,
                                         .probe_ms = f.probe_ms,
                                         .request_bytes_max = f.request_bytes_max};

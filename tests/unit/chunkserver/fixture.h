@@ -23,7 +23,7 @@ struct leader {
     bool mute;                 /* heartbeats are not answered */
     struct rpc_request *muted[256];
     unsigned muted_count;
-    uint64_t heard_ms[SERVERS_MAX + 1];
+    uint64_t heard_ms[SERVERS_MAX + 1], registered_ms[SERVERS_MAX + 1];
     struct msg_heartbeat last[SERVERS_MAX + 1];
     unsigned registrations, heartbeats, reports, goodbyes;
     struct chunk_id dead[DELETES_MAX]; /* what it calls dead when it is asked */

@@ -41,7 +41,9 @@ static void on_register(struct leader *l, struct rpc_request *q)
                                     .epoch_min = l->term << 20};
     CHECK(shard_table_register(&l->table, l->table.version + 1, &t, &r.target) == 0);
     CHECK(r.target <= SERVERS_MAX);
-    l->heard_ms[r.target] = loop_now_ms();
+    l->heard_ms[r.target] = l->registered_ms[r.target] = loop_now_ms();
+    if (f.return_ms == 0)
+        (void)shard_table_end_wait(&l->table, l->table.version + 1, r.target, m.incarnation);
     l->registrations++;
     form_when_ready(l);
     r.table_version = l->table.version;
@@ -202,6 +204,11 @@ static void on_tick(void *arg)
             l->heard_ms[id] = 0;
             offline(l, id);
         }
+    for (uint32_t id = 1; id <= SERVERS_MAX; id++) {
+        const struct target *t = shard_table_target(&l->table, id);
+        if (t && loop_now_ms() >= l->registered_ms[id] + f.return_ms)
+            (void)shard_table_end_wait(&l->table, l->table.version + 1, id, t->incarnation);
+    }
     loop_timer_start_ms(&l->tick, LEADER_TICK_MS);
 }
 

@@ -113,8 +113,7 @@ static void start_alone(unsigned server)
 }
 
 /* D20: the others were in sync until all went down, so each of them has all that was acknowledged.
- * Whether the chunk was asked for before they are back, or its loss has seen a restart, is the
- * same.
+ * Whether the chunk was asked for before they are back, or a restart came between, is the same.
  */
 static void good_copy_outlives_a_bad_header(void)
 {
@@ -126,11 +125,8 @@ static void good_copy_outlives_a_bad_header(void)
         all_go_down();
         lose_header(first);
         start_alone(first);
-        if (round > 0) {
-            CU_ASSERT_EQUAL(client_read(first, &id, SHARD, 0, BLOCK_SIZE, &a), 0);
-            CU_ASSERT_NOT_EQUAL(chunk_block_crc(&id, 0, a.bytes), a.crcs[0]);
-            free(a.bytes);
-        }
+        if (round > 0)
+            CU_ASSERT_EQUAL(client_read(first, &id, SHARD, 0, BLOCK_SIZE, &a), -ERR_CORRUPT);
         if (round > 1) {
             server_kill(first);
             start_alone(first);
@@ -170,7 +166,7 @@ static void all_return_at_once(void)
     f.leader.table_mute = false;
     CU_ASSERT_TRUE_FATAL(run_until(all_insync, 60000));
     CU_ASSERT_TRUE(is_readable(0) && is_readable(1) && is_readable(2));
-    CU_ASSERT_EQUAL(count_files("c*/trash/kept.*", false), 1); /* the bad file itself */
+    CU_ASSERT_EQUAL(count_files("c*/trash/*", false), 1); /* the bad file itself */
 }
 
 /* D6, D23: all were writing when they went down. What has rotted at the first to return would be

@@ -339,6 +339,8 @@ static void new_leader_holds_registrations(void)
     CU_ASSERT_EQUAL(status, 0);
     CU_ASSERT_TRUE(loop_now_ms() - begun >= LEASE_MS);
     CU_ASSERT_EQUAL(beat(&a, 13, false, NULL), LEASE_MS);
+    CU_ASSERT_EQUAL(status_now().shards_unavailable, status_now().shards_waiting);
+    CU_ASSERT_EQUAL(enroll(&b, "b", 25), 0);
     CU_ASSERT_EQUAL(status_now().shards_unavailable, 0);
 }
 

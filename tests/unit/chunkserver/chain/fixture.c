@@ -70,8 +70,8 @@ void view_fenced(uint64_t epoch, unsigned insync, const uint32_t *targets, uint3
                                            .incarnation = 5,
                                            .fence_ms = fence_ms}};
     for (unsigned i = 0; targets[i]; i++)
-        event.u.view.members[event.u.view.member_count++] =
-            (struct chain_member){targets[i], i < insync ? SLOT_INSYNC : SLOT_SYNCING};
+        event.u.view.members[event.u.view.member_count++] = (struct chain_member){
+            .target = targets[i], .state = i < insync ? SLOT_INSYNC : SLOT_SYNCING};
     step(&event);
 }
 

@@ -10,6 +10,7 @@ check_PROGRAMS += %D%/test-chunkserver-store
     %D%/test_crash.c \
     %D%/test_disk.c \
     %D%/test_faults.c \
+    %D%/test_import.c \
     %D%/test_index.c \
     %D%/test_kill.c \
     %D%/test_left.c \

@@ -10,6 +10,7 @@ int main(int argc, char **argv)
         {"store/changes", NULL, NULL, fixture_setup, fixture_teardown, store_change_tests},
         {"store/crash", NULL, NULL, fixture_setup, fixture_teardown, store_crash_tests},
         {"store/faults", NULL, NULL, fixture_setup, fixture_teardown, store_fault_tests},
+        {"store/import", NULL, NULL, fixture_setup, fixture_teardown, store_import_tests},
         {"store/index", NULL, NULL, fixture_setup, fixture_teardown, store_index_tests},
         {"store/threads", NULL, NULL, fixture_setup, fixture_teardown, store_thread_tests},
         {"store/kill", NULL, NULL, fixture_setup, fixture_teardown, store_kill_tests},

@@ -10,6 +10,7 @@ extern CU_TestInfo store_change_tests[];
 extern CU_TestInfo store_crash_tests[];
 extern CU_TestInfo store_disk_tests[];
 extern CU_TestInfo store_fault_tests[];
+extern CU_TestInfo store_import_tests[];
 extern CU_TestInfo store_index_tests[];
 extern CU_TestInfo store_kill_tests[];
 extern CU_TestInfo store_left_tests[];

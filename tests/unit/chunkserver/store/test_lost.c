@@ -58,7 +58,7 @@ static void given_up_for_good(void)
         struct store_entry e;
         bool given_up = false;
         lose_file(inode, inode == 2);
-        CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+        CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
         CU_ASSERT(given_up);
         void (*const reopen[])(void) = {reopen_killed, reopen_scanned, reopen_clean};
         for (unsigned i = 0; i < 3; i++) {
@@ -70,7 +70,7 @@ static void given_up_for_good(void)
             CU_ASSERT(is_lost(inode, 0) && is_lost(inode, 500) && is_lost(inode, BLOCKS - 1));
             CU_ASSERT_EQUAL(lost_count(), inode);
         }
-        CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+        CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
         CU_ASSERT_FALSE(given_up);
     }
     CU_ASSERT_EQUAL(check_faults(true), 0);
@@ -85,46 +85,11 @@ static void unknown_length_is_the_longest(void)
     bool given_up, lost;
     lose_file(3, true);
     reopen_scanned();
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT(is_lost(3, 0) && is_lost(3, BLOCKS) && is_lost(3, CHUNK_BLOCK_COUNT - 1));
     CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 0, &lost, &version), 0);
     CU_ASSERT(lost);
     CU_ASSERT_EQUAL(version.epoch, 0);
-}
-
-/* Somebody else knows where it ended: nothing is lost behind that, and what was written there since
- * stays. */
-static void end_is_found(void)
-{
-    enum { END = 2 * BLOCK_SIZE + 100, FAR = 3000 };
-    struct chunk_id id = id_of(13);
-    struct chunk_version version, none = {0, 0}, latest = {1, 9};
-    struct store_entry e;
-    bool given_up, lost, ended;
-    for (unsigned round = 0; round < 3;
-         round++) { /* written since: nothing, far behind, at the end */
-        uint32_t at = round == 1 ? FAR : END / BLOCK_SIZE;
-        lose_file(13, true);
-        reopen_scanned();
-        CU_ASSERT_EQUAL(store_give_up(f.store, &id, 5, &given_up), 0);
-        CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 0, &lost, &version), 0);
-        CU_ASSERT(lost && version.epoch == 5 && version.seq == STORE_SEQ_LAST);
-        if (round > 0)
-            CU_ASSERT_EQUAL(put(13, at * BLOCK_SIZE, data, BLOCK_SIZE, latest.seq), 0);
-        CU_ASSERT_EQUAL(store_find_end(f.store, &id, (struct chunk_version){1, 1}, END, &ended),
-                        -ERR_BUSY);
-        CU_ASSERT_EQUAL(store_find_end(f.store, &id, round == 0 ? none : latest, END, &ended), 0);
-        CU_ASSERT(ended);
-        CU_ASSERT_EQUAL(store_find_end(f.store, &id, round == 0 ? none : latest, 1, &ended), 0);
-        CU_ASSERT_FALSE(ended); /* once */
-        reopen_clean();
-        CU_ASSERT_EQUAL(store_stat(f.store, &id, &e), 0);
-        CU_ASSERT_EQUAL(e.length, round == 0 ? END : (at + 1) * BLOCK_SIZE);
-        CU_ASSERT(is_lost(13, 0) && is_lost(13, 2) == (round < 2) && !is_lost(13, 3));
-        CU_ASSERT(round != 1 || !is_lost(13, FAR - 1));
-        CU_ASSERT(round == 0 || is_block(13, at, data));
-        CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
-    }
 }
 
 /* D5, D8: after an unclean stop lost blocks are not taken for torn ones. */
@@ -133,7 +98,7 @@ static void lost_is_not_accepted(void)
     struct chunk_id id = id_of(4);
     bool given_up;
     lose_file(4, false);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     reopen_killed();
     CU_ASSERT_EQUAL(suspect_count(), 1);
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 5), -ERR_REFUSED);
@@ -147,7 +112,7 @@ static void written_anew(void)
     struct chunk_id id = id_of(5);
     bool given_up;
     lose_file(5, false);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT_EQUAL(put(5, 3 * BLOCK_SIZE, data, BLOCK_SIZE, 8), 0);
     CU_ASSERT(is_block(5, 3, data) && is_lost(5, 2) && is_lost(5, 4));
     CU_ASSERT_EQUAL(store_merge_check(f.store, &id, 4 * BLOCK_SIZE + 1, 10), -ERR_LOST_CHUNK);
@@ -162,7 +127,7 @@ static void written_anew(void)
     CU_ASSERT_EQUAL(get(5, 0, LENGTH, back, &r, NULL), 0);
     CU_ASSERT(memcmp(back, data, length) == 0);
     lose_file(5, false);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT_EQUAL(store_truncate(f.store, &id, (struct chunk_version){1, 11}, 0, NULL), 0);
     CU_ASSERT_EQUAL(lost_count(), 0);
     CU_ASSERT_EQUAL(check_faults(true), 0);
@@ -176,7 +141,7 @@ static void cut_through_a_loss(void)
     struct chunk_version version;
     bool given_up, lost;
     lose_file(6, false);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost, &version), 0);
     CU_ASSERT(lost);
     CU_ASSERT(version.epoch == 1 && version.seq == 7);
@@ -237,7 +202,7 @@ static void what_a_loss_has_put_away_stays(void)
     bool given_up;
     uint32_t count;
     lose_file(10, true);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &bad, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &bad, &given_up), 0);
     CU_ASSERT_EQUAL(put(11, 0, "a", 1, 1) | put(12, 0, "b", 1, 1), 0);
     CU_ASSERT_EQUAL(store_put_away(f.store, &other), 0);
     CU_ASSERT_EQUAL(store_put_away(f.store, &other), -ERR_LOST_CHUNK);
@@ -282,7 +247,6 @@ static void single_blocks(void)
 #define TESTS(T)                      \
     T(given_up_for_good)              \
     T(unknown_length_is_the_longest)  \
-    T(end_is_found)                   \
     T(lost_is_not_accepted)           \
     T(written_anew)                   \
     T(cut_through_a_loss)             \

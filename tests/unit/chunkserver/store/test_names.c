@@ -85,7 +85,7 @@ static void given_up(void)
     struct chunk_id id = id_of(BAD);
     bool given_up = false;
     begin();
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT_TRUE(given_up);
     CU_ASSERT_EQUAL(flags_of(BAD), STORE_ENTRY_LOST);
     expect_others();
@@ -103,8 +103,8 @@ static void neighbour_is_not_forgotten(void)
         begin();
         file_of(BAD + 1, path);
         CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
-        int status = round == 0 ? store_delete(f.store, &id, true)
-                                : store_give_up(f.store, &id, 0, &given_up);
+        int status =
+            round == 0 ? store_delete(f.store, &id, true) : store_give_up(f.store, &id, &given_up);
         CU_ASSERT_EQUAL(status, 0);
         reopen_scanned();
         CU_ASSERT_EQUAL(flags_of(BAD) == 0xff, round == 0);
@@ -225,7 +225,7 @@ static void bad_trash(void)
     for (int round = 0; round < 3; round++) {
         CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
         CU_ASSERT_NOT_EQUAL(flags_of(BAD), 0xff);
-        CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, 0, &given_up), -ERR_NO_SPACE);
+        CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, &given_up), -ERR_NO_SPACE);
         CU_ASSERT_TRUE(flags_of(BAD + 1) & STORE_ENTRY_DAMAGED);
         round == 0 ? reopen_clean() : reopen_scanned();
     }
@@ -234,7 +234,7 @@ static void bad_trash(void)
     CU_ASSERT_EQUAL(put_sync(BAD, 0, "new", 3, 2), 0);
     CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
     disk_mend();
-    CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, 0, &given_up), 0);
+    CU_ASSERT_EQUAL(store_give_up(f.store, &damaged, &given_up), 0);
     CU_ASSERT_TRUE(given_up);
 }
 

@@ -28,6 +28,7 @@ static int register_since(struct fixture *f, uint32_t number, uint64_t incarnati
         .address = slice_str(address),
         .host = slice_str(name),
         .weight = RING_WEIGHT_MEAN,
+        .flushed_index = f->flushed_index,
         .epoch_min = f->epoch_min,
     };
     uint32_t id = 0;
@@ -95,6 +96,8 @@ bool fixture_report(struct fixture *f, unsigned copies, uint32_t shard, uint64_t
 bool fixture_synced(struct fixture *f, unsigned copies, uint32_t shard, uint32_t target,
                     uint32_t reporter)
 {
+    (void)fixture_report(f, copies, shard, fixture_epoch(f, copies, shard), target, REPORT_COMPARED,
+                         reporter);
     return fixture_report(f, copies, shard, fixture_epoch(f, copies, shard), target, REPORT_SYNCED,
                           reporter);
 }
@@ -216,7 +219,7 @@ bool fixture_equal(const struct shard_table *a, const struct shard_table *b)
             for (unsigned slot = 0; equal && slot < copies; slot++)
                 equal = x->slot[slot].target == y->slot[slot].target &&
                         x->slot[slot].state == y->slot[slot].state &&
-                        x->slot[slot].held_epoch == y->slot[slot].held_epoch;
+                        x->slot[slot].marks == y->slot[slot].marks;
         }
     }
     return equal;

@@ -6,12 +6,12 @@
 #include "tests/lib/tap.h"
 
 extern CU_SuiteInfo suite_ring, suite_placement, suite_rules, suite_codec, suite_move, suite_remove,
-    suite_oracle, suite_form;
+    suite_oracle, suite_form, suite_return;
 
 struct fixture {
     struct shard_table table;
-    uint64_t version;   /* of the last command */
-    uint64_t epoch_min; /* what the next registrations bring */
+    uint64_t version;                  /* of the last command */
+    uint64_t epoch_min, flushed_index; /* what the next registrations bring */
 };
 
 /* `target_count` targets, each on its own host and registered with incarnation 1; one table with
@@ -29,7 +29,7 @@ bool fixture_offline(struct fixture *f, uint32_t a, uint32_t b, uint32_t c);
 bool fixture_aside(struct fixture *f, uint32_t a, uint32_t b, bool aside);
 bool fixture_report(struct fixture *f, unsigned copies, uint32_t shard, uint64_t epoch,
                     uint32_t target, enum shard_report_kind kind, uint32_t reporter);
-/* The same for the present epoch. */
+/* The same for the present epoch. A source that has witnesses compares them first. */
 bool fixture_synced(struct fixture *f, unsigned copies, uint32_t shard, uint32_t target,
                     uint32_t reporter);
 bool fixture_out_of_sync(struct fixture *f, unsigned copies, uint32_t shard, uint32_t target,

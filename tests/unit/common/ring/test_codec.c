@@ -185,38 +185,6 @@ static void largest_table_fits_a_frame(void)
     bytes_release(&body);
 }
 
-/* So are epochs in which a slot was in sync last that cannot be. */
-static void bad_epochs_are_refused(void)
-{
-    static const uint8_t slots[10] = {1, 0, 0, 0, 2, 2, 0, 0, 0, 0}; /* the second is offline */
-    static const struct {
-        uint8_t size, held[16];
-        int status;
-    } rows[] = {
-        {16, {[8] = 8}, 0},
-        {8, {0}, -ERR_PROTOCOL},        /* half of them */
-        {16, {10}, -ERR_PROTOCOL},      /* still to come */
-        {16, {[8] = 9}, -ERR_PROTOCOL}, /* not over yet */
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct fixture held;
-        struct rec_shard_slots row = {.copies = 2,
-                                      .epoch = 9,
-                                      .slots = slice_of(slots, sizeof slots),
-                                      .held = slice_of(rows[i].held, rows[i].size)};
-        struct msg_shard_table_r m,
-            out = {.version = 100, .shard_count = 8, .shards = {.count = 1, .items = &row}};
-        struct bytes body = {0};
-        fixture_init(&held, 3, 8, 2);
-        encode_shard_table_r(&body, &out);
-        CU_ASSERT_EQUAL_FATAL(decode_shard_table_r(bytes_slice(&body), WIRE_VERSION, &m), 0);
-        CU_ASSERT_EQUAL(shard_table_update(&held.table, &m), rows[i].status);
-        CU_ASSERT_EQUAL(held.table.shards[2][0].slot[1].held_epoch, rows[i].status ? 0 : 8);
-        bytes_release(&body);
-        fixture_release(&held);
-    }
-}
-
 /* Any damage of an answer is refused or yields a table; never a crash. */
 static void damaged_answers(void)
 {
@@ -256,7 +224,6 @@ static void damaged_answers(void)
     T(older_answer_is_ignored)    \
     T(bad_rows_change_nothing)    \
     T(largest_table_fits_a_frame) \
-    T(bad_epochs_are_refused)     \
     T(damaged_answers)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

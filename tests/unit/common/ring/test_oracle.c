@@ -165,13 +165,25 @@ static void offline_targets(struct world *w)
     fixture_offline(&w->f, gone[0], gone[1], gone[2]);
 }
 
+/* No disk is spoilt here, so a comparison changes nothing (sim-chain has that). */
+static void send_report(struct world *w, const struct old_report *r)
+{
+    const struct target *source = shard_table_target(&w->f.table, r->reporter);
+    struct shard_proof proof = shard_proof(shard_table_shard(&w->f.table, w->copies, r->shard));
+    if (source && proof.waits)
+        (void)shard_table_end_wait(&w->f.table, ++w->f.version, source->id, source->incarnation);
+    else
+        fixture_report(&w->f, w->copies, r->shard, r->epoch, r->target,
+                       proof.present ? REPORT_COMPARED : REPORT_SYNCED, r->reporter);
+}
+
 static void report(struct world *w)
 {
     if (w->report_count == 0)
         return;
     unsigned held = w->report_count < REPORTS_MAX ? w->report_count : REPORTS_MAX;
     const struct old_report *r = &w->reports[prng_below(&w->random, held)];
-    fixture_report(&w->f, w->copies, r->shard, r->epoch, r->target, REPORT_SYNCED, r->reporter);
+    send_report(w, r);
 }
 
 /* An operator gives one up. What it alone had is lost, and the authority's contents are what counts
@@ -356,14 +368,15 @@ static const char *heal(struct world *w)
         register_target(w, id);
         (void)fixture_aside(&w->f, id, 0, false);
     }
+    for (uint32_t id = 1; id <= w->target_count; id++)
+        (void)shard_table_end_wait(&w->f.table, ++w->f.version, id, w->process[id].incarnation);
     for (uint32_t shard = 0; shard < SHARDS; shard++) {
         for (unsigned i = 0; i < 2 * CHAIN_VIEW_MAX; i++) {
             replace_removed(w, shard); /* one may wait for a move to end */
             resync_shard(w, shard);
             const struct old_report *r =
                 &w->reports[(w->report_count + REPORTS_MAX - 1) % REPORTS_MAX];
-            fixture_report(&w->f, w->copies, r->shard, r->epoch, r->target, REPORT_SYNCED,
-                           r->reporter);
+            send_report(w, r);
             uint32_t leaving = shard_table_chain(&w->f.table, w->copies, shard).leaving;
             if (leaving)
                 fixture_left(&w->f, w->copies, shard, leaving);

@@ -61,7 +61,7 @@ static void others_have_everything(void)
     uint64_t epoch = fixture_epoch(&f, 3, 0);
     CU_ASSERT_EQUAL(fixture_remove(&f, 1, 0, true), 0);
     EXPECT_SLOTS(&f, 3, 0, "1O 2I 3I");
-    CU_ASSERT_EQUAL(fixture_epoch(&f, 3, 0), epoch);
+    CU_ASSERT_EQUAL(fixture_epoch(&f, 3, 0), epoch + 1); /* it is complete no more */
     CU_ASSERT_EQUAL(shard_table_target(&f.table, 1)->state, TARGET_OUT);
     CU_ASSERT_EQUAL(target_ring_weight(shard_table_target(&f.table, 1)), 0);
     CU_ASSERT_TRUE(fixture_sound(&f));

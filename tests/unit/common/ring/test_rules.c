@@ -78,7 +78,7 @@ static void new_processes_bring_higher_epochs(void)
     EXPECT_SLOTS(&f, 2, 0, "1I 2O");
     CU_ASSERT_EQUAL(fixture_epoch(&f, 2, 0), 1001);
     const struct shard *s = shard_table_shard(&f.table, 2, 0);
-    CU_ASSERT(s->slot[0].took_epoch == 1001 && s->slot[1].held_epoch == 1000);
+    CU_ASSERT(s->slot[1].held_epoch == 1000);
     CU_ASSERT_TRUE(fixture_sound(&f));
     fixture_register(&f, 1, 2);
     CU_ASSERT_EQUAL(fixture_epoch(&f, 2, 0), 1001);
@@ -87,7 +87,7 @@ static void new_processes_bring_higher_epochs(void)
     CU_ASSERT_TRUE(fixture_synced(&f, 2, 0, 2, 1));
     f.epoch_min = 2000;
     fixture_register(&f, 1, 2); /* the same process */
-    CU_ASSERT_EQUAL(fixture_epoch(&f, 2, 0), 1003);
+    CU_ASSERT_EQUAL(fixture_epoch(&f, 2, 0), 1004);
     fixture_register(&f, 1, 3);
     EXPECT_SLOTS(&f, 2, 0, "1S 2I");
     CU_ASSERT_EQUAL(fixture_epoch(&f, 2, 0), 2001);
@@ -127,7 +127,7 @@ static uint64_t forgot(void)
 }
 
 /* P1: an authority whose machine lost power may lack what was not synced, and so may all that are
- * filled from it. One that only was a new process has it; one that is filled by others, too. */
+ * filled from it. One that only was a new process has it, unless a witness has lost power. */
 static void power_cuts_are_remembered(void)
 {
     start(3, 2);
@@ -136,7 +136,7 @@ static void power_cuts_are_remembered(void)
     CU_ASSERT_EQUAL(forgot(), 0);
     fixture_register_forgotten(&f, 2, 2);
     EXPECT_SLOTS(&f, 2, 0, "1I 2S");
-    CU_ASSERT_EQUAL(forgot(), 0);
+    CU_ASSERT_EQUAL(forgot(), 2); /* H1: its chunks may win, but not over what was written since */
     fixture_offline(&f, 1, 2, 0);
     fixture_register_forgotten(&f, 1, 3);
     uint64_t epoch = fixture_epoch(&f, 2, 0);
@@ -249,6 +249,7 @@ static void replacement(void)
     fixture_offline(&f, 2, 0, 0);
     CU_ASSERT_FALSE(fixture_replace(&f, 2, 0, 1, 3)); /* nothing to copy from */
     fixture_register(&f, 2, 2);
+    CU_ASSERT_TRUE(shard_table_end_wait(&f.table, ++f.version, 2, 2));
     fixture_offline(&f, 4, 0, 0);
     CU_ASSERT_FALSE(fixture_replace(&f, 2, 0, 1, 4)); /* down */
     uint64_t epoch = fixture_epoch(&f, 2, 0);

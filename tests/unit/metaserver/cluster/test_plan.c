@@ -192,6 +192,21 @@ static void last_of_three_copies_is_copied_at_once(void)
     finish();
 }
 
+/* H5: not so after a cold start. The others may have the only good copies, and boot slowly. */
+static void witnesses_keep_their_slots(void)
+{
+    leader_init(&l, 8, 1, 3);
+    fixture_order(&l.f, 3, 0);
+    fixture_offline(&l.f, 1, 2, 3);
+    fixture_register(&l.f, 3, 2);
+    CU_ASSERT_TRUE(shard_table_end_wait(&l.f.table, ++l.f.version, 3, 2));
+    run(l.options.down_out_ms / 2, SILENT(1, 2));
+    EXPECT_SLOTS(&l.f, 3, 0, "1O 2O 3I");
+    run(l.options.down_out_ms, SILENT(1, 2));
+    CU_ASSERT_EQUAL(shard_table_chain(&l.f.table, 3, 0).member_count, 3);
+    finish();
+}
+
 /* A failed disk does not come back: its slots are replaced at once. */
 static void failed_disk_is_replaced_at_once(void)
 {
@@ -350,6 +365,7 @@ static void summary(void)
     T(waiting_for_a_suspect_ends)             \
     T(two_copies_wait_for_down_out)           \
     T(last_of_three_copies_is_copied_at_once) \
+    T(witnesses_keep_their_slots)             \
     T(failed_disk_is_replaced_at_once)        \
     T(storm_brake)                            \
     T(new_leader_sees_no_storm)               \

@@ -178,6 +178,11 @@ static void report(uint64_t chunks)
 {
     struct late_report r = {.shard = any_shard(), .kind = REPORT_SYNCED};
     struct chain_view c = chain_of(r.shard);
+    const struct target *head = shard_table_target(fs_shard_table(m.fs), c.member[0]);
+    struct rec_target_life life = {.target = head->id, .incarnation = head->incarnation};
+    CU_ASSERT_EQUAL(APPLY(&m, target_waited, {.count = 1, .items = &life}), 0);
+    (void)report_at(r.shard, chain_of(r.shard).epoch, life.target, REPORT_COMPARED, life.target, 0);
+    c = chain_of(r.shard);
     r.epoch = c.epoch;
     r.reporter = c.member[c.insync_count - 1];
     r.target = c.member[c.member_count - 1];

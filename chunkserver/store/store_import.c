@@ -1,0 +1,211 @@
+/* A whole copy of a chunk goes from one target to another as it is, torn blocks included. It is
+ * built in trash/, and gets its name when it is on the disk: a crash leaves the old copy or the new
+ * one, never a part that would read as holes (H6). */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "chunkserver/store/store_blocks.h"
+#include "chunkserver/store/store_private.h"
+#include "common/base/banned.h"
+
+struct store_import {
+    struct store *store;
+    struct chunk chunk; /* in no cache, and without locks */
+    char name[FILE_NAME_SIZE], made[TRASH_NAME_SIZE];
+};
+
+static uint32_t blocks_of(uint32_t length)
+{
+    return (length + BLOCK_SIZE - 1) / BLOCK_SIZE;
+}
+
+/* ---- export ---- */
+
+static int export_block(struct store *s, const struct chunk *c, uint32_t block, uint8_t *into,
+                        uint8_t *ret_state)
+{
+    uint32_t crc = chunk_crc(c, block);
+    uint64_t at = DATA_AT + (uint64_t)block * BLOCK_SIZE;
+    size_t size = 0;
+    int status = crc == 0 ? 0 : store_read_place(s, c->fd, into, BLOCK_SIZE, at, &size);
+    if (status != 0 && status != -ERR_CORRUPT)
+        return status;
+    memset(into + size, 0, BLOCK_SIZE - size);
+    if (status == 0 && (crc == 0 || chunk_block_crc(&c->id, block, into) == crc))
+        *ret_state = STORE_BLOCK_GOOD;
+    else if (status == 0 && (c->header.flags & HEADER_SUSPECT) &&
+             !header_is_lost(&c->header, block))
+        *ret_state = STORE_BLOCK_TORN;
+    else
+        *ret_state = STORE_BLOCK_BAD;
+    return 0;
+}
+
+int store_export(struct store *s, const struct chunk_id *id, struct store_blocks *blocks,
+                 struct store_copy *ret_copy)
+{
+    struct chunk *c;
+    CHECK_OBJ(s, STORE_MAGIC);
+    int status = chunk_acquire(s, id, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    const struct chunk_header *h = &c->header;
+    uint32_t end = c->state == CHUNK_PRESENT ? blocks_of(h->length) : 0, count = 0;
+    for (; status == 0 && count < blocks->count && blocks->first + count < end; count++) {
+        blocks->crcs[count] = chunk_crc(c, blocks->first + count);
+        status = export_block(s, c, blocks->first + count,
+                              blocks->data + (size_t)count * BLOCK_SIZE, &blocks->states[count]);
+    }
+    blocks->count = count;
+    if (c->state == CHUNK_ABSENT)
+        status = -ERR_LOST_CHUNK;
+    if (status == 0)
+        *ret_copy = (struct store_copy){.version = h->version,
+                                        .length = h->length,
+                                        .reserved = h->reserved * BLOCK_SIZE,
+                                        .shard = h->shard,
+                                        .copies = h->copies,
+                                        .damaged = c->state != CHUNK_PRESENT,
+                                        .suspect = (h->flags & HEADER_SUSPECT) != 0,
+                                        .has_lost = header_has_losses(h)};
+    chunk_let_go(s, c, false);
+    return status;
+}
+
+/* ---- import ---- */
+
+int store_import_begin(struct store *s, const struct chunk_id *id, const struct store_copy *copy,
+                       struct store_import **ret_import)
+{
+    struct store_entry e = {.id = *id, .shard = copy->shard, .copies = copy->copies};
+    if (copy->length > CHUNK_SIZE || copy->copies == 0 || copy->copies > STORE_COPIES_MAX ||
+        copy->shard > STORE_SHARD_MAX)
+        return -ERR_INVALID;
+    struct store_import *im = calloc(1, sizeof *im);
+    CHECK(im != NULL);
+    struct chunk *c = &im->chunk;
+    im->store = s;
+    store_file_name(&e, im->name);
+    int status = store_open_draft(s, im->name, im->made, &c->fd);
+    if (status != 0) {
+        free(im);
+        return status;
+    }
+    c->id = *id;
+    c->header = (struct chunk_header){.id = *id,
+                                      .version = copy->version,
+                                      .shard = copy->shard,
+                                      .copies = copy->copies,
+                                      .flags = copy->suspect ? HEADER_SUSPECT : 0u,
+                                      .length = copy->length};
+    if (!copy->suspect && !copy->has_lost)
+        c->header.lost_version = copy->version;
+    header_seal(id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
+    *ret_import = im;
+    return 0;
+}
+
+/* H7: the copy that is replaced may have these very bytes. */
+static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, uint8_t *into)
+{
+    struct store_read read;
+    uint32_t own = 0;
+    int status = store_read(im->store, &im->chunk.id, block * BLOCK_SIZE, BLOCK_SIZE,
+                            STORE_READ_VERIFY, into, &own, &read, NULL);
+    return status == 0 && own == crc;
+}
+
+static int put_block(struct store_import *im, const struct store_blocks *b, uint32_t i)
+{
+    struct chunk *c = &im->chunk;
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint8_t own[BLOCK_SIZE];
+    uint32_t block = b->first + i;
+    const uint8_t *data = b->data + (size_t)i * BLOCK_SIZE;
+    if (b->states[i] == STORE_BLOCK_GOOD && chunk_block_crc(&c->id, block, data) != b->crcs[i])
+        return -ERR_CORRUPT;
+    int status = chunk_want_tail(im->store, c, (struct block_range){block, block});
+    if (status != 0)
+        return status;
+    chunk_set_crcs(c, block, 1, &b->crcs[i]);
+    if (b->states[i] != STORE_BLOCK_GOOD && take_own(im, block, b->crcs[i], own)) {
+        data = own;
+    } else if (b->states[i] != STORE_BLOCK_GOOD && b->states[i] != STORE_BLOCK_TORN) {
+        header_set_lost(&c->header, block, true);
+        return 0;
+    }
+    if (data != own && b->states[i] == STORE_BLOCK_TORN && memcmp(data, zeros, BLOCK_SIZE) == 0)
+        return 0; /* store_accept_block looks whether it was ever written */
+    int error = io_write(c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE);
+    return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
+}
+
+int store_import_put(struct store_import *im, const struct store_blocks *blocks)
+{
+    uint32_t end = blocks_of(im->chunk.header.length);
+    int status = blocks->first <= end && blocks->count <= end - blocks->first ? 0 : -ERR_INVALID;
+    for (uint32_t i = 0; status == 0 && i < blocks->count; i++)
+        if (blocks->crcs[i] != 0)
+            status = put_block(im, blocks, i);
+    return status;
+}
+
+void store_import_abort(struct store_import *take_import)
+{
+    if (!take_import)
+        return;
+    (void)unlinkat(take_import->store->trash, take_import->made, 0);
+    chunk_forget_file(&take_import->chunk);
+    free(take_import);
+}
+
+/* `c` is the chunk of that name, locked. */
+static int take_place(struct store *s, struct chunk *c, struct store_import *im)
+{
+    struct chunk *made = &im->chunk;
+    if (c->state == CHUNK_ABSENT) /* the intent names its folder */
+        c->header = (struct chunk_header){
+            .id = c->id, .shard = made->header.shard, .copies = made->header.copies};
+    c->intent_generation = 0;
+    int status = intent_cover(s, c, true);
+    if (status == 0)
+        status = chunk_write_header(s, made, (struct block_range){0, CHUNK_BLOCK_COUNT - 1});
+    if (status == 0)
+        status = store_take_name(s, made->fd, im->made, im->name,
+                                 header_has_losses(&made->header) ? TRASH_KEPT : "");
+    if (status != 0)
+        return status;
+    chunk_forget_file(c);
+    c->state = CHUNK_PRESENT;
+    c->fd = made->fd;
+    c->tail = made->tail;
+    c->header = made->header;
+    c->data_blocks = made->data_blocks;
+    memcpy(c->page, made->page, sizeof c->page);
+    made->fd = -1;
+    made->tail = NULL;
+    return 0;
+}
+
+int store_import_end(struct store_import *take_import)
+{
+    struct store *s = take_import->store;
+    const struct chunk_header *h = &take_import->chunk.header;
+    struct store_entry e;
+    struct chunk *c;
+    int status = store_intent_room(s);
+    /* What lies in another shard's folder is not this chunk (D14). */
+    if (status == 0 && store_stat(s, &h->id, &e) == 0 &&
+        (e.shard != h->shard || e.copies != h->copies))
+        status = store_delete(s, &h->id, true);
+    if (status == 0)
+        status = chunk_acquire(s, &h->id, CHUNK_WRITE, &c);
+    if (status == 0)
+        status = chunk_end_renamed(s, c, take_place(s, c, take_import));
+    store_import_abort(take_import);
+    return status;
+}

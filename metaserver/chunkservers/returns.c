@@ -1,0 +1,134 @@
+/* The end of return_wait, and what heartbeats tell of disks. */
+#include "metaserver/chunkservers/returns.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "metaserver/chunkservers/targets.h"
+#include "metaserver/cluster/summary.h"
+#include "metaserver/fs/job.h"
+
+enum {
+    LOOK_EVERY_MS = 500,
+    /* Each disk has news once a minute while it is written. One entry takes those of all. */
+    NEWS_EVERY_MS = 5000,
+};
+
+void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask)
+{
+    struct slice cursor = ask->lacking.raw;
+    struct rec_chunk_lacking row;
+    while (rec_chunk_lacking_next(&cursor, &row)) {
+        const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
+        struct target_heard *h = map_get(&m->heard, row.target);
+        char chunk[CHUNK_ID_TEXT_SIZE];
+        uint64_t index;
+        if (!t || !h || h->lacked || (t->faults & DISK_LACKED) ||
+            fs_chunk_written_at(meta_view(m), &row.id, &index) != 0 ||
+            index > (h->kept_index ? h->kept_index : t->flushed_index))
+            continue;
+        chunk_id_format(&row.id, chunk);
+        log_warn("target.lacked",
+                 "target=%u name=%s chunk=%s: its disk has lost chunks that it had flushed", t->id,
+                 t->name, chunk);
+        h->lacked = true;
+        m->returns.news_at_ms = m->returns.look_at_ms = 0;
+    }
+}
+
+static void on_proposed(struct metaserver *m, void *arg, int status)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    (void)arg;
+    for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
+        struct target_heard *h = map_get(&m->heard, table->targets[i].id);
+        if (h && (table->targets[i].faults & DISK_LACKED))
+            h->lacked = false; /* the table has it now */
+    }
+    CHECK(m->returns.under_way > 0);
+    m->returns.under_way--;
+}
+
+static void propose(struct metaserver *m, uint16_t code, struct bytes *take_body)
+{
+    m->returns.under_way++;
+    meta_propose_command(m, code, bytes_slice(take_body), on_proposed, NULL);
+    bytes_release(take_body);
+}
+
+static void log_news(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct rec_disk_news *news = calloc(table->target_count + 1, sizeof *news);
+    struct msg_target_disks disks = {.disks = {.items = news}};
+    struct bytes body = {0};
+    CHECK(news != NULL);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        struct target_heard *h = map_get(&m->heard, t->id);
+        if (!h || t->state != TARGET_UP || h->incarnation != t->incarnation)
+            continue;
+        if (h->lacked || h->flushed_index > t->flushed_index)
+            news[disks.disks.count++] = (struct rec_disk_news){.target = t->id,
+                                                               .incarnation = t->incarnation,
+                                                               .flushed_index = h->flushed_index,
+                                                               .lacked = h->lacked};
+    }
+    if (disks.disks.count > 0) {
+        m->returns.news_at_ms = loop_now_ms() + NEWS_EVERY_MS;
+        encode_target_disks(&body, &disks);
+        propose(m, MSG_target_disks, &body);
+    }
+    free(news);
+}
+
+/* A new leader does not know when a target came back, and lets it wait from the beginning. */
+static bool has_waited(const struct metaserver *m, const struct target_heard *h)
+{
+    uint64_t since_ms = h->up_since_ms ? h->up_since_ms : m->leader_ready_ms;
+    return loop_now_ms() - since_ms >= fs_config(m->fs, CONFIG_return_wait);
+}
+
+static void end_waits(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct rec_target_life *lives = calloc(table->target_count + 1, sizeof *lives);
+    struct msg_target_waited waited = {.targets = {.items = lives}};
+    struct slot_counts *counts = NULL; /* seldom needed, and a walk through the whole table */
+    struct bytes body = {0};
+    CHECK(lives != NULL);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        struct target_heard *h = map_get(&m->heard, t->id);
+        if (!h || h->has_waited || t->state != TARGET_UP || !has_waited(m, h))
+            continue;
+        counts = counts ? counts : cluster_count_slots(table, 0);
+        h->has_waited = counts[i].early == 0;
+        if (h->has_waited)
+            continue;
+        log_warn("target.waited",
+                 "target=%u name=%s shards=%u: return_wait is over, they go on with the copies "
+                 "that are there",
+                 t->id, t->name, counts[i].early);
+        lives[waited.targets.count++] =
+            (struct rec_target_life){.target = t->id, .incarnation = t->incarnation};
+    }
+    if (waited.targets.count > 0) {
+        encode_target_waited(&body, &waited);
+        propose(m, MSG_target_waited, &body);
+    }
+    free(counts);
+    free(lives);
+}
+
+void returns_tick(struct metaserver *m)
+{
+    uint64_t now_ms = loop_now_ms();
+    if (m->returns.under_way > 0 || now_ms < m->returns.look_at_ms)
+        return;
+    m->returns.look_at_ms = now_ms + LOOK_EVERY_MS;
+    end_waits(m);
+    if (now_ms >= m->returns.news_at_ms)
+        log_news(m);
+}
