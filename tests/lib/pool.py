@@ -152,6 +152,9 @@ class Pool:
             self.fail(job, 'what it needs has not run')
 
     def stop(self):
+        """Each job gets the time to take its cluster down, however often the signal comes."""
+        for number in signal.SIGINT, signal.SIGTERM:
+            signal.signal(number, signal.SIG_IGN)
         for pid in self.running:
             os.kill(pid, signal.SIGTERM)
         for pid in self.running:
