@@ -13,6 +13,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import struct
 import subprocess
 import sys
@@ -93,16 +94,16 @@ def stop_all(how):
         writer.join()
         run(cairn, 'dev', 'down')
         return
-    pids = [int(open(path).read()) for path in glob.glob(f'{cluster}/[cm][0-9]/pid')]
+    pids = [int(open(path).read()) for path in glob.glob(f'{cluster}/*/pid')]
     if how == 'power':  # stopped first: no daemon of a machine that loses power sees its disk fail
         for pid in pids:
-            os.kill(pid, 19)
+            os.kill(pid, signal.SIGSTOP)
         fd = os.open(disk, os.O_RDONLY)
         fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack('I', 2))
         os.close(fd)
     for pid in pids:
-        os.kill(pid, 9)
-    run(cairn, 'dev', 'kill', 'all', check=False)
+        os.kill(pid, signal.SIGKILL)
+    run(cairn, 'dev', 'kill', 'all', 'mount', check=False)  # waits until they are gone
     stop.set()
     writer.join()
     run('umount', '-l', mount, check=False)

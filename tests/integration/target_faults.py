@@ -172,21 +172,26 @@ def empty_disk(nodes, cell):
 
 
 def older_disk(nodes, cell):
-    """The disk as a backup has it; the server is back within its lease."""
+    """The disk as a backup has it; the server is back within its lease. When all went back, an operator must accept that."""
     hit = nodes.chunks[:cell.hits]
     cell.write(nodes)
     nodes.stop(*hit)
     for node in hit:
         shutil.copytree(nodes.data(node), f'{nodes.work}/backup/{node}')
+    then = nodes.status()['meta']['applied_index']
     nodes.start(*hit)
     nodes.in_sync()
     cell.write(nodes)
+    wait_for(90, lambda: all(t['flushed_index'] > then for t in json.loads(nodes.tool('target', 'ls', '-o', 'json').stdout) if t['id'] in hit))
     nodes.kill(*hit)
     for node in hit:
         shutil.rmtree(nodes.data(node))
         shutil.move(f'{nodes.work}/backup/{node}', nodes.data(node))
     nodes.start(*hit)
-    seen = cell.read(nodes)
+    seen = cell.read(nodes, cell.hits < 3)
+    if cell.hits == 3:
+        wait_for(30, lambda: nodes.tool('health').stdout.count('WENT_BACK') == 3)
+        nodes.tool('target', 'accept', *hit, '--data-loss', '--yes')
     healed = nodes.in_sync(30)
     others = nodes.chunks[cell.hits:]
     nodes.stop(*others)
@@ -491,7 +496,7 @@ FAULTS = {
     'a disk of another cluster': ('identity', other_cluster, {1: 'new, refused, then new', 2: 'new, refused, then new', 3: 'EIO, refused, then new'}),
     'an empty disk instead': ('empty', empty_disk, {1: 'new, healed, then new', 2: 'new, healed, then new', 3: 'EIO, healed, then EIO'}),
     'the same disk in a second server': ('twice', copied_disk, {1: 'new, healed, then new', 2: 'new, healed, then new', 3: 'new, healed, then new'}),
-    'an older backup of the disk': ('older', older_disk, {1: 'new, healed, then new', 2: 'new, healed, then new', 3: 'old, healed, then old'}),
+    'an older backup of the disk': ('older', older_disk, {1: 'new, healed, then new', 2: 'new, healed, then new', 3: 'EIO, healed, then old'}),
     'away for 12 versions': ('away', long_away, {1: 'healed, then new, nothing left', 2: 'healed, then new, nothing left'}),
     'only stale copies are up': ('away', stale_only, {1: 'EIO, told, healed, then new', 2: 'EIO, told, healed, then new'}),
     'an older backup of the metadata': ('backup', older_metadata, {
