@@ -165,6 +165,9 @@ static int scan(struct repair *r)
     int status = store_stat(r->cs->store, &r->id, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
         status = store_give_up(r->cs->store, &r->id, &r->is_new);
+        /* Without a version no block of another copy can be proved right, so nobody is asked. */
+        if (status == 0 && r->is_new && e.version.epoch == 0)
+            r->target_count = 0;
         if (status == 0)
             status = store_stat(r->cs->store, &r->id, &e);
     }
