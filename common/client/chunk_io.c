@@ -215,8 +215,10 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (answered)
         status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
     if (reply->is_remote && status == -ERR_NO_SESSION) {
-        session_want_reclaim(c); /* the leader says whether it has ended */
-        if (io->kind == CHUNK_IO_READ)
+        /* The leader says whether it has ended, and session_lost then fails the write. If it failed
+         * now, a program that begins anew would do so in the same dead session. */
+        session_want_reclaim(c);
+        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE)
             pause_io(io, -ERR_UNAVAILABLE);
         else
             end(io, -ERR_IO);

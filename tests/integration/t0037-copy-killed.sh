@@ -92,6 +92,8 @@ for n in 0 1 2 3 4; do
     while kill -0 $! && ! has_read $!; do :; done
     kill -STOP $!
 done
+"$cairn" meta transfer m1 > /dev/null; "$cairn" meta transfer m2 > /dev/null # a new leader keeps no session that it has not heard
+cat "$M/copy/link0" > /dev/null # and ends them after 5 s when a mount asks for a file
 check "the cluster forgets it" wait_for 90 sessions 1
 kill -CONT $copy; wait $copy
 check "it goes on to its end" test $? = 0
