@@ -308,10 +308,11 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    "other copies; find out why, then: cairn target accept %s",
                    name, name);
     else
-        add_single(r, HEALTH_WARN,
-                   "DISK_LACKED  %s has lost chunks that it had flushed, and gets them from the "
-                   "other copies; check the disk, then: cairn target accept %s",
-                   name, name);
+        add_single(
+            r, HEALTH_WARN,
+            "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; have it "
+            "filled anew (docs/operations.md), then: cairn target accept %s",
+            name, name);
 }
 
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
@@ -465,9 +466,14 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_last_copies(s, is_on_purpose, r);
     if (r->figures.lost_chunks)
         add(r, HEALTH_ERR,
-            "LOST  %llu chunks have bytes that no server has, reading them is an error; restore "
-            "their files from a backup, or delete them: chunk.lost in the servers' logs names them",
-            (unsigned long long)r->figures.lost_chunks);
+            "LOST  %llu chunks have bytes that no server %s: chunk.lost in the servers' logs names "
+            "them",
+            (unsigned long long)r->figures.lost_chunks,
+            s->shards_under + s->shards_unavailable > 0
+                ? "in sync has, reading them is an error; start all servers first, one may have "
+                  "them"
+                : "has, reading them is an error; restore their files from a backup, or delete "
+                  "them");
     judge_waiting(s, r);
     if (s->shards_unavailable > s->shards_waiting)
         add(r, HEALTH_ERR,

@@ -384,10 +384,13 @@ static void check_fullest(const struct drain *d, struct drain_plan *plan)
 
 static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsigned copies)
 {
-    bool leaves = false;
+    bool leaves = false, went_back = shard_proof(s).went_back;
     for (unsigned i = 0; s->epoch > 0 && i < copies; i++) {
-        const struct place *p = place_of(d, s->slot[i].target);
-        if (s->slot[i].state != SLOT_INSYNC && s->slot[i].state != SLOT_LEAVING)
+        const struct slot *slot = &s->slot[i];
+        const struct place *p = place_of(d, slot->target);
+        /* An authority that went back is in sync, but its witnesses have the good copies. */
+        if (went_back ? !(slot->marks & SLOT_WITNESS)
+                      : slot->state != SLOT_INSYNC && slot->state != SLOT_LEAVING)
             continue;
         if (!p->leaves || p->target->state == TARGET_UP)
             return false;

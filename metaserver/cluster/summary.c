@@ -36,7 +36,7 @@ static void count_shard(const struct shard_table *table, unsigned copies, const 
     }
     summary->full += good == copies;
     summary->under += good > 0 && good < copies;
-    summary->last_copy += good == 1 && copies > 1;
+    summary->last_copy += good == 1 && copies > 1 && !shard_proof(s).went_back;
     summary->unavailable += good == 0;
 }
 
@@ -54,7 +54,8 @@ static void count_slots(const struct shard_table *table, unsigned copies, const 
                         bool is_used, struct slot_counts *counts)
 {
     bool waits = is_used && shard_proof(s).waits;
-    bool is_last = is_used && !waits && copies > 1 && good_copies(table, copies, s) == 1;
+    bool is_last = is_used && !waits && !shard_proof(s).went_back && copies > 1 &&
+                   good_copies(table, copies, s) == 1;
     for (unsigned i = 0; i < copies; i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *t = shard_table_target(table, slot->target);
