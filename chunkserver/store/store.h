@@ -120,7 +120,8 @@ int store_set_number(struct store *s, uint32_t number);
 
 /* How far the label has come, for finding a disk that went back (docs/authority.md). The caller
  * tells the newest log index that it has heard of. The next checkpoint flushes all that was written
- * before, and then puts that index into the label. Both NON-BLOCKING. */
+ * before, and then puts that index into the label; 0 leaves the label as it is. Both NON-BLOCKING.
+ */
 void store_hear_index(struct store *s, uint64_t index);
 uint64_t store_flushed_index(struct store *s);
 

@@ -107,6 +107,9 @@ static void registered(struct chunkserver *cs, const struct msg_target_register_
         return;
     }
     h->registered = true;
+    h->first_version = 0;
+    h->is_disk_right = false;
+    store_hear_index(cs->store, 0);
     log_info("register.done", "target=%u incarnation=%llu term=%llu", m->target,
              (unsigned long long)cs->info.incarnation, (unsigned long long)m->term);
     if (cs->target == 0) {
@@ -197,13 +200,26 @@ void heartbeat_table_taken(struct chunkserver *cs)
         lease_tell(cs);
 }
 
+/* H9: while shards wait because this disk went back, its label keeps its old number. Else it would
+ * overtake the right disk, and pass for it next time. Only a registration sets that mark. */
+static void label_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+{
+    struct heartbeat *h = &cs->heartbeat;
+    if (h->first_version == 0)
+        h->first_version = m->table_version;
+    if (!h->is_disk_right && cs->table.version >= h->first_version)
+        h->is_disk_right = !shard_table_has_went_back(&cs->table, cs->target);
+    if (h->is_disk_right)
+        store_hear_index(cs->store, m->index);
+}
+
 static void answered(struct chunkserver *cs, const struct beat *b, const struct msg_heartbeat_r *m)
 {
     struct heartbeat *h = &cs->heartbeat;
     if (!term_take(cs, m->term, m->index))
         return;
     if (m->lease_ms != 0 && m->index >= h->index_told) /* answers may overtake each other */
-        store_hear_index(cs->store, m->index);
+        label_hear(cs, m);
     h->term_told = m->index_term;
     h->index_told = m->index;
     guests_take(&cs->guests, m); /* before the lease: see guests.h */

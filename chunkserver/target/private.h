@@ -131,6 +131,8 @@ struct heartbeat {
     uint64_t term;  /* highest that is durable in the store */
     uint64_t term_wanted, index_wanted;
     uint64_t term_told, index_told; /* the newest entry that an answer named */
+    uint64_t first_version;         /* of the table, at the first lease since it registered */
+    bool is_disk_right;             /* a table that new has no went-back mark of this target */
     uint64_t beat_ms;               /* when the last one was sent */
     bool seeing;
     struct work see_work, number_work;

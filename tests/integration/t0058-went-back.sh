@@ -28,7 +28,7 @@ back_up_and_write() {
     "$@"
     wait_for 90 is_beyond "$before"
 }
-go_back() { cluster_down; rm -r "$D/c1/data"; mv "$work/backup" "$D/c1/data"; }
+go_back() { cluster_down; rm -rf "$work/right"; mv "$D/c1/data" "$work/right"; mv "$work/backup" "$D/c1/data"; }
 # c2 first, so that c1 is the last one in sync.
 stop_c2() { "$cairn" dev kill c2 > /dev/null && wait_for 30 health_says SERVER_DOWN; }
 
@@ -46,6 +46,13 @@ check "health says why nothing is served" health_says 'WENT_BACK  c1 .* 16 shard
 check "and for whom the shards wait" health_says 'WAITING .* start c2'
 check "no byte is read" test -z "$(timeout 3 "$cairn" cat cairn:/f1 2> /dev/null)"
 refuse "the warning cannot simply be cleared" 7 'data-loss' "$cairn" target accept c1
+cluster_down; mv "$D/c1/data" "$work/wrong"; mv "$work/right" "$D/c1/data"
+check "the right disk is put back" start_alone
+check "and serves" has two 60
+"$cairn" dev kill all > /dev/null; rm -r "$D/c1/data"; mv "$work/wrong" "$D/c1/data"
+check "the wrong one comes a second time" start_alone
+check "and is found out again" health_says 'WENT_BACK  c1 .* 16 shards serve nothing'
+refuse "the other server is known to have the last good copies" 7 'of 16 the last good one' "$cairn" server forget c2 --data-loss
 up
 check "with the other server every file is as it was written" has two 60
 check "health still names the disk" health_says 'WENT_BACK  c1 came back'
@@ -60,6 +67,13 @@ up
 check "the late server gives all files back" has two 60
 check "health names the disk" wait_for 20 health_says 'DISK_LACKED  c1'
 "$cairn" target accept c1 > /dev/null
+
+chunks_of() { find "$D/$1"/data/2-* -type f -printf '%f\n' | sort; }
+is_filled() { [ "$(chunks_of c1)" = "$(chunks_of c2)" ]; }
+wait_for 60 all_copies
+"$cairn" dev kill c1 > /dev/null; rm -r "$D"/c1/data/2-*/* "$D/c1/data/index"; "$cairn" dev start c1 > /dev/null
+check "a disk without its index is filled anew, though nothing is read" wait_for 60 is_filled
+wait_for 60 all_copies
 
 write_and_lose() { write_all tri 60 && lost=$(printf '%x' "$(stat -c %i "$M/f1")"); }
 check "the log follows the label once more" back_up_and_write write_and_lose
