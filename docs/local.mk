@@ -7,7 +7,7 @@ dist_man8_MANS = \
     %D%/man/mount.cairn.8 %D%/man/umount.fuse.cairn.8
 dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md \
-    %D%/client.md %D%/data-path.md %D%/decisions.md %D%/deploy.md %D%/disk-formats.md %D%/hazards.md %D%/leases.md \
+    %D%/authority.md %D%/client.md %D%/data-path.md %D%/decisions.md %D%/deploy.md %D%/disk-formats.md %D%/hazards.md %D%/leases.md \
     %D%/operations.md %D%/performance.md %D%/placement.md %D%/protocol.md %D%/raft.md %D%/replicas.md %D%/security.md %D%/testing.md
 
 protocol:
