@@ -92,7 +92,7 @@ static void count_traffic(const struct world *w, struct traffic *t)
         for (unsigned k = 0; k < w->leader.copies[i]; k++)
             t->holds[s->slot[k].target - 1]++;
         for (unsigned k = chain.insync_count; k < chain.member_count; k++) {
-            if (leader_thinks_full(w, chain.member[k] - 1))
+            if (leader_thinks_full(w, chain.member[k] - 1) || shard_proof(s).waits)
                 continue; /* nothing goes there */
             t->receives[chain.member[k] - 1]++;
             t->sends[chain.member[chain.insync_count - 1] - 1]++;
