@@ -338,6 +338,9 @@ static void on_length(void *arg, int status, const struct store_action *result)
     CHECK(decode_chunk_write(p->rpc->body, p->rpc->version, &m) == 0);
     if (status == 0 && hides_loss(&m, result->read.length))
         status = -ERR_LOST_CHUNK;
+    else if (status == -ERR_LOST_CHUNK && result && result->fault.header)
+        status =
+            -ERR_CORRUPT; /* only this copy is gone: the read has told the core, so try again */
     if (status != 0) {
         pending_reply(p, status, (struct chunk_version){0}, NULL);
         return;

@@ -66,6 +66,38 @@ static void write_hides_no_loss(void)
     CU_ASSERT_EQUAL(write_knowing(&id, 9 * BLOCK_SIZE, 2 * BLOCK_SIZE), 0);
 }
 
+static const struct chunk_id appended = {10, 0, 1};
+
+static bool append_is_done(void)
+{
+    int status = write_knowing(&appended, BLOCK_SIZE, BLOCK_SIZE);
+    CU_ASSERT_NOT_EQUAL(status, -ERR_LOST_CHUNK); /* a client gives up at that */
+    return status == 0;
+}
+
+/* The head's disk has lost the file and kept its index. The other copy is good. */
+static void append_outlives_a_lost_file(void)
+{
+    char path[200], name[CHUNK_ID_TEXT_SIZE];
+    cluster_start(2, 2);
+    unsigned head = member_at(0, 0);
+    CU_ASSERT_EQUAL(client_write(head, &appended, 0, 0, data, BLOCK_SIZE, CHUNK_WRITE_CREATE), 0);
+    server_stop(head);
+    chunk_id_format(&appended, name);
+    (void)snprintf(path, sizeof path, "%s/c%u/2-0000/%s", f.folder, head + 1, name);
+    CU_ASSERT_EQUAL_FATAL(unlink(path), 0);
+    server_start(head);
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
+    server_stop(1 - head); /* a server that returns is the tail */
+    server_start(1 - head);
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
+    CU_ASSERT_EQUAL(member_at(0, 0), head);
+    bool is_done = false;
+    for (unsigned tries = 0; tries < 200 && !(is_done = append_is_done()); tries++)
+        run_ms(100);
+    CU_ASSERT_TRUE(is_done);
+}
+
 /* A write at the head is on all members when it is answered, with the CRCs the client made; sizes
  * that are not whole blocks too. Reads behind the end are short; absent chunks are no zeros (D8).
  */
@@ -405,6 +437,7 @@ static void garbage_is_refused(void)
 #define TESTS(T)                   \
     T(write_reaches_all)           \
     T(write_hides_no_loss)         \
+    T(append_outlives_a_lost_file) \
     T(damaged_write_is_refused)    \
     T(damaged_copy_is_refused)     \
     T(killed_server_is_resynced)   \
