@@ -232,6 +232,7 @@ def one_round(number, how, kind, may_keep_index):
     print(f'# round {number}: {how}, {kind}{", during a drain" if drained else ""}', flush=True)
     back_up(number)
     must, may, keeps_index = spoil(kind, number - 2, may_keep_index)
+    run('sync', '-f', disk)  # or the next power cut takes the files that were put back: a second fault
     start_all()
     wait_for('all copies are in sync', is_whole)
     wait_for(f'health names {sorted(must)}', lambda: must - {drained} <= named(), 30)
