@@ -210,7 +210,7 @@ static void loaded_damaged(struct chain *c, struct chunk_state *k)
     }
     if (s->insync_count > 1)
         member_report(c, s, (unsigned)s->self, REPORT_OUT_OF_SYNC);
-    load_failed(c, k, -ERR_CORRUPT);
+    load_failed(c, k, s->insync_count > 1 ? -ERR_CORRUPT : -ERR_UNAVAILABLE);
 }
 
 void chunk_load_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)

@@ -72,7 +72,7 @@ void read_start(struct chain *c, struct shard *s, struct op *take_op)
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
     struct chunk_state *k = chunk_find(c, &take_op->id);
-    bool loads = c->options.has_suspects || proof_asks(s);
+    bool loads = c->options.has_suspects || proof_asks(s) || (k && k->load == CHUNK_RESOLVING);
     if (!error && loads) {
         k = chunk_get(c, s, &take_op->id);
         if (!k || k->arrival_count >= c->options.chunk_pending_max)
@@ -109,13 +109,17 @@ static bool is_acknowledged(const struct chunk_state *k, struct chunk_version ve
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct chunk_state *k = a->chunk ? a->chunk : chunk_find(c, &a->chunk_id);
-    if (done->status && done->damaged && shard_is_insync(a->shard)) {
+    int status = done->status;
+    if (status && done->damaged && shard_is_insync(a->shard)) {
         k = k ? k : chunk_get(c, a->shard, &a->chunk_id);
         if (k && k->shard == a->shard)
             chunk_look(c, k);
+        /* The client has nobody else to ask, but a member that is being filled may mend it. */
+        if (a->shard->insync_count == 1 && a->shard->member_count > 1)
+            status = -ERR_UNAVAILABLE;
     }
-    if (done->status || is_acknowledged(k, done->version)) {
-        reply(c, a->shard, a->request, a->id, done->status);
+    if (status || is_acknowledged(k, done->version)) {
+        reply(c, a->shard, a->request, a->id, status);
         return;
     }
     struct read *r = calloc(1, sizeof *r);

@@ -186,6 +186,27 @@ static void damaged_chunk_is_given_up(void)
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_CRCS), 1);
 }
 
+/* The only one in sync finds its file gone. The member that is filled may have the chunk, so the
+ * reader is told to come again, and then waits for the repair. */
+static void reader_waits_for_a_repair(void)
+{
+    struct chain_work own, peer;
+    begin(&own, &peer);
+    client_read(11, 1);
+    struct chain_event e = {.kind = CHAIN_EVENT_DONE,
+                            .u.done = {.id = work_at(CHAIN_WORK_STORE_READ, 0).id,
+                                       .status = -ERR_LOST_CHUNK,
+                                       .damaged = true}};
+    step(&e);
+    CU_ASSERT_EQUAL(reply_of(11), -ERR_UNAVAILABLE);
+    loaded_damaged(work_at(CHAIN_WORK_STORE_LOAD, 0).id, 4);
+    struct chain_work resolve = work_at(CHAIN_WORK_STORE_RESOLVE, 0);
+    client_read(12, 1);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_READ), 0);
+    done(resolve.id, 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_READ), 1);
+}
+
 /* With another one in sync it is this copy that is wrong: nothing is given up. */
 static void damaged_copy_is_made_anew(void)
 {
@@ -466,6 +487,7 @@ static void older_jobs_are_over(void)
     T(bad_blocks_equal_nothing)              \
     T(blocks_that_nobody_has_go_as_lost)     \
     T(damaged_chunk_is_given_up)             \
+    T(reader_waits_for_a_repair)             \
     T(damaged_copy_is_made_anew)             \
     T(extra_chunk_is_deleted)                \
     T(write_waits_for_the_lock_only)         \
