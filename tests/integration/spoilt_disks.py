@@ -30,6 +30,7 @@ SPOILS = ['older disk', 'removed', 'older shards', 'emptied', 'index']
 EXT4_IOC_SHUTDOWN = 0x8004587d
 files = {}  # name -> what was fsynced
 settled = {}  # name -> inode, of those that no crash can explain away: unchanged through a whole round
+spoilt_leftovers = set()  # servers: a copy that a move has left behind is found spoilt only when the shard comes back
 
 
 def run(*words, check=True):
@@ -156,6 +157,8 @@ def spoil(kind, generation, may_keep_index):
         server = rng.choice([server for server in of_shard if server in suspects] or [None])
         if server:
             lost[server] += spoil_shard(kind, server, shard, generation)
+            if len(of_shard) > replicas:
+                spoilt_leftovers.add(server)
     keeps_index = may_keep_index and kind != 'index' and rng.random() < 0.3
     for server in servers if not keeps_index else []:
         shutil.rmtree(f'{data_of(server)}/index', ignore_errors=True)
@@ -272,7 +275,7 @@ def main():
         kind = 'index' if is_unaware else SPOILS[(seed + number) % len(SPOILS)] if number < len(SPOILS) else rng.choice(SPOILS)
         may, is_unaware = one_round(number, rng.choice(STOPS) if number >= 3 else STOPS[(seed + number) % 3], kind, number + 1 < rounds)
         settled.update({name: inode for name, inode in inodes.items() if files.get(name) is before[name]})
-        guilty |= may
+        guilty |= may | spoilt_leftovers
         if named() - guilty:
             raise RuntimeError(f'health names {sorted(named() - guilty)}, which nothing has happened to')
         for server in named():
