@@ -40,7 +40,7 @@ BEGIN {
     print "| shardref | u8 copies, u32 shard, u64 epoch |"
     print "| figures | u64 bytes_total, bytes_used, bytes_reserve, inodes_total, inodes_free, chunks, chunk_bytes, lost_chunks, stray_chunks, stray_bytes, read_bytes, write_bytes, resync_bytes, resync_chunks, crc_errors, blocks_repaired |"
     print "| session | u64 |"
-    print "| caller | u64 session, u64 sequence, u64 lowest_unanswered, u32 uid, u32 gid, blob groups (u32 each) |"
+    print "| caller | u64 session, u64 sequence, u64 lowest_unanswered, u32 uid, u32 gid, blob groups (u32 each), u8 flags |"
     print "| attr | u64 inode, u32 mode, nlink, uid, gid, rdev, u64 size, i64 atime_ns, mtime_ns, ctime_ns, u64 version, data_version, u32 chunk_generation, u8 copies |"
     print "| list of RECORD | u32 count, then the records |"
     print ""

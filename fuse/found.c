@@ -49,3 +49,14 @@ bool found_twice(struct found *f, pid_t thread, uint32_t name, const struct wire
     f->list[at].inode = attr->inode;
     return is_other_name && (S_ISDIR(attr->mode) || attr->nlink == 1) && is_renaming(thread);
 }
+
+void found_owner(struct found *f, uint32_t name, const struct wire_attr *attr)
+{
+    f->owners[name % FOUND_NAMES].name = attr ? name : ~name;
+    f->owners[name % FOUND_NAMES].uid = attr ? attr->uid : 0;
+}
+
+bool found_foreign(const struct found *f, uint32_t name, uint32_t uid)
+{
+    return f->owners[name % FOUND_NAMES].name == name && f->owners[name % FOUND_NAMES].uid != uid;
+}

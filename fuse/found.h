@@ -1,4 +1,4 @@
-/* What threads have looked up last.
+/* What the kernel has looked up last.
  *
  * A rename looks up both names. When another host makes the same rename between the two, the kernel
  * finds one file by both, takes them for two links of it, and does nothing, with success: two hosts
@@ -13,7 +13,7 @@
 
 #include "common/wire/types.h"
 
-enum { FOUND_SIZE = 64 };
+enum { FOUND_SIZE = 64, FOUND_NAMES = 1024 };
 
 struct found {
     struct {
@@ -21,6 +21,9 @@ struct found {
         uint32_t name;
         uint64_t inode;
     } list[FOUND_SIZE]; /* by thread */
+    struct {
+        uint32_t name, uid;
+    } owners[FOUND_NAMES]; /* by name */
 };
 
 /* A number for a name in a folder. */
@@ -29,5 +32,11 @@ uint32_t found_name(uint64_t parent, const char *name);
 /* The thread is about to hear that this name leads there. True: it is in a rename, and has just
  * found the same file by another name, though it has only one. */
 bool found_twice(struct found *f, pid_t thread, uint32_t name, const struct wire_attr *attr);
+
+/* The kernel is about to hear whose file this name means; NULL = nobody's. */
+void found_owner(struct found *f, uint32_t name, const struct wire_attr *attr);
+/* The last that it heard is that the name means a file of another user. False when that is not
+ * remembered. */
+bool found_foreign(const struct found *f, uint32_t name, uint32_t uid);
 
 #endif

@@ -6,7 +6,6 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/convert.c %D%/convert.h \
     %D%/directory.c %D%/directory.h \
     %D%/found.c %D%/found.h \
-    %D%/groups.c %D%/groups.h \
     %D%/mount.c %D%/mount.h \
     %D%/notify.c %D%/notify.h \
     %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_xattr.c \

@@ -47,6 +47,7 @@ static void on_init(void *arg, struct fuse_conn_info *conn)
 const struct fuse_lowlevel_ops mount_ops = {
     .init = on_init,
     .lookup = ops_lookup,
+    .forget = ops_forget,
     .getattr = ops_getattr,
     .setattr = ops_setattr,
     .readlink = ops_readlink,
@@ -89,7 +90,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
     if (!m->init_done)
-        m->init_done = raw_patch_init(m->request, m->request_size, iov, count);
+        m->init_done = raw_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
     return writev(fd, iov, count);
 }
 
@@ -131,7 +132,7 @@ static bool handle_one(struct mount *m)
             mount_stop(m); /* ENODEV: unmounted */
         return false;
     }
-    raw_translate(at, (size_t)size);
+    size = (ssize_t)raw_translate(at, (size_t)size, m->hears_kill_sgid);
     struct fuse_buf buffer = {.mem = at, .size = (size_t)size};
     m->request = at;
     m->request_size = (size_t)size;
@@ -275,6 +276,9 @@ int mount_create(struct client *client, const struct mount_options *options,
         free(m);
         return status;
     }
+    m->groups = malloc(GROUPS_MAX * sizeof *m->groups);
+    CHECK(m->groups);
+    map_init(&m->acls, 0);
     m->mount_point = options->mount_point;
     (void)device_at(m->mount_point, m->device);
     int fd = fuse_session_fd(m->session);
@@ -319,6 +323,7 @@ void mount_destroy(struct mount *m)
     LIST_EACH(node, &m->files)
     free(CONTAINER_OF(node, struct open_file, node)); /* the client has ended its handles */
     buf_unref(m->block);
-    group_cache_release(&m->groups);
+    free(m->groups);
+    map_release(&m->acls);
     free(m);
 }

@@ -13,9 +13,9 @@
 
 #include "common/base/buf.h"
 #include "common/base/list.h"
+#include "common/base/map.h"
 #include "common/client/client.h"
 #include "fuse/found.h"
-#include "fuse/groups.h"
 #include "fuse/refusals.h"
 
 enum {
@@ -43,7 +43,9 @@ struct mount {
     bool init_done, ready, ended;
     bool notes_reads;         /* files get an atime */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
-    struct group_cache groups;
+    uint32_t *groups;         /* room for GROUPS_MAX: of the caller that was looked at last */
+    bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
+    struct map acls;          /* inodes of which the kernel has cached an ACL */
     struct refusals refusals;
     struct found found;
     struct list directories; /* struct directory: those that are open */

@@ -120,7 +120,7 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
         return;
     }
     d->name_changes = name_changes;
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_anybody(req);
     client_readdir(m->client, &who, d->inode, cookie_of(r->offset), DIRECTORY_BATCH_BYTES,
                    on_entries, r);
 }

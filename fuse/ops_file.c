@@ -97,8 +97,9 @@ static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
 
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
-    struct client_caller who = request_caller(req);
     uint32_t flags = convert_open_flags(fi->flags);
+    struct client_caller who =
+        flags & OPEN_TRUNCATE ? request_caller_with_groups(req) : request_caller(req);
     struct request *r = request_new(req);
     r->inode = inode;
     r->is_direct = wants_direct(fi);
@@ -118,6 +119,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     }
     struct open_file *file = file_make(r, opened);
     struct fuse_file_info info = file_info(file);
+    found_owner(&r->m->found, r->name, &opened->attr);
     unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
     struct fuse_entry_param entry = convert_entry(&opened->attr, valid_ms);
     fuse_req_t req = request_end(r);
@@ -132,6 +134,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     uint32_t flags = convert_open_flags(fi->flags);
     struct request *r = request_new(req);
     r->parent = parent;
+    r->name = found_name(parent, name);
     r->is_direct = wants_direct(fi);
     if (strcmp(name, RAW_NO_NAME) == 0) {
         flags |= OPEN_NAMELESS;
@@ -283,7 +286,6 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         return;
     }
     bool kills_setid = raw_write_kills_setid(m->request, m->request_size);
-    struct client_caller who = request_caller(req);
     struct request *r = request_new(req);
     r->file = open_file_of(fi);
     r->offset = (uint64_t)offset;
@@ -298,6 +300,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     if (kills_setid) /* somebody may have set them since the open */
         client_newest_attr(m->client, &attr);
     if (kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
+        struct client_caller who = request_caller_with_groups(req);
         struct client_setattr set = {.valid = SETATTR_KILL_SUID};
         client_setattr(m->client, &who, inode, r->file->handle, &set, on_setid_cleared, r);
     } else {
@@ -370,7 +373,7 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
         fuse_reply_err(req, EINVAL);
         return;
     }
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_anybody(req);
     client_fallocate(open_file_of(fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
                      request_on_done, request_new(req));
 }

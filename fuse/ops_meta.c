@@ -19,11 +19,16 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
     unsigned valid_ms = 0;
     if (status == 0 || status == -ERR_NO_ENTRY)
         valid_ms = client_valid_ms(r->m->client, r->parent, attr ? attr->inode : 0);
+    found_owner(&r->m->found, r->name, attr);
     fuse_req_t req = request_end(r);
     if (!req)
         return;
     if (status == 0) {
         struct fuse_entry_param entry = convert_entry(attr, valid_ms);
+        /* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds
+         * the inode by a new name. */
+        if ((attr->extras & ATTR_HAS_ACL) || map_get(&request_mount(req)->acls, attr->inode))
+            entry.attr_timeout = 0;
         fuse_reply_entry(req, &entry);
     } else if (valid_ms != 0) {
         fuse_reply_entry(req, &(struct fuse_entry_param){.entry_timeout = valid_ms / 1000.0});
@@ -49,10 +54,11 @@ static void on_made(void *arg, int status, const struct wire_attr *attr)
         request_end_status(arg, status);
 }
 
-static struct request *request_in(fuse_req_t req, uint64_t parent)
+static struct request *request_in(fuse_req_t req, uint64_t parent, const char *name)
 {
     struct request *r = request_new(req);
     r->parent = parent;
+    r->name = found_name(parent, name);
     return r;
 }
 
@@ -73,10 +79,16 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = request_caller(req);
-    struct request *r = request_in(req, parent);
-    r->name = found_name(parent, name);
+    struct request *r = request_in(req, parent, name);
     (void)refusals_take(&r->m->refusals, fuse_req_ctx(req)->pid, 0);
     client_lookup(r->m->client, &who, parent, slice_str(name), on_found, r);
+}
+
+void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
+{
+    (void)count; /* the kernel gives back all its look-ups at once, when it drops the inode */
+    (void)map_remove(&request_mount(req)->acls, inode);
+    fuse_reply_none(req);
 }
 
 /* Who has opened a folder looks at it before reading it, also when another host has removed it
@@ -134,7 +146,7 @@ static void on_attr_before_size(void *arg, int status, const struct wire_attr *a
  * size may map that much. */
 void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_anybody(req);
     struct request *r = request_new(req);
     (void)fi;
     r->inode = inode;
@@ -171,12 +183,14 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
                  struct fuse_file_info *fi)
 {
     struct mount *m = request_mount(req);
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_caller_with_groups(req);
     struct client_setattr set = convert_setattr(st, to_set);
     struct client_handle *handle = fi ? open_file_of(fi)->handle : NULL;
     /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
      * for capabilities, which it removes by themselves.) */
     bool is_announced = set.valid == 0 && who.uid != 0;
+    if (is_announced) /* it has checked nothing: chown(-1, -1) by anybody looks the same */
+        who.flags = 0;
     if (is_announced || raw_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
     if (is_announced || refusals_take(&m->refusals, fuse_req_ctx(req)->pid, inode))
@@ -200,7 +214,7 @@ static void on_link_target(void *arg, int status, struct slice target)
 
 void ops_readlink(fuse_req_t req, fuse_ino_t inode)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_anybody(req);
     client_readlink(request_mount(req)->client, &who, inode, on_link_target, request_new(req));
 }
 
@@ -208,19 +222,28 @@ void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 {
     struct client_caller who = request_caller(req);
     client_mknod(request_mount(req)->client, &who, parent, slice_str(name), mode, (uint32_t)rdev,
-                 on_made, request_in(req, parent));
+                 on_made, request_in(req, parent, name));
 }
 
 void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     struct client_caller who = request_caller(req);
     client_mkdir(request_mount(req)->client, &who, parent, slice_str(name), mode, on_made,
-                 request_in(req, parent));
+                 request_in(req, parent, name));
+}
+
+/* L31: `flag` if the kernel has allowed the caller to take this name from another user's file. */
+static uint8_t saw_foreign(fuse_req_t req, const struct client_caller *who, uint64_t parent,
+                           const char *name, uint8_t flag)
+{
+    bool is_foreign = found_foreign(&request_mount(req)->found, found_name(parent, name), who->uid);
+    return (who->flags & CALLER_CHECKED) && is_foreign ? flag : 0;
 }
 
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = request_caller(req);
+    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
     client_unlink(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
                   request_new(req));
 }
@@ -228,6 +251,7 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = request_caller(req);
+    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
     client_rmdir(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
                  request_new(req));
 }
@@ -236,7 +260,7 @@ void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const ch
 {
     struct client_caller who = request_caller(req);
     client_symlink(request_mount(req)->client, &who, parent, slice_str(name), slice_str(target),
-                   on_made, request_in(req, parent));
+                   on_made, request_in(req, parent, name));
 }
 
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -248,6 +272,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         return;
     }
     struct client_caller who = request_caller(req);
+    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN) |
+                 saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
     client_rename(request_mount(req)->client, &who, parent, slice_str(name), new_parent,
                   slice_str(new_name), flags, request_on_attr_done, request_new(req));
 }
@@ -256,7 +282,7 @@ void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const cha
 {
     struct client_caller who = request_caller(req);
     client_link(request_mount(req)->client, &who, inode, new_parent, slice_str(new_name), on_made,
-                request_in(req, new_parent));
+                request_in(req, new_parent, new_name));
 }
 
 static void on_statfs(void *arg, int status, const struct client_statfs *s)

@@ -8,6 +8,7 @@
 #include <sys/xattr.h>
 
 #include "common/base/bytes.h"
+#include "fuse/raw.h"
 
 #include "common/base/banned.h"
 
@@ -37,11 +38,21 @@ static void on_replicas(void *arg, int status, const struct wire_attr *attr)
     reply_value(req, &digit, 1, size);
 }
 
+/* The kernel refuses the values of these to those who may not have them, but passes all names. */
+static bool is_hidden(fuse_req_t req, struct slice name)
+{
+    static const char trusted[] = "trusted.";
+    return fuse_req_ctx(req)->uid != 0 && name.size >= strlen(trusted) &&
+           memcmp(name.data, trusted, strlen(trusted)) == 0;
+}
+
 static void reply_names(fuse_req_t req, const struct client_xattr *list, unsigned count,
                         size_t size)
 {
     struct bytes names = {0};
     for (unsigned i = 0; i < count; i++) {
+        if (is_hidden(req, list[i].name))
+            continue;
         bytes_append(&names, list[i].name.data, list[i].name.size);
         bytes_append(&names, "", 1);
     }
@@ -81,6 +92,8 @@ static void on_values(void *arg, int status, const struct client_xattr *list, un
             value = list[i].value;
             status = 0;
         }
+    if (status == 0 && slice_equal(name, slice_str(XATTR_ACL)))
+        (void)map_put(&r->m->acls, r->inode, r->m);
     buf_unref(r->block);
     fuse_req_t req = request_end(r);
     if (req && status == 0)
@@ -118,7 +131,7 @@ static void on_extras(void *arg, int status, const struct wire_attr *attr)
 
 static void get_stored(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_anybody(req);
     struct request *r = request_new(req);
     r->inode = inode;
     r->size = size;
@@ -160,13 +173,17 @@ static void set_replicas(fuse_req_t req, fuse_ino_t inode, uint8_t copies)
 static uint32_t convert_flags(int flags)
 {
     return (flags & XATTR_CREATE ? XATTR_CREATE_ONLY : 0) |
-           (flags & XATTR_REPLACE ? XATTR_REPLACE_ONLY : 0);
+           (flags & XATTR_REPLACE ? XATTR_REPLACE_ONLY : 0) |
+           (flags & RAW_KILL_SGID ? XATTR_KILL_SGID : 0);
 }
 
 void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char *value,
                   size_t size, int flags)
 {
-    struct client_caller who = request_caller(req);
+    bool is_checked = request_mount(req)->hears_kill_sgid || strcmp(name, XATTR_ACL) != 0;
+    struct client_caller who = is_checked ? request_caller(req) : request_caller_with_groups(req);
+    if (!is_checked)
+        who.flags = 0;
     if (strcmp(name, replicas_name) != 0)
         client_set_xattr(request_mount(req)->client, &who, inode, slice_str(name),
                          slice_of(value, size), convert_flags(flags), request_on_done,

@@ -24,7 +24,8 @@ static const void *arguments(const uint8_t *request, size_t size, uint32_t opcod
     return request + sizeof header;
 }
 
-bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count)
+bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
+                    bool *ret_long_setxattr)
 {
     struct fuse_init_in offered;
     const void *in = arguments(request, size, FUSE_INIT, sizeof offered);
@@ -36,21 +37,36 @@ bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *rep
         return true;
     memcpy(&offered, in, sizeof offered);
     struct fuse_init_out *out = reply[1].iov_base;
-    out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT);
+    out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT |
+                                   FUSE_SETXATTR_EXT);
+    *ret_long_setxattr = (out->flags & FUSE_SETXATTR_EXT) != 0;
     out->flags2 |= offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS);
     return true;
 }
 
-void raw_translate(uint8_t *request, size_t size)
+static size_t shorten_setxattr(uint8_t *in, size_t size)
+{
+    struct fuse_setxattr_in set;
+    memcpy(&set, in, sizeof set);
+    set.flags |= set.setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID ? RAW_KILL_SGID : 0;
+    memcpy(in, &set, FUSE_COMPAT_SETXATTR_IN_SIZE);
+    memmove(in + FUSE_COMPAT_SETXATTR_IN_SIZE, in + sizeof set, size - sizeof set);
+    return size - sizeof set + FUSE_COMPAT_SETXATTR_IN_SIZE;
+}
+
+size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
-        return;
+        return size;
     memcpy(&header, request, sizeof header);
-    if (header.opcode != FUSE_TMPFILE && header.opcode != FUSE_SYNCFS)
-        return;
-    header.opcode = header.opcode == FUSE_TMPFILE ? FUSE_CREATE : FUSE_ACCESS;
+    if (header.opcode == FUSE_TMPFILE || header.opcode == FUSE_SYNCFS)
+        header.opcode = header.opcode == FUSE_TMPFILE ? FUSE_CREATE : FUSE_ACCESS;
+    if (long_setxattr && arguments(request, size, FUSE_SETXATTR, sizeof(struct fuse_setxattr_in)))
+        size = sizeof header + shorten_setxattr(request + sizeof header, size - sizeof header);
+    header.len = (uint32_t)size;
     memcpy(request, &header, sizeof header);
+    return size;
 }
 
 void raw_refuse(int fd, const uint8_t *request, size_t size, int error)

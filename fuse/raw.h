@@ -13,14 +13,17 @@
  * one directory in parallel (7 times the lookups per second at 5 ms of server latency), and set-id
  * bits cleared by us, which spares a getxattr per write; and shared mappings of files that were
  * opened with O_APPEND; and SYNCFS. Only what the kernel offered. True when `reply` was the answer
- * of INIT. */
-bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count);
+ * of INIT. `ret_long_setxattr`: SETXATTR will come in its longer form (Linux 5.13). */
+bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
+                    bool *ret_long_setxattr);
 
 /* Changes requests that libfuse 3.14 does not know into those of the same form. TMPFILE becomes
  * CREATE with RAW_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
- * default_permissions. */
+ * default_permissions. The longer SETXATTR becomes the short one, with RAW_KILL_SGID among its
+ * flags if the kernel asks for that. Returns the new size. */
 #define RAW_NO_NAME "/"
-void raw_translate(uint8_t *request, size_t size);
+enum { RAW_KILL_SGID = 1 << 30 };
+size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr);
 
 /* A WRITE by someone who may not keep set-id bits; a SETATTR of the size by such a one. */
 bool raw_write_kills_setid(const uint8_t *request, size_t size);

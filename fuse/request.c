@@ -103,21 +103,29 @@ void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
     request_end_status(arg, status);
 }
 
-static int read_groups(void *arg, uint32_t *ret_groups, unsigned count_max)
+struct client_caller request_anybody(fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    uint8_t flags = client_is_squashed(request_mount(req)->client) ? 0 : CALLER_CHECKED;
+    return (struct client_caller){
+        .uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask, .flags = flags};
+}
+
+struct client_caller request_caller_with_groups(fuse_req_t req)
 {
     _Static_assert(sizeof(gid_t) == sizeof(uint32_t), "groups are sent as 32 bits");
-    return fuse_req_getgroups(arg, (int)count_max, ret_groups);
+    struct client_caller who = request_anybody(req);
+    uint32_t *groups = request_mount(req)->groups;
+    if (who.uid == 0 || fuse_req_ctx(req)->pid == 0)
+        return who; /* root needs none; the kernel itself has none */
+    int count = fuse_req_getgroups(req, GROUPS_MAX, groups);
+    who.groups = groups;
+    who.group_count = count < 0 || count > GROUPS_MAX ? 0 : (unsigned)count;
+    return who;
 }
 
 struct client_caller request_caller(fuse_req_t req)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    struct client_caller who = {.uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask};
-    if (ctx->uid == 0 || ctx->pid == 0)
-        return who; /* root needs none; the kernel itself has none */
-    const struct group_entry *e = group_cache_get(&request_mount(req)->groups, ctx->pid, ctx->uid,
-                                                  ctx->gid, loop_now_ms(), read_groups, req);
-    who.groups = e->groups;
-    who.group_count = e->count;
-    return who;
+    return client_is_squashed(request_mount(req)->client) ? request_caller_with_groups(req)
+                                                          : request_anybody(req);
 }

@@ -394,6 +394,11 @@ void client_on_invalidate(struct client *c, client_invalidate_fn *invalidate, vo
     c->invalidate_arg = arg;
 }
 
+bool client_is_squashed(const struct client *c)
+{
+    return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
+}
+
 bool client_is_read_only(const struct client *c)
 {
     return (c->session.rights & CLIENT_READ_ONLY) != 0;

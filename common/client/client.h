@@ -120,6 +120,8 @@ void client_swept(struct client *c, uint64_t inode);
 
 /* By its key this host may read, and change nothing. */
 bool client_is_read_only(const struct client *c);
+/* By its key root of this host is nobody, and the leader checks each caller itself. */
+bool client_is_squashed(const struct client *c);
 
 /* Called (on the loop) once when this client has no future. Unflushed data has failed, everything
  * asked of the metaservers fails with `status`, and all there is to do is client_close.
@@ -158,6 +160,7 @@ struct client_caller {
     unsigned group_count;
     uint32_t umask; /* for new names, whose modes are passed as they were asked for: the umask
                        counts only where the folder has no default ACL */
+    uint8_t flags;  /* enum caller_flags; 0 for tools, and where client_is_squashed */
 };
 
 /* attr is NULL unless status is 0. It is good for this moment: who needs it later asks again, which

@@ -31,7 +31,7 @@ bool turns_reopen(struct client_file *f)
     struct file_turn *t = turn_find(c, f->inode);
     uint8_t needs = file_has_writer(f) ? HOLD_WRITE : HOLD_READ;
     if (!t || t->turn.hold < needs || t->turn.phase != TURN_STEADY || t->turn.is_asked_back ||
-        t->was_silent || !turns_are_sure(c) || (c->session.rights & CLIENT_SQUASH_ROOT))
+        t->was_silent || !turns_are_sure(c) || client_is_squashed(c))
         return false;
     const struct wire_attr *attr = client_known_attr(c, f->inode);
     if (!attr || attr->nlink == 0)

@@ -121,6 +121,7 @@ struct wire_caller meta_caller(const struct client_caller *who)
         .uid = who->uid,
         .gid = who->gid,
         .groups = slice_of(who->groups, who->group_count * sizeof *who->groups),
+        .flags = who->flags,
     };
 }
 

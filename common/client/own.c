@@ -96,7 +96,7 @@ static bool may_answer(const struct client *c)
 /* The leader makes nobody of root where the client was added with --squash-root. */
 static bool is_somebody_else(const struct client *c, const struct client_caller *who)
 {
-    return (c->session.rights & CLIENT_SQUASH_ROOT) != 0 && (who->uid == 0 || who->gid == 0);
+    return client_is_squashed(c) && (who->uid == 0 || who->gid == 0);
 }
 
 /* NULL: the leader must decide. */
@@ -110,7 +110,8 @@ static const struct wire_attr *folder_of(struct client *c, const struct client_c
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
     bool is_owner = who->uid == folder->uid && (folder->mode & 0300) == 0300;
-    return who->uid == 0 || is_owner ? folder : NULL;
+    bool is_checked = (who->flags & CALLER_CHECKED) && !(folder->mode & S_ISVTX);
+    return who->uid == 0 || is_owner || is_checked ? folder : NULL;
 }
 
 static bool is_free(struct client *c, uint64_t parent, struct slice name)
@@ -345,12 +346,13 @@ bool own_rename(struct client *c, const struct client_caller *who, uint64_t pare
 static bool may_set(const struct wire_attr *attr, const struct client_caller *who,
                     const struct client_setattr *set)
 {
-    bool is_owner = who->uid == 0 || who->uid == attr->uid;
+    bool is_allowed = who->uid == 0 || (who->flags & CALLER_CHECKED);
+    bool is_owner = is_allowed || who->uid == attr->uid;
     bool gives = (set->valid & (SETATTR_UID | SETATTR_GID)) != 0;
     bool has_rights = (attr->mode & (S_ISUID | S_ISGID)) != 0; /* that go with chown */
     return is_owner && (set->valid & ~(uint32_t)SET_BITS) == 0 && attr->extras == 0 &&
-           !has_rights && (!gives || who->uid == 0) &&
-           (who->uid == 0 || (set->valid & SETATTR_MODE) == 0 || (set->mode & S_ISGID) == 0);
+           !has_rights && (!gives || is_allowed) &&
+           (is_allowed || (set->valid & SETATTR_MODE) == 0 || (set->mode & S_ISGID) == 0);
 }
 
 /* A commit that has no place in the queue would put the time of the last write over this one. And

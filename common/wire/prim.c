@@ -81,6 +81,7 @@ void put_caller(struct bytes *out, struct wire_caller v)
     put_u32(out, v.uid);
     put_u32(out, v.gid);
     put_blob(out, v.groups);
+    put_u8(out, v.flags);
 }
 
 void put_attr(struct bytes *out, struct wire_attr v)
@@ -215,7 +216,7 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret)
     return get_u64(in, &ret->session) && get_u64(in, &ret->sequence) &&
            get_u64(in, &ret->lowest_unanswered) && get_u32(in, &ret->uid) &&
            get_u32(in, &ret->gid) && get_blob(in, &ret->groups) && ret->groups.size % 4 == 0 &&
-           ret->groups.size <= GROUPS_MAX * 4;
+           ret->groups.size <= GROUPS_MAX * 4 && get_u8(in, &ret->flags);
 }
 
 void caller_squash_root(uint8_t *body, size_t size)
@@ -225,7 +226,9 @@ void caller_squash_root(uint8_t *body, size_t size)
     struct wire_caller c;
     if (!get_caller(&in, &c))
         return;
-    for (uint8_t *id = body + AT_UID; id < in.at; id += 4)
+    uint8_t *flags = body + (in.at - body) - 1;
+    *flags = 0; /* that root could give any process of its host a capability */
+    for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
             store_u32(id, NOBODY);
 }

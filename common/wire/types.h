@@ -24,6 +24,17 @@ typedef struct slice wire_str;  /* at most 65,535 bytes, no terminator; borrows 
 typedef struct slice wire_blob; /* at most 16 MiB; borrows the frame's body */
 typedef struct chunk_id wire_chunk;
 
+/* What the kernel above a mount has found of a caller. It knows capabilities and user namespaces.
+ */
+enum caller_flags {
+    CALLER_CHECKED = 1, /* it may do this: the leader does not check again */
+    /* The kernel knew that the name, or the new name of a rename, means another user's file.
+     * Without this the leader still applies the rule of sticky directories: the file may be a newer
+     * one. */
+    CALLER_SAW_FOREIGN = 2,
+    CALLER_SAW_FOREIGN_NEW = 4,
+};
+
 /* Who asks, and the identity of the request for exactly-once execution. */
 struct wire_caller {
     uint64_t session;
@@ -31,6 +42,7 @@ struct wire_caller {
     uint64_t lowest_unanswered; /* answers below it may be forgotten */
     uint32_t uid, gid;
     struct slice groups; /* supplementary groups, all of them: little-endian u32 each */
+    uint8_t flags;       /* enum caller_flags */
 };
 typedef struct wire_caller wire_caller;
 
@@ -153,8 +165,14 @@ enum attr_extras {
     ATTR_HAS_DEFAULT_ACL = 8,
 };
 
-/* Of setting an extended attribute. REMOVE: the value does not matter. */
-enum xattr_flags { XATTR_CREATE_ONLY = 1, XATTR_REPLACE_ONLY = 2, XATTR_REMOVE = 4 };
+/* Of setting an extended attribute. REMOVE: the value does not matter. KILL_SGID: of an ACL; the
+ * kernel has found that the caller may not keep the set-gid bit. */
+enum xattr_flags {
+    XATTR_CREATE_ONLY = 1,
+    XATTR_REPLACE_ONLY = 2,
+    XATTR_REMOVE = 4,
+    XATTR_KILL_SGID = 8
+};
 
 enum open_flags {
     OPEN_READ = 1u << 0,

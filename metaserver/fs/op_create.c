@@ -41,6 +41,15 @@ static unsigned wanted_access(uint32_t flags)
            (flags & OPEN_EXECUTE ? MAY_EXECUTE : 0);
 }
 
+/* L31: the caller's kernel took the name for free, and has not checked this file. Where groups or
+ * capabilities would decide, it is told to look again. */
+static int unseen_check(const struct inode *i, const struct wire_caller *c, unsigned want)
+{
+    unsigned of_all = i->extras & ATTR_HAS_ACL ? 0 : i->mode & i->mode >> 3;
+    unsigned rights = c->uid == i->uid ? i->mode >> 6 : of_all;
+    return (rights & want) == want ? 0 : -ERR_STALE_HANDLE;
+}
+
 static int existing_check(struct fs_view *v, const struct msg_meta_create *m, struct inode *ret)
 {
     struct dentry d;
@@ -57,6 +66,8 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
         return -ERR_LOOP;
     if (!S_ISREG(ret->mode))
         return -ERR_EXISTS; /* only the caller's kernel can open it */
+    if (m->caller.flags & CALLER_CHECKED)
+        return unseen_check(ret, &m->caller, wanted_access(m->flags));
     return inode_access(v, ret, &m->caller, wanted_access(m->flags));
 }
 
@@ -136,7 +147,7 @@ int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
     bool device = type == INODE_CHARACTER || type == INODE_BLOCK;
     /* Device 0 is none: by it the layers of images mark what is gone, and anybody may. */
     bool is_whiteout = type == INODE_CHARACTER && m->rdev == 0;
-    if (device && !is_whiteout && m->caller.uid != 0)
+    if (device && !is_whiteout && !caller_is_allowed(&m->caller))
         return -ERR_PERMISSION;
     int status = place_check(o->view, m->parent, m->name, &m->caller, &p);
     if (status)

@@ -67,7 +67,7 @@ static int victim_check(const struct op *o, uint64_t parent, struct slice name,
     if (status)
         return status;
     *ret_cookie = d.cookie;
-    return sticky_check(dir, i, c);
+    return sticky_check(dir, i, c, CALLER_SAW_FOREIGN);
 }
 
 int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)

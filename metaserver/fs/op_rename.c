@@ -68,7 +68,7 @@ static int move_check(struct fs_view *v, const struct side *moved, const struct 
 static int replace_check(struct fs_view *v, const struct rename *r, const struct wire_caller *c)
 {
     const struct inode *old = &r->from.inode, *target = &r->to.inode;
-    int status = sticky_check(&r->to.dir, target, c);
+    int status = sticky_check(&r->to.dir, target, c, CALLER_SAW_FOREIGN_NEW);
     if (status)
         return status;
     if (S_ISDIR(old->mode) && !S_ISDIR(target->mode))
@@ -101,13 +101,13 @@ static int rename_check(struct fs_view *v, const struct msg_meta_rename *m, stru
     if (status == 0)
         status = directory_writable(v, &r->to.dir, c);
     if (status == 0)
-        status = sticky_check(&r->from.dir, &r->from.inode, c);
+        status = sticky_check(&r->from.dir, &r->from.inode, c, CALLER_SAW_FOREIGN);
     if (status == 0)
         status = move_check(v, &r->from, &r->to, c, r->same_directory);
     if (status)
         return status;
     if (exchange) {
-        status = sticky_check(&r->to.dir, &r->to.inode, c);
+        status = sticky_check(&r->to.dir, &r->to.inode, c, CALLER_SAW_FOREIGN_NEW);
         return status ? status : move_check(v, &r->to, &r->from, c, r->same_directory);
     }
     if (r->to.exists && r->to.inode.number == r->from.inode.number)

@@ -25,7 +25,7 @@ static bool may_see(struct fs_view *v, struct slice name, const struct inode *i,
                     const struct wire_caller *c)
 {
     if (begins_with(name, "trusted."))
-        return c->uid == 0;
+        return caller_is_allowed(c);
     return !begins_with(name, "user.") || inode_access(v, i, c, MAY_READ) == 0;
 }
 
@@ -75,7 +75,7 @@ static int acl_right_check(const struct inode *i, const struct msg_meta_set_xatt
         return -ERR_NOT_SUPPORTED;
     if (is_called(m->name, XATTR_DEFAULT_ACL) && !S_ISDIR(i->mode) && !(m->flags & XATTR_REMOVE))
         return -ERR_ACCESS;
-    return m->caller.uid == 0 || m->caller.uid == i->uid ? 0 : -ERR_PERMISSION;
+    return caller_is_allowed(&m->caller) || m->caller.uid == i->uid ? 0 : -ERR_PERMISSION;
 }
 
 static int right_check(struct fs_view *v, const struct inode *i, const struct msg_meta_set_xattr *m)
@@ -84,17 +84,19 @@ static int right_check(struct fs_view *v, const struct inode *i, const struct ms
     if (is_called(m->name, XATTR_ACL) || is_called(m->name, XATTR_DEFAULT_ACL))
         return acl_right_check(i, m);
     if (begins_with(m->name, "trusted."))
-        return c->uid == 0 ? 0 : -ERR_PERMISSION;
+        return caller_is_allowed(c) ? 0 : -ERR_PERMISSION;
     if (begins_with(m->name, "security.")) {
         bool is_capability = is_called(m->name, XATTR_CAPABILITY);
-        return c->uid == 0 || (is_capability && may_drop_capability(v, i, m)) ? 0 : -ERR_PERMISSION;
+        return caller_is_allowed(c) || (is_capability && may_drop_capability(v, i, m))
+                   ? 0
+                   : -ERR_PERMISSION;
     }
     /* Those of user.cairn. are the mount's own, and are no attributes of the file. */
     if (!begins_with(m->name, "user.") || begins_with(m->name, "user.cairn."))
         return -ERR_NOT_SUPPORTED;
     if (!S_ISREG(i->mode) && !S_ISDIR(i->mode))
         return -ERR_PERMISSION;
-    if (S_ISDIR(i->mode) && (i->mode & S_ISVTX) && c->uid != 0 && c->uid != i->uid)
+    if (S_ISDIR(i->mode) && (i->mode & S_ISVTX) && !caller_is_allowed(c) && c->uid != i->uid)
         return -ERR_PERMISSION;
     return inode_access(v, i, c, MAY_WRITE);
 }
@@ -113,7 +115,8 @@ static int take_acl(struct inode *i, const struct msg_meta_set_xattr *m, struct 
         return 0;
     }
     i->mode = (i->mode & ~0777u) | mode;
-    if (m->caller.uid != 0 && !caller_in_group(&m->caller, i->gid))
+    if ((m->flags & XATTR_KILL_SGID) ||
+        (!caller_is_allowed(&m->caller) && !caller_in_group(&m->caller, i->gid)))
         i->mode &= ~(uint32_t)S_ISGID;
     return 0;
 }
@@ -150,7 +153,8 @@ int op_meta_set_xattr(struct op *o, const struct msg_meta_set_xattr *m)
 {
     struct inode i;
     struct bytes row = {0};
-    if (m->flags & ~(uint32_t)(XATTR_CREATE_ONLY | XATTR_REPLACE_ONLY | XATTR_REMOVE) ||
+    if (m->flags &
+            ~(uint32_t)(XATTR_CREATE_ONLY | XATTR_REPLACE_ONLY | XATTR_REMOVE | XATTR_KILL_SGID) ||
         (m->name.size > 0 && memchr(m->name.data, 0, m->name.size)))
         return -ERR_INVALID;
     if (m->name.size == 0 || m->name.size > XATTR_NAME_LENGTH_MAX ||

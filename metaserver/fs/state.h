@@ -207,18 +207,27 @@ void inode_drop_link(struct op *o, struct inode *i);
 void inode_free(struct op *o, struct inode *i);
 
 enum { MAY_EXECUTE = 1, MAY_WRITE = 2, MAY_READ = 4 };
+/* What only an owner or root may do is no question for it: it is root, or its kernel has checked.
+ */
+static inline bool caller_is_allowed(const struct wire_caller *c)
+{
+    return c->uid == 0 || (c->flags & CALLER_CHECKED);
+}
 bool caller_in_group(const struct wire_caller *c, uint32_t gid);
 /* The set-id bits that a write or a change of owner by the caller takes from a file. A set-gid bit
  * without group execution is no right; it stays with who is in the group. */
 uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c);
-/* As the kernel decides. -ERR_ACCESS, or the store's error with an ACL. */
+/* As the kernel decides; 0 if it has. -ERR_ACCESS, or the store's error with an ACL. */
 int inode_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
                  unsigned want);
 /* write and search permission in a directory whose entries change; -ERR_NOT_DIR */
 int directory_get(struct fs_view *v, uint64_t number, struct inode *ret); /* -ERR_NO_ENTRY */
 int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c);
-/* The sticky bit's rule for removing or moving `i` out of `dir`. */
-int sticky_check(const struct inode *dir, const struct inode *i, const struct wire_caller *c);
+/* The sticky bit's rule for removing or moving `i` out of `dir`; `seen` is the caller's flag for
+ * this name. -ERR_PERMISSION; or -ERR_STALE_HANDLE, upon which the caller's kernel looks again
+ * (L31). */
+int sticky_check(const struct inode *dir, const struct inode *i, const struct wire_caller *c,
+                 enum caller_flags seen);
 
 /* ---- numbers that clients give out (op_many.c) ---- */
 

@@ -10,7 +10,6 @@
 #include "fuse/bdi.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
-#include "fuse/groups.h"
 #include "fuse/options.h"
 #include "fuse/raw.h"
 #include "fuse/refusals.h"
@@ -87,42 +86,6 @@ static void conversions(void)
     CU_ASSERT_EQUAL(convert_fallocate(FALLOC_FL_COLLAPSE_RANGE), 0);
 }
 
-static int count_reads(void *arg, uint32_t *ret_groups, unsigned count_max)
-{
-    (void)count_max;
-    ++*(unsigned *)arg;
-    ret_groups[0] = 100;
-    return 1;
-}
-
-/* One more each time, from far more than the first room. */
-static int many_groups(void *arg, uint32_t *ret_groups, unsigned count_max)
-{
-    unsigned count = 400 + ++*(unsigned *)arg;
-    for (unsigned i = 0; i < count && i < count_max; i++)
-        ret_groups[i] = i;
-    return (int)(count > 402 ? 402 : count);
-}
-
-/* The groups of a process are read once a second, anew when it changed its user; all of them. */
-static void groups(void)
-{
-    struct group_cache *cache = calloc(1, sizeof *cache);
-    unsigned reads = 0;
-    CU_ASSERT_EQUAL(group_cache_get(cache, 5, 1, 1, 10, count_reads, &reads)->groups[0], 100);
-    (void)group_cache_get(cache, 5, 1, 1, 1009, count_reads, &reads);
-    CU_ASSERT_EQUAL(reads, 1);
-    (void)group_cache_get(cache, 5, 2, 1, 1009, count_reads, &reads);
-    CU_ASSERT_EQUAL(reads, 2);
-    (void)group_cache_get(cache, 5, 2, 1, 3000, count_reads, &reads);
-    CU_ASSERT_EQUAL(reads, 3);
-    reads = 0;
-    const struct group_entry *e = group_cache_get(cache, 6, 2, 1, 3000, many_groups, &reads);
-    CU_ASSERT(reads == 3 && e->count == 402 && e->groups[401] == 401);
-    group_cache_release(cache);
-    free(cache);
-}
-
 /* A batch serves what lies in it and nothing else. */
 static void directories(void)
 {
@@ -159,13 +122,15 @@ static void init_is_patched(void)
     struct fuse_out_header header = {.error = 0};
     struct fuse_init_out out = {.flags = FUSE_ASYNC_READ};
     struct iovec iov[2] = {{&header, sizeof header}, {&out, sizeof out}};
-    CU_ASSERT_TRUE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2));
+    bool is_long = true;
+    CU_ASSERT_TRUE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
     CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
     CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
     request.header.opcode = FUSE_SYNCFS;
-    raw_translate((uint8_t *)&request, sizeof request);
+    CU_ASSERT_FALSE(is_long);
+    CU_ASSERT_EQUAL(raw_translate((uint8_t *)&request, sizeof request, false), sizeof request);
     CU_ASSERT_EQUAL(request.header.opcode, FUSE_ACCESS);
-    CU_ASSERT_FALSE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2));
+    CU_ASSERT_FALSE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
     struct {
         struct fuse_in_header header;
         struct fuse_write_in in;
@@ -206,7 +171,6 @@ static void refused_threads(void)
     T(options)         \
     T(mount_points)    \
     T(conversions)     \
-    T(groups)          \
     T(directories)     \
     T(init_is_patched) \
     T(mountinfo)       \

@@ -69,7 +69,8 @@ static struct chunk_id make_chunk(void)
 static struct wire_caller make_caller(void)
 {
     return (struct wire_caller){make_u64(), make_u64(), make_u64(),
-                                make_u32(), make_u32(), slice_of(pool, 4 * prng_below(&chance, 9))};
+                                make_u32(), make_u32(), slice_of(pool, 4 * prng_below(&chance, 9)),
+                                make_u8()};
 }
 static struct wire_attr make_attr(void)
 {
@@ -320,9 +321,11 @@ static void root_becomes_nobody(void)
     struct msg_meta_lookup m;
     for (uint32_t uid = 0; uid < 2; uid++) {
         bytes_clear(&body);
-        encode_meta_lookup(&body, &(struct msg_meta_lookup){
-                                      .caller = {.uid = uid, .groups = slice_of(groups, 8 * uid)},
-                                      .name = slice_str("x")});
+        encode_meta_lookup(&body,
+                           &(struct msg_meta_lookup){.caller = {.uid = uid,
+                                                                .groups = slice_of(groups, 8 * uid),
+                                                                .flags = CALLER_CHECKED},
+                                                     .name = slice_str("x")});
         caller_squash_root(body.data, 30);
         CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), WIRE_VERSION, &m), 0);
         CU_ASSERT(m.caller.uid == uid && m.caller.gid == 0);
@@ -330,6 +333,7 @@ static void root_becomes_nobody(void)
         CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), WIRE_VERSION, &m), 0);
         CU_ASSERT(m.caller.uid == (uid ? uid : 65534) && m.caller.gid == 65534);
         CU_ASSERT_EQUAL(m.caller.groups.size, 8 * uid);
+        CU_ASSERT_EQUAL(m.caller.flags, 0);
         CU_ASSERT(uid == 0 || memcmp(m.caller.groups.data, after, sizeof after) == 0);
     }
     bytes_release(&body);

@@ -107,7 +107,7 @@ static void set_replace_remove(void)
     CU_ASSERT_EQUAL(set(OWNER, file, "user.a", S("two"), 0), 0);
     CU_ASSERT_EQUAL(see(OWNER, "user.a", &value), 1);
     CU_ASSERT(slice_equal(value, S("two")));
-    CU_ASSERT_EQUAL(set(OWNER, file, "user.a", S(""), 8), -ERR_INVALID);
+    CU_ASSERT_EQUAL(set(OWNER, file, "user.a", S(""), 16), -ERR_INVALID);
     CU_ASSERT_EQUAL(put(OWNER, "user.b"), 0);
     CU_ASSERT_EQUAL(drop(OWNER, "user.a"), 0);
     CU_ASSERT_EQUAL(drop(OWNER, "user.b"), 0);
