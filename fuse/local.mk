@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/options.c %D%/options.h \
     %D%/raw.c %D%/raw.h \
     %D%/refusals.c %D%/refusals.h \
+    %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
     %D%/unmount.c %D%/unmount.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
@@ -21,3 +22,9 @@ sbin_PROGRAMS += %D%/cairn-mount
 %C%_cairn_mount_SOURCES = %D%/main.c
 %C%_cairn_mount_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 %C%_cairn_mount_LDADD = %D%/libfuseroom.a $(CLIENT_LIBS) $(FUSE_LIBS)
+
+# A mount that is there has the type fuse.cairn: mount(8) looks for this name to remount it.
+install-exec-hook:
+	ln -sf mount.cairn $(DESTDIR)$(sbindir)/mount.fuse.cairn
+uninstall-hook:
+	rm -f $(DESTDIR)$(sbindir)/mount.fuse.cairn

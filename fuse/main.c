@@ -15,6 +15,7 @@
 #include "fuse/bdi.h"
 #include "fuse/mount.h"
 #include "fuse/options.h"
+#include "fuse/remount.h"
 #include "fuse/unmount.h"
 
 #include "common/base/banned.h"
@@ -250,7 +251,7 @@ static void on_close_after_failure(void *arg, int status)
 static void on_mounted(void *arg)
 {
     struct program *p = arg;
-    int status = geteuid() == 0 ? bdi_set_read_ahead(p->mount_point, READ_AHEAD_KB) : 0;
+    int status = geteuid() == 0 ? bdi_set_read_ahead(p->mount->device, READ_AHEAD_KB) : 0;
     if (status != 0)
         log_warn("mount.readahead", "kernel default kept: %s", err_text(status));
     log_info("mount.ready", "cluster=%s path=%s", p->options.cluster, p->mount_point);
@@ -284,18 +285,18 @@ static void on_client(void *arg, int status, struct client *client, const char *
     p->client = client;
     client_on_over(client, on_over, p);
     client_on_news(client, on_news, p);
-    p->options.read_only = p->options.read_only || client_is_read_only(client);
+    if (client_is_read_only(client))
+        p->options.flags |= MS_RDONLY;
     status = options_mount_flags(&p->options, flags, &text);
     if (status == 0)
-        status = mount_create(
-            client,
-            &(struct mount_options){.mount_point = p->mount_point,
-                                    .mount_flags = flags,
-                                    .notes_reads = !p->options.noatime && !p->options.read_only,
-                                    .on_ready = on_mounted,
-                                    .on_end = on_unmounted,
-                                    .arg = p},
-            &p->mount, &text);
+        status = mount_create(client,
+                              &(struct mount_options){.mount_point = p->mount_point,
+                                                      .mount_flags = flags,
+                                                      .flags = p->options.flags,
+                                                      .on_ready = on_mounted,
+                                                      .on_end = on_unmounted,
+                                                      .arg = p},
+                              &p->mount, &text);
     if (status != 0) {
         p->exit_code = 1;
         report(p, 1, text.text);
@@ -320,14 +321,16 @@ static void run(struct program *p)
                       .deadline_ms = o->timeout_ms,
                       .write_buffer_bytes = o->write_buffer_bytes,
                       .read_ahead_bytes = o->read_ahead_bytes,
-                      .waits = o->sync_metadata,
+                      .waits = o->sync_metadata || (o->flags & (MS_SYNCHRONOUS | MS_DIRSYNC)),
                   },
                   on_client, p);
     loop_run(p->loop);
     if (p->unmounter_started)
         pthread_join(p->unmounter, NULL);
-    if (p->mount)
+    if (p->mount) {
+        o->flags = p->mount->flags; /* of the last remount, should it be mounted anew */
         mount_destroy(p->mount);
+    }
     loop_watch_signals(p->loop, NULL, NULL);
     loop_destroy(p->loop);
 }
@@ -345,11 +348,14 @@ int main(int argc, char **argv)
         fputs(p.options.help ? options_usage : "cairn-mount " PACKAGE_VERSION "\n", stdout);
         return 0;
     }
-    status = options_check_mount_point(&p.options, p.mount_point, &why);
-    if (status != 0) {
+    bool remounts = (p.options.flags & MS_REMOUNT) != 0;
+    status = remounts ? remount(p.options.mount_point, p.options.flags & ~(unsigned long)MS_REMOUNT,
+                                &why)
+                      : options_check_mount_point(&p.options, p.mount_point, &why);
+    if (status != 0)
         fprintf(stderr, "cairn-mount: %s\n", why.text);
-        return 1;
-    }
+    if (status != 0 || remounts)
+        return status != 0;
     options_resolve_cluster(&p.options, p.cluster_folder);
     if (!p.options.foreground)
         daemonise(&p);

@@ -14,6 +14,7 @@
 #include "fuse/notify.h"
 #include "fuse/ops.h"
 #include "fuse/raw.h"
+#include "fuse/remount.h"
 
 #include "common/base/banned.h"
 
@@ -59,6 +60,7 @@ const struct fuse_lowlevel_ops mount_ops = {
     .rename = ops_rename,
     .link = ops_link,
     .statfs = ops_statfs,
+    .ioctl = ops_ioctl,
     .getxattr = ops_getxattr,
     .setxattr = ops_setxattr,
     .removexattr = ops_removexattr,
@@ -249,6 +251,22 @@ static struct fuse_session *make_session(struct mount *m, const struct mount_opt
     return session;
 }
 
+static int attach(struct fuse_session *session, const struct mount_options *options,
+                  struct err_text *why)
+{
+    const char *path = options->mount_point;
+    if (fuse_session_mount(session, path) != 0)
+        return err_set(ERR_IO, why, "cannot mount on %s: %s", path,
+                       access("/dev/fuse", R_OK | W_OK) == 0 ? "refused by the system"
+                                                             : "/dev/fuse is not accessible");
+    int error =
+        options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
+    if (error == 0)
+        return 0;
+    fuse_session_unmount(session);
+    return err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path, strerror(error));
+}
+
 int mount_create(struct client *client, const struct mount_options *options,
                  struct mount **ret_mount, struct err_text *why)
 {
@@ -259,7 +277,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     list_init(&m->sweeps);
     m->client = client;
     m->loop = client_loop(client);
-    m->notes_reads = options->notes_reads;
+    m->flags = options->flags;
     m->on_ready = options->on_ready;
     m->on_end = options->on_end;
     m->arg = options->arg;
@@ -268,10 +286,8 @@ int mount_create(struct client *client, const struct mount_options *options,
         free(m);
         return err_set(ERR_CONFIG, why, "mount options refused: %s", options->mount_flags);
     }
-    if (fuse_session_mount(m->session, options->mount_point) != 0) {
-        int status = err_set(ERR_IO, why, "cannot mount on %s: %s", options->mount_point,
-                             access("/dev/fuse", R_OK | W_OK) == 0 ? "refused by the system"
-                                                                   : "/dev/fuse is not accessible");
+    int status = attach(m->session, options, why);
+    if (status != 0) {
         fuse_session_destroy(m->session);
         free(m);
         return status;

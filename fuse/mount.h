@@ -41,7 +41,7 @@ struct mount {
     const uint8_t *request; /* the one being handled, and its size */
     size_t request_size;
     bool init_done, ready, ended;
-    bool notes_reads;         /* files get an atime */
+    unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     uint32_t *groups;         /* room for GROUPS_MAX: of the caller that was looked at last */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
@@ -58,10 +58,10 @@ struct mount {
 struct mount_options {
     const char *mount_point; /* must outlive the mount */
     const char *mount_flags; /* for libfuse: "nosuid,nodev,..." */
-    bool notes_reads;
-    loop_fn *on_ready; /* the kernel has taken our answer to INIT; may be NULL */
-    loop_fn *on_end;   /* once: the kernel let go of the mount */
-    void *arg;         /* of both */
+    unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
+    loop_fn *on_ready;       /* the kernel has taken our answer to INIT; may be NULL */
+    loop_fn *on_end;         /* once: the kernel let go of the mount */
+    void *arg;               /* of both */
 };
 
 /* Mounts. The client is borrowed and must outlive the mount. -ERR_IO with the reason. */

@@ -21,6 +21,9 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
                 const char *new_name, unsigned flags);
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name);
 void ops_statfs(fuse_req_t req, fuse_ino_t inode);
+void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
+               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+               size_t out_size);
 
 /* ops_xattr.c */
 void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size);

@@ -13,6 +13,7 @@
 #include "fuse/convert.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
+#include "fuse/remount.h"
 
 #include "common/base/banned.h"
 
@@ -92,7 +93,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
 /* Not of whoever asks not to leave a trace. */
 static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
 {
-    return m->notes_reads && (fi->flags & O_ACCMODE) != O_WRONLY && !(fi->flags & O_NOATIME);
+    return !(m->flags & (MS_RDONLY | MS_NOATIME)) && (fi->flags & O_ACCMODE) != O_WRONLY &&
+           !(fi->flags & O_NOATIME);
 }
 
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)

@@ -9,6 +9,7 @@
 #include "fuse/directory.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
+#include "fuse/remount.h"
 
 #include "common/base/banned.h"
 
@@ -324,4 +325,17 @@ void ops_statfs(fuse_req_t req, fuse_ino_t inode)
                          request_new(req));
     else
         client_statfs(request_mount(req)->client, on_statfs, request_new(req));
+}
+
+void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
+               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+               size_t out_size)
+{
+    (void)inode, (void)fi, (void)flags, (void)in, (void)in_size, (void)out_size;
+    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0) {
+        fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
+        return;
+    }
+    request_mount(req)->flags = (uintptr_t)argument;
+    fuse_reply_ioctl(req, 0, NULL, 0);
 }

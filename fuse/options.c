@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "common/base/bytes.h"
 #include "common/base/folder.h"
 #include "common/client/client.h"
 #include "fuse/unmount.h"
@@ -30,7 +32,9 @@ const char options_usage[] =
     "  -o name=TEXT       shown by `cairn status`; default: host and process id\n"
     "  -o nonempty        mount over a folder with files in it\n"
     "  -o allow_other     other users may use it (default for root; no_allow_other ends it)\n"
-    "  -o suid, dev, noexec\n";
+    "  -o suid, dev       set-id bits and devices count\n"
+    "  -o remount,...     other flags for the mount that is there\n"
+    "The options that mount(8) has for all file systems are taken, too.\n";
 
 /* ---- values ---- */
 
@@ -92,9 +96,37 @@ int options_parse_bytes(const char *text, uint64_t *ret_bytes)
 
 /* ---- -o ---- */
 
+static const char *const context_keys[OPTIONS_CONTEXTS] = {"context", "fscontext", "defcontext",
+                                                           "rootcontext"};
+
+static bool is_among(const char *word, const char *const *list)
+{
+    while (*list && strcmp(word, *list) != 0)
+        list++;
+    return *list != NULL;
+}
+
+/* For other readers of fstab, or what the kernel shows of a mount, or without effect on FUSE. */
+static bool is_ignored(const char *word)
+{
+    static const char *const words[] = {
+        "defaults",   "auto",          "noauto",   "nofail",     "_netdev",  "comment",
+        "user",       "nouser",        "users",    "nousers",    "owner",    "noowner",
+        "group",      "nogroup",       "silent",   "loud",       "user_id",  "group_id",
+        "diratime",   "nodiratime",    "lazytime", "nolazytime", "iversion", "noiversion",
+        "norelatime", "nostrictatime", "mand",     "nomand",     "seclabel", "default_permissions",
+        NULL};
+    return strncasecmp(word, "x-", 2) == 0 || is_among(word, words);
+}
+
 static int set_value(struct options *o, const char *key, const char *value, struct err_text *why)
 {
     int status = 0;
+    for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
+        if (strcmp(key, context_keys[i]) == 0) {
+            o->contexts[i] = value;
+            return 0;
+        }
     if (strcmp(key, "timeout") == 0)
         status = options_parse_ms(value, &o->timeout_ms);
     else if (strcmp(key, "write_buffer") == 0)
@@ -107,31 +139,49 @@ static int set_value(struct options *o, const char *key, const char *value, stru
         o->log_file = value;
     else if (strcmp(key, "name") == 0)
         o->name = value;
-    else if (strncmp(key, "x-", 2) == 0 || strcmp(key, "user") == 0)
-        return 0; /* for other readers of fstab */
-    else
+    else if (!is_ignored(key))
         return err_set(ERR_CONFIG, why, "unknown mount option: %s=", key);
     return status == 0 ? 0 : err_set(ERR_CONFIG, why, "bad value: %s=%s", key, value);
 }
 
+/* The kernel's. Of two words for one flag the later one counts. */
+static bool set_flag(struct options *o, const char *word)
+{
+    static const struct {
+        const char *on, *off;
+        unsigned long flag;
+    } flags[] = {
+        {"ro", "rw", MS_RDONLY},
+        {"nosuid", "suid", MS_NOSUID},
+        {"nodev", "dev", MS_NODEV},
+        {"noexec", "exec", MS_NOEXEC},
+        {"sync", "async", MS_SYNCHRONOUS},
+        {"noatime", "atime", MS_NOATIME},
+        {"noatime", "relatime", MS_NOATIME},
+        {"noatime", "strictatime", MS_NOATIME},
+        {"nosymfollow", "symfollow", MS_NOSYMFOLLOW},
+        {"dirsync", "", MS_DIRSYNC},
+        {"remount", "", MS_REMOUNT},
+    };
+    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
+        bool is_on = strcmp(word, flags[i].on) == 0;
+        if (is_on || strcmp(word, flags[i].off) == 0) {
+            o->flags = is_on ? o->flags | flags[i].flag : o->flags & ~flags[i].flag;
+            return true;
+        }
+    }
+    return false;
+}
+
 static int set_word(struct options *o, const char *word, struct err_text *why)
 {
-    static const char *const ignored[] = {"rw",      "auto",     "noauto", "user",
-                                          "users",   "exec",     "nosuid", "nodev",
-                                          "_netdev", "defaults", "nofail", "default_permissions",
-                                          "relatime"};
     const struct {
         const char *word;
         bool *flag;
         bool value;
     } flags[] = {
-        {"ro", &o->read_only, true},
-        {"noatime", &o->noatime, true},
         {"sync_metadata", &o->sync_metadata, true},
         {"nonempty", &o->nonempty, true},
-        {"suid", &o->suid, true},
-        {"dev", &o->dev, true},
-        {"noexec", &o->noexec, true},
         {"allow_other", &o->allow_other, true},
         {"no_allow_other", &o->allow_other, false},
     };
@@ -140,19 +190,25 @@ static int set_word(struct options *o, const char *word, struct err_text *why)
             *flags[i].flag = flags[i].value;
             return 0;
         }
-    for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++)
-        if (strcmp(word, ignored[i]) == 0)
-            return 0;
-    if (strncmp(word, "x-", 2) == 0)
+    if (set_flag(o, word) || is_ignored(word))
         return 0;
     return err_set(ERR_CONFIG, why, "unknown mount option: %s", word);
+}
+
+/* Up to the next comma that is not between quotes. */
+static size_t item_size(const char *list)
+{
+    size_t size = 0;
+    for (bool is_quoted = false; list[size] != 0 && (is_quoted || list[size] != ','); size++)
+        is_quoted = is_quoted != (list[size] == '"');
+    return size;
 }
 
 static int parse_list(struct options *o, const char *list, struct err_text *why)
 {
     int status = 0;
     while (*list != 0 && status == 0) {
-        size_t size = strcspn(list, ",");
+        size_t size = item_size(list);
         if (size >= sizeof o->texts - o->texts_used)
             return err_set(ERR_CONFIG, why, "mount options too long");
         char *item = o->texts + o->texts_used;
@@ -175,7 +231,8 @@ int options_parse(int argc, char **argv, bool is_root, struct options *ret_optio
                   struct err_text *why)
 {
     struct options *o = ret_options;
-    *o = (struct options){.allow_other = is_root, .log_level = LOG_INFO};
+    *o = (struct options){
+        .allow_other = is_root, .flags = MS_NOSUID | MS_NODEV, .log_level = LOG_INFO};
     int status = 0;
     for (int i = 1; i < argc && status == 0; i++) {
         const char *word = argv[i];
@@ -207,25 +264,36 @@ int options_parse(int argc, char **argv, bool is_root, struct options *ret_optio
 
 /* ---- mount ---- */
 
+/* libfuse splits at commas: those in a value are escaped. */
+static void add_value(struct bytes *out, const char *key, const char *value)
+{
+    bytes_append(out, key, strlen(key));
+    bytes_append(out, "=", 1);
+    for (; *value != 0; value++) {
+        if (*value == ',' || *value == '\\')
+            bytes_append(out, "\\", 1);
+        bytes_append(out, value, 1);
+    }
+    bytes_append(out, ",", 1);
+}
+
 int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SIZE],
                         struct err_text *why)
 {
-    /* libfuse splits at commas: those of the address list are escaped. */
-    char name[OPTIONS_FLAGS_SIZE / 2];
-    size_t at = 0;
-    for (const char *from = o->source ? o->source : o->cluster; *from != 0; from++) {
-        if (at + 3 > sizeof name)
-            return err_set(ERR_CONFIG, why, "cluster text too long");
-        if (*from == ',' || *from == '\\')
-            name[at++] = '\\';
-        name[at++] = *from;
-    }
-    name[at] = 0;
+    struct bytes values = {0};
+    unsigned long f = o->flags;
+    add_value(&values, "fsname", o->source ? o->source : o->cluster);
+    for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
+        if (o->contexts[i])
+            add_value(&values, context_keys[i], o->contexts[i]);
     int size = snprintf(ret_flags, OPTIONS_FLAGS_SIZE,
-                        "fsname=%s,subtype=cairn,default_permissions%s%s%s%s%s%s", name,
-                        o->allow_other ? ",allow_other" : "", o->suid ? ",suid" : ",nosuid",
-                        o->dev ? ",dev" : ",nodev", o->noexec ? ",noexec" : "",
-                        o->read_only ? ",ro" : "", o->noatime ? ",noatime" : "");
+                        "%.*ssubtype=cairn,default_permissions%s%s%s%s%s%s%s%s", (int)values.size,
+                        (const char *)values.data, o->allow_other ? ",allow_other" : "",
+                        f & MS_NOSUID ? ",nosuid" : ",suid", f & MS_NODEV ? ",nodev" : ",dev",
+                        f & MS_NOEXEC ? ",noexec" : "", f & MS_RDONLY ? ",ro" : "",
+                        f & MS_NOATIME ? ",noatime" : "", f & MS_SYNCHRONOUS ? ",sync" : "",
+                        f & MS_DIRSYNC ? ",dirsync" : "");
+    bytes_release(&values);
     if (size < 0 || size >= OPTIONS_FLAGS_SIZE)
         return err_set(ERR_CONFIG, why, "mount options too long");
     return 0;
@@ -255,7 +323,7 @@ int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PAT
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     if (!S_ISDIR(st.st_mode))
         return err_set(ERR_NOT_DIR, why, "%s is not a directory", path);
-    if (getxattr(path, "user.cairn.cluster", NULL, 0) > 0)
+    if (folder_has_cairn(path))
         return err_set(ERR_BUSY, why, "%s is a cairn mount already", path);
     if (!o->nonempty && !folder_is_empty(path))
         return err_set(ERR_NOT_EMPTY, why,

@@ -8,8 +8,9 @@
 
 #include "common/base/err.h"
 #include "common/base/log.h"
+#include "fuse/remount.h"
 
-enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096 };
+enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096, OPTIONS_CONTEXTS = 4 };
 
 struct options {
     const char *cluster, *mount_point;
@@ -17,8 +18,10 @@ struct options {
     const char *log_file, *name;
     enum log_level log_level;
     bool foreground, help, version;
-    bool nonempty, allow_other, suid, dev, noexec, read_only, noatime, sync_metadata;
-    unsigned timeout_ms; /* 0 = the client's default */
+    bool nonempty, allow_other, sync_metadata;
+    unsigned long flags;                    /* MS_RDONLY and so on, with MS_REMOUNT */
+    const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
+    unsigned timeout_ms;                    /* 0 = the client's default */
     uint64_t write_buffer_bytes, read_ahead_bytes;
     char texts[OPTIONS_FLAGS_SIZE]; /* what the pointers above point into, for -o */
     size_t texts_used;

@@ -70,6 +70,7 @@ check "the old place again" "$cairn" dev up --dir "$D" --mount "$M"
 # Lines of /etc/fstab, with mount.cairn where mount(8) looks for it.
 mkdir -p "$M/proj/in" "$work/sbin" "$work/all" "$work/part"
 cp "$here/../../fuse/mount.cairn" "$build/fuse/cairn-mount" "$work/sbin"
+ln -s mount.cairn "$work/sbin/mount.fuse.cairn"
 cat > "$work/fstab" << END
 $D        $work/all   cairn  _netdev,nofail,retry=80  0  0
 $D:/proj  $work/part  cairn  _netdev,noatime,x-systemd.mount-timeout=2m  0  0
@@ -87,6 +88,39 @@ grep text "$1/all/proj/in/file"
 umount "$1/all"
 END
 check "mounts by /etc/fstab: a cluster, and a folder of it" timeout 60 unshare --mount bash "$work/by_table" "$work"
+cat > "$work/flags" << 'END'
+set -ex
+mount -t overlay -o "lowerdir=$1/sbin:/usr/sbin" overlay /usr/sbin
+trap 'umount -l "$1/all" "$1/part"' EXIT
+not() { ! "$@"; }
+mount -t cairn -o async,dirsync,iversion,lazytime,mand,nodiratime,nosymfollow,nouser,silent,strictatime "$2" "$1/all"
+ln -s file "$1/all/proj/in/link"
+not cat "$1/all/proj/in/link"
+mount -T "$1/fstab" "$1/part"
+for place in all/proj part; do # without a line in the table, and with one
+    point=$1/${place%/*} file=$1/$place/in/file
+    exec 3>> "$file"
+    not mount -o remount,ro "$point"
+    exec 3>&-
+    mount -T "$1/fstab" -o remount,ro,noexec "$point"
+    findmnt -n -o OPTIONS "$point" | grep '^ro,nosuid,nodev,noexec'
+    not touch "$file"
+    mount -o remount,rw "$point"
+    touch "$file"
+    test "$(findmnt -n "$point" | wc -l)" = 1
+done
+# The kernel keeps attributes for 200 ms.
+is_noted() { touch -a -d 2001-01-01 "$1/in/file" && cat "$1/in/file" && sleep .5 && test "$(stat -c %X "$1/in/file")" -gt 1000000000; }
+not is_noted "$1/part"
+mount -o remount,atime "$1/part"
+is_noted "$1/part"
+mkdir "$1/all/inner"
+cairn-mount "$2" "$1/all/inner" -o ro
+test -d "$1/all/inner/proj"
+not cairn-mount "$2" "$1/all/inner" -o nonempty
+umount "$1/all/inner"
+END
+check "the options of mount(8); remount; a mount inside of another" timeout 60 unshare --mount bash "$work/flags" "$work" "$D"
 
 # A mount that cannot write yet has longer than any other daemon; a daemon that had to be killed is told.
 other=$work/other

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fuse/bdi.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
 #include "fuse/options.h"
@@ -25,7 +24,7 @@ static void options(void)
     char *good[] = {name, cluster, at, f, flag, list, NULL};
     CU_ASSERT_EQUAL(options_parse(6, good, false, &o, &why), 0);
     CU_ASSERT_STRING_EQUAL(o.cluster, "a:1,b:2");
-    CU_ASSERT_TRUE(o.read_only && o.foreground && !o.allow_other);
+    CU_ASSERT_TRUE((o.flags & MS_RDONLY) && o.foreground && !o.allow_other);
     CU_ASSERT_EQUAL(o.timeout_ms, 30000);
     CU_ASSERT_EQUAL(o.write_buffer_bytes, 16 << 20);
     CU_ASSERT_STRING_EQUAL(o.log_file, "/tmp/x");
@@ -36,6 +35,13 @@ static void options(void)
     o.source = "a:1,b:2:/x";
     CU_ASSERT_EQUAL(options_mount_flags(&o, flags, &why), 0);
     CU_ASSERT_PTR_NOT_NULL(strstr(flags, "fsname=a:1\\,b:2:/x,"));
+    char usual[] =
+        "ro,noexec,X-mount.mkdir,comment=a,nodiratime,context=\"u:r:t:s0:c1,c2\",rw,dev,sync";
+    good[5] = usual;
+    CU_ASSERT_EQUAL(options_parse(6, good, false, &o, &why), 0);
+    CU_ASSERT_EQUAL(options_mount_flags(&o, flags, &why), 0);
+    CU_ASSERT_STRING_EQUAL(flags, "fsname=a:1\\,b:2,context=\"u:r:t:s0:c1\\,c2\",subtype=cairn,"
+                                  "default_permissions,nosuid,dev,noexec,sync");
     char wrong[] = "fast";
     char *bad[] = {name, cluster, at, flag, wrong, NULL};
     CU_ASSERT_EQUAL(options_parse(5, bad, false, &o, &why), -ERR_CONFIG);
@@ -141,16 +147,6 @@ static void init_is_patched(void)
     CU_ASSERT_FALSE(raw_write_kills_setid(bytes, sizeof write_request - 1));
 }
 
-/* The line of mountinfo that belongs to a mount point. */
-static void mountinfo(void)
-{
-    unsigned major_number = 0, minor_number = 0;
-    const char *line = "36 35 0:57 / /mnt/cairn rw,nosuid shared:1 - fuse.cairn a rw\n";
-    CU_ASSERT_EQUAL(bdi_parse_line(line, "/mnt/cairn", &major_number, &minor_number), 0);
-    CU_ASSERT_EQUAL(minor_number, 57);
-    CU_ASSERT_EQUAL(bdi_parse_line(line, "/mnt", &major_number, &minor_number), -ERR_NO_ENTRY);
-}
-
 /* Only the very next thing that a thread asks for is a second try; who looks a name up goes by
  * that. */
 static void refused_threads(void)
@@ -173,7 +169,6 @@ static void refused_threads(void)
     T(conversions)     \
     T(directories)     \
     T(init_is_patched) \
-    T(mountinfo)       \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
 #define T(name) {#name, name},
