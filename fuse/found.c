@@ -25,8 +25,7 @@ uint32_t found_name(uint64_t parent, const char *name)
     return checksum_crc32((uint32_t)parent, name, strlen(name));
 }
 
-/* The kernel does not say why it looks a name up. */
-static bool is_renaming(pid_t thread)
+bool found_is_renaming(pid_t thread)
 {
     char path[32], call[32] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/syscall", (int)thread);
@@ -47,7 +46,7 @@ bool found_twice(struct found *f, pid_t thread, uint32_t name, const struct wire
     f->list[at].thread = thread;
     f->list[at].name = name;
     f->list[at].inode = attr->inode;
-    return is_other_name && (S_ISDIR(attr->mode) || attr->nlink == 1) && is_renaming(thread);
+    return is_other_name && (S_ISDIR(attr->mode) || attr->nlink == 1) && found_is_renaming(thread);
 }
 
 void found_owner(struct found *f, uint32_t name, const struct wire_attr *attr)

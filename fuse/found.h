@@ -29,6 +29,9 @@ struct found {
 /* A number for a name in a folder. */
 uint32_t found_name(uint64_t parent, const char *name);
 
+/* The thread waits in a rename: the kernel does not say why it looks a name up. Reads /proc. */
+bool found_is_renaming(pid_t thread);
+
 /* The thread is about to hear that this name leads there. True: it is in a rename, and has just
  * found the same file by another name, though it has only one. */
 bool found_twice(struct found *f, pid_t thread, uint32_t name, const struct wire_attr *attr);

@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/directory.c %D%/directory.h \
     %D%/found.c %D%/found.h \
     %D%/mount.c %D%/mount.h \
+    %D%/moved.c %D%/moved.h \
     %D%/notify.c %D%/notify.h \
     %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_xattr.c \
     %D%/options.c %D%/options.h \

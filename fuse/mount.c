@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "fuse/moved.h"
 #include "fuse/notify.h"
 #include "fuse/ops.h"
 #include "fuse/raw.h"
@@ -295,6 +296,8 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->groups = malloc(GROUPS_MAX * sizeof *m->groups);
     CHECK(m->groups);
     map_init(&m->acls, 0);
+    map_init(&m->names, 0);
+    list_init(&m->drops);
     m->mount_point = options->mount_point;
     (void)device_at(m->mount_point, m->device);
     int fd = fuse_session_fd(m->session);
@@ -334,6 +337,7 @@ void mount_destroy(struct mount *m)
         loop_post_cancel(m->loop, on_swept, s);
         free(s);
     }
+    ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
     LIST_EACH(node, &m->files)
@@ -341,5 +345,6 @@ void mount_destroy(struct mount *m)
     buf_unref(m->block);
     free(m->groups);
     map_release(&m->acls);
+    moved_release(&m->names);
     free(m);
 }

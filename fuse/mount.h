@@ -46,6 +46,8 @@ struct mount {
     uint32_t *groups;         /* room for GROUPS_MAX: of the caller that was looked at last */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map acls;          /* inodes of which the kernel has cached an ACL */
+    struct map names;         /* of directories: moved.h */
+    struct list drops;        /* struct drop (ops_meta.c): old names that the kernel is to forget */
     struct refusals refusals;
     struct found found;
     struct list directories; /* struct directory: those that are open */

@@ -2,7 +2,9 @@
 #include "fuse/notify.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/list.h"
@@ -16,8 +18,10 @@ struct notice {
     uint64_t inode;
     off_t offset, size; /* size 0 = to the end */
     bool is_end;        /* the last byte of the file is at the offset */
+    uint64_t parent;    /* not 0: it is about `name` there */
     loop_fn *done;      /* or NULL */
     void *arg;
+    char name[NAME_LENGTH_MAX + 1];
 };
 
 /* Notices of one inode are told in order, by one thread at a time; those of others never wait for
@@ -133,7 +137,10 @@ static struct notice *take(struct worker *w)
 static void tell(const struct notify *n, struct notice *notice)
 {
     /* An inode the kernel does not know is an error that means: nothing to do. */
-    if (notice->is_end)
+    if (notice->parent != 0)
+        (void)fuse_lowlevel_notify_inval_entry(n->session, notice->parent, notice->name,
+                                               strlen(notice->name));
+    else if (notice->is_end)
         raw_store_nothing(fuse_session_fd(n->session), notice->inode, (uint64_t)notice->offset);
     else
         (void)fuse_lowlevel_notify_inval_inode(n->session, notice->inode, notice->offset,
@@ -230,6 +237,14 @@ void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done,
     add(n,
         &(struct notice){
             .inode = inode, .offset = (off_t)size - 1, .is_end = true, .done = done, .arg = arg});
+}
+
+void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *name, loop_fn *done,
+                 void *arg)
+{
+    struct notice notice = {.inode = inode, .parent = parent, .done = done, .arg = arg};
+    (void)snprintf(notice.name, sizeof notice.name, "%s", name);
+    add(n, &notice);
 }
 
 void notify_invalidate(struct notify *n, uint64_t inode)

@@ -15,6 +15,10 @@ void notify_sweep(struct notify *n, uint64_t inode, const struct turn_range *ran
                   loop_fn *done, void *arg);
 /* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */
 void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg);
+/* The name, which is copied, of the directory `inode`. This waits for the kernel's lock of
+ * `parent`. Then done(arg) on the loop. */
+void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *name, loop_fn *done,
+                 void *arg);
 /* Pages and attributes of the inode, soon. */
 void notify_invalidate(struct notify *n, uint64_t inode);
 

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
+#include "fuse/moved.h"
 
 #include "common/base/banned.h"
 
@@ -57,6 +58,8 @@ static void add_entries(struct filling *f, const struct directory *d, unsigned i
                                                       e->name, attr.inode));
         if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
             return;
+        if (f->plus && S_ISDIR(attr.mode))
+            moved_put(&request_mount(f->req)->names, attr.inode, d->inode, name);
     }
 }
 

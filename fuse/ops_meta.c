@@ -1,17 +1,33 @@
 /* Requests about names and attributes. */
 #include "fuse/ops.h"
 
+#include <stdlib.h>
+#include <string.h>
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
+#include "common/base/check.h"
 #include "fuse/caller.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
+#include "fuse/moved.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
 #include "fuse/remount.h"
 
 #include "common/base/banned.h"
+
+static bool is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+static void note_name(const struct request *r, const struct wire_attr *attr)
+{
+    found_owner(&r->m->found, r->name, attr);
+    if (attr && S_ISDIR(attr->mode) && !is_dots(r->text))
+        moved_put(&r->m->names, attr->inode, r->parent, r->text);
+}
 
 /* Answers with an entry; a missing name may be remembered by the kernel too. */
 static void on_entry(void *arg, int status, const struct wire_attr *attr)
@@ -20,7 +36,7 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
     unsigned valid_ms = 0;
     if (status == 0 || status == -ERR_NO_ENTRY)
         valid_ms = client_valid_ms(r->m->client, r->parent, attr ? attr->inode : 0);
-    found_owner(&r->m->found, r->name, attr);
+    note_name(r, attr);
     fuse_req_t req = request_end(r);
     if (!req)
         return;
@@ -38,9 +54,80 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
     }
 }
 
+/* ---- a directory that another host has moved (moved.h) ---- */
+
+/* The rename may hold the lock of the old parent, too. Then the name is dropped when the kernel has
+ * given up, before it tries once more. */
+enum { DROP_MS = 200 };
+
+struct drop {
+    struct list node;  /* m->drops */
+    struct request *r; /* NULL once it has gone on */
+    struct loop_timer timer;
+};
+
+static void on_found(void *arg, int status, const struct wire_attr *attr);
+
+static void look_up(struct request *r)
+{
+    struct client_caller who = request_caller(r->req);
+    client_lookup(r->m->client, &who, r->parent, slice_str(r->text), on_found, r);
+}
+
+static void look_again(void *arg)
+{
+    struct drop *d = arg;
+    struct request *r = d->r;
+    d->r = NULL;
+    loop_timer_stop(&d->timer);
+    if (r && r->req && !r->m->ended)
+        look_up(r);
+    else if (r)
+        request_end_status(r, -ERR_CANCELLED);
+}
+
+static void on_dropped(void *arg)
+{
+    look_again(arg);
+    list_remove(&((struct drop *)arg)->node);
+    free(arg);
+}
+
+void ops_end_drops(struct mount *m)
+{
+    LIST_EACH(node, &m->drops)
+    {
+        struct drop *d = CONTAINER_OF(node, struct drop, node);
+        loop_post_cancel(m->loop, on_dropped, d);
+        on_dropped(d);
+    }
+}
+
+/* True: the look-up goes on later. Of a thread in another pid namespace nothing is known. */
+static bool drop_old_name(struct request *r, uint64_t inode)
+{
+    const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
+    pid_t thread = fuse_req_ctx(r->req)->pid;
+    if (!old || r->has_dropped || r->m->ended || (thread != 0 && !found_is_renaming(thread)))
+        return false;
+    struct drop *d = calloc(1, sizeof *d);
+    CHECK(d);
+    d->r = r;
+    r->has_dropped = true;
+    list_append(&r->m->drops, &d->node);
+    loop_timer_init(&d->timer, r->m->loop, look_again, d);
+    loop_timer_start_ms(&d->timer, DROP_MS);
+    notify_name(r->m->notify, inode, old->parent, old->name, on_dropped, d);
+    return true;
+}
+
+/* ---- names and attributes ---- */
+
 static void on_found(void *arg, int status, const struct wire_attr *attr)
 {
-    const struct request *r = arg;
+    struct request *r = arg;
+    if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
+        return;
     bool is_old = status == 0 && r->req &&
                   found_twice(&r->m->found, fuse_req_ctx(r->req)->pid, r->name, attr);
     on_entry(arg, is_old ? -ERR_STALE_HANDLE : status, is_old ? NULL : attr);
@@ -60,6 +147,8 @@ static struct request *request_in(fuse_req_t req, uint64_t parent, const char *n
     struct request *r = request_new(req);
     r->parent = parent;
     r->name = found_name(parent, name);
+    r->text = strdup(name);
+    CHECK(r->text);
     return r;
 }
 
@@ -79,16 +168,15 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct client_caller who = request_caller(req);
-    struct request *r = request_in(req, parent, name);
-    (void)refusals_take(&r->m->refusals, fuse_req_ctx(req)->pid, 0);
-    client_lookup(r->m->client, &who, parent, slice_str(name), on_found, r);
+    (void)refusals_take(&request_mount(req)->refusals, fuse_req_ctx(req)->pid, 0);
+    look_up(request_in(req, parent, name));
 }
 
 void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
 {
     (void)count; /* the kernel gives back all its look-ups at once, when it drops the inode */
     (void)map_remove(&request_mount(req)->acls, inode);
+    moved_forget(&request_mount(req)->names, inode);
     fuse_reply_none(req);
 }
 
@@ -264,6 +352,13 @@ void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const ch
                    on_made, request_in(req, parent, name));
 }
 
+static void on_renamed(void *arg, int status, const struct wire_attr *attr)
+{
+    if (status == 0)
+        note_name(arg, attr);
+    request_end_status(arg, status);
+}
+
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
                 const char *new_name, unsigned flags)
 {
@@ -275,8 +370,11 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     struct client_caller who = request_caller(req);
     who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN) |
                  saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
-    client_rename(request_mount(req)->client, &who, parent, slice_str(name), new_parent,
-                  slice_str(new_name), flags, request_on_attr_done, request_new(req));
+    struct request *r = request_in(req, new_parent, new_name);
+    if (flags & RENAME_FLAG_EXCHANGE)
+        moved_forget(&r->m->names, moved_find(&r->m->names, new_parent, new_name));
+    client_rename(r->m->client, &who, parent, slice_str(name), new_parent, slice_str(new_name),
+                  flags, on_renamed, r);
 }
 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)

@@ -53,6 +53,7 @@ fuse_req_t request_end(struct request *r)
     loop_timer_stop(&r->timer);
     if (req)
         fuse_req_interrupt_func(req, NULL, NULL);
+    free(r->text);
     free(r);
     return req;
 }

@@ -25,7 +25,9 @@ struct request {
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
-    uint32_t name; /* found_name */
+    uint32_t name;    /* found_name */
+    char *text;       /* of that name; owned, or NULL */
+    bool has_dropped; /* moved.h */
     struct buf *block;
     struct open_file *file;
     struct client_handle *flushed;
