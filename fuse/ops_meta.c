@@ -268,6 +268,14 @@ static struct client_handle *open_for_writing(struct mount *m, uint64_t inode)
     return NULL;
 }
 
+/* overlayfs copies a file up into one of O_TMPFILE, and truncates that as if by a name. */
+static struct client_handle *open_without_name(struct mount *m, uint64_t inode)
+{
+    struct client_handle *handle =
+        client_is_open(m->client, inode) ? open_for_writing(m, inode) : NULL;
+    return handle && (client_handle_flags(handle) & OPEN_NAMELESS) ? handle : NULL;
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
                  struct fuse_file_info *fi)
 {
@@ -284,6 +292,8 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
         set.valid |= SETATTR_KILL_SUID;
     if (is_announced || refusals_take(&m->refusals, fuse_req_ctx(req)->pid, inode))
         handle = open_for_writing(m, inode);
+    else if (!handle && (set.valid & SETATTR_SIZE))
+        handle = open_without_name(m, inode);
     struct request *r = request_new(req);
     r->inode = inode;
     r->truncates = (set.valid & SETATTR_SIZE) != 0;
@@ -362,8 +372,7 @@ static void on_renamed(void *arg, int status, const struct wire_attr *attr)
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
                 const char *new_name, unsigned flags)
 {
-    /* The kernel's bits and ours are the same two. */
-    if (flags & ~(unsigned)(RENAME_FLAG_NOREPLACE | RENAME_FLAG_EXCHANGE)) {
+    if (flags & ~(unsigned)RENAME_FLAGS) {
         fuse_reply_err(req, EINVAL);
         return;
     }

@@ -425,7 +425,8 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
     bool replaced = r->replaced.inode != 0;
     int moved = link_change(&r->moved), other = link_change(&r->replaced);
     /* Renaming one link of an inode onto another link of it does nothing: both stay. */
-    if (exchange || replaced || r->moved.nlink == 1 || moved)
+    bool is_known = exchange || replaced || r->moved.nlink == 1 || moved;
+    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the answer does not tell of that one */
         attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
                             op->lent_at);
     attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->lent_at);

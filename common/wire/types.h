@@ -194,7 +194,13 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 /* What a mount may do with the contents of a file without asking (docs/leases.md). */
 enum file_hold { HOLD_NONE, HOLD_READ, HOLD_WRITE };
 
-enum rename_flags { RENAME_FLAG_NOREPLACE = 1u << 0, RENAME_FLAG_EXCHANGE = 1u << 1 };
+/* The bits of renameat2. WHITEOUT: the old name becomes a character device 0:0. */
+enum rename_flags {
+    RENAME_FLAG_NOREPLACE = 1u << 0,
+    RENAME_FLAG_EXCHANGE = 1u << 1,
+    RENAME_FLAG_WHITEOUT = 1u << 2,
+    RENAME_FLAGS = RENAME_FLAG_NOREPLACE | RENAME_FLAG_EXCHANGE | RENAME_FLAG_WHITEOUT,
+};
 
 /* Of meta_change: a learner more, a learner becomes a voter, one less. */
 enum meta_change_kind { META_CHANGE_ADD = 1, META_CHANGE_PROMOTE, META_CHANGE_REMOVE };

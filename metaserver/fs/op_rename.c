@@ -82,8 +82,7 @@ static int rename_check(struct fs_view *v, const struct msg_meta_rename *m, stru
 {
     const struct wire_caller *c = &m->caller;
     bool exchange = m->flags & RENAME_FLAG_EXCHANGE, fresh = m->flags & RENAME_FLAG_NOREPLACE;
-    if ((m->flags & ~(uint32_t)(RENAME_FLAG_EXCHANGE | RENAME_FLAG_NOREPLACE)) ||
-        (exchange && fresh))
+    if ((m->flags & ~(uint32_t)RENAME_FLAGS) || (exchange && m->flags != RENAME_FLAG_EXCHANGE))
         return -ERR_INVALID;
     int status = side_check(v, m->parent, m->name, c, &r->from);
     if (status == 0)
@@ -153,12 +152,23 @@ static void exchange_apply(struct op *o, struct rename *r, const struct msg_meta
     put_directories(o, r, gain, -gain);
 }
 
+/* By it overlayfs hides the name in its lower layers. */
+static void put_whiteout(struct op *o, const struct side *from, const struct msg_meta_rename *m)
+{
+    struct inode i = inode_make(o, &from->dir, S_IFCHR, 0, &m->caller);
+    dentry_put(o->fs, m->parent, from->cookie, i.number, i.mode, m->name);
+    inode_put(o->fs, &i);
+}
+
 static void move_apply(struct op *o, struct rename *r, const struct msg_meta_rename *m)
 {
     struct inode *moved = &r->from.inode;
     int link = S_ISDIR(moved->mode) ? 1 : 0;
     int to_links = link;
-    dentry_remove(o->fs, m->parent, r->from.cookie);
+    if (m->flags & RENAME_FLAG_WHITEOUT)
+        put_whiteout(o, &r->from, m);
+    else
+        dentry_remove(o->fs, m->parent, r->from.cookie);
     dentry_put(o->fs, m->new_parent, r->to.cookie, moved->number, moved->mode, m->new_name);
     put_moved(o, moved, &r->to.dir);
     if (r->to.exists && S_ISDIR(r->to.inode.mode)) {

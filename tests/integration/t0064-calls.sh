@@ -10,6 +10,19 @@ check "a second mount" "$cairn" mount "$D" "$second"
 step() { python3 "$here/calls.py" "$1" "$M" "$second"; }
 
 check "a directory that another host has moved can be moved on, and back" step moved_on
+
+mkdir -p "$M/image/etc" "$M/image/var/cache" "$M/upper" "$M/work"
+for name in a b c; do echo $name > "$M/image/etc/$name"; done
+overlay() { mount -t overlay -o "lowerdir=$1/image,upperdir=$1/upper,workdir=$1/work" overlay "$work/root"; }
+changes() { (cd "$work/root" && echo more >> etc/a && mv etc/b etc/moved && rm etc/c && rm -r var && mkdir var); }
+shows_them() { [ "$(cd "$work/root" && echo * etc/* var/* && cat etc/*)" = "etc var etc/a etc/moved var/*"$'\n'a$'\n'more$'\n'b ]; }
+check "overlayfs takes the mount as its upper layer" overlay "$M"
+check "files of the image are changed, renamed and removed" changes
+check "it shows that" shows_them
+umount "$work/root"
+check "the layers are mounted on another host" overlay "$second"
+check "it shows the same" shows_them
+umount "$work/root"
 #MORE
 check "the second mount ends" "$cairn" umount "$second"
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
