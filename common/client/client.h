@@ -414,7 +414,8 @@ void client_lock(struct client_handle *h, const struct client_lock *lock, bool w
 /* The call with this `arg` ends with -ERR_INTERRUPTED if somebody is in its way. Else it ends soon
  * by itself, and its lock counts. */
 void client_lock_interrupt(struct client *c, const void *arg);
-/* What is in the way of such a lock; type LOCK_NONE = nothing. */
+/* What is in the way of such a lock, and of several the one that begins first; type LOCK_NONE =
+ * nothing. It waits for what this client is unlocking in the file. */
 typedef void client_lock_fn(void *arg, int status, const struct client_lock *lock);
 void client_lock_find(struct client_handle *h, const struct client_lock *lock, client_lock_fn *done,
                       void *arg);

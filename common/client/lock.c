@@ -32,6 +32,7 @@ struct lock_call {
     uint64_t number;          /* of that */
     struct loop_timer pause;
     client_done_fn *done;
+    client_lock_fn *found; /* in its place: the call only looks */
     void *arg;
 };
 
@@ -216,19 +217,32 @@ void locks_release(const struct client_handle *h)
 
 /* ---- locking ---- */
 
-static void end(struct lock_call *take_call, int status)
+/* `other`: for a call that looks. */
+static void end_with(struct lock_call *take_call, int status, const struct client_lock *other)
 {
     struct lock_call call = *take_call;
     loop_timer_stop(&take_call->pause);
     list_remove(&take_call->node);
     free(take_call);
-    call.done(call.arg, status);
+    if (call.found)
+        call.found(call.arg, status, other);
+    else
+        call.done(call.arg, status);
     file_handle_drop(call.h);
+}
+
+static void end(struct lock_call *take_call, int status)
+{
+    end_with(take_call, status, &(struct client_lock){.type = LOCK_NONE});
 }
 
 static void on_pause(void *arg)
 {
-    start(arg);
+    struct lock_call *call = arg;
+    if (call->found)
+        end(call, -ERR_TIMEOUT);
+    else
+        start(call);
 }
 
 static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -308,6 +322,8 @@ static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
     end(call, status);
 }
 
+static void look(struct lock_call *call);
+
 /* What this host unlocks in the file comes first, or it would be in its own way. */
 static void start(struct lock_call *call)
 {
@@ -319,24 +335,35 @@ static void start(struct lock_call *call)
     }
     if (call->is_behind)
         return;
+    if (call->found) {
+        look(call);
+        return;
+    }
     struct meta_op *op = new_op(f, on_taken, call);
     struct msg_meta_lock m = message(f, &call->lock);
     encode_meta_lock(&op->call.body, &m);
     meta_op_start(op, META_CHANGE, MSG_meta_lock);
 }
 
+static void begin(struct lock_call as)
+{
+    CHECK_OBJ(as.h, CLIENT_HANDLE_MAGIC);
+    struct client *c = as.h->file->c;
+    struct lock_call *call = malloc(sizeof *call);
+    CHECK(call);
+    *call = as;
+    loop_timer_init(&call->pause, c->loop, on_pause, call);
+    list_append(&c->lock_calls, &call->node);
+    file_handle_hold(call->h);
+    if (call->found) /* an unlock before it may be tried for a day */
+        loop_timer_start_ms(&call->pause, c->deadline_ms);
+    start(call);
+}
+
 void client_lock(struct client_handle *h, const struct client_lock *lock, bool waits,
                  client_done_fn *done, void *arg)
 {
-    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct client *c = h->file->c;
-    struct lock_call *call = calloc(1, sizeof *call);
-    CHECK(call);
-    *call = (struct lock_call){.h = h, .lock = *lock, .waits = waits, .done = done, .arg = arg};
-    loop_timer_init(&call->pause, c->loop, on_pause, call);
-    list_append(&c->lock_calls, &call->node);
-    file_handle_hold(h);
-    start(call);
+    begin((struct lock_call){.h = h, .lock = *lock, .waits = waits, .done = done, .arg = arg});
 }
 
 /* ---- giving up ---- */
@@ -398,20 +425,24 @@ static void on_found(struct meta_op *op, int status, struct rpc_reply *reply)
         status = decode_meta_lock_r(reply->body, reply->version, &r);
     if (status == 0)
         (void)rec_lock_next(&r.locks.raw, &found);
-    op->fn.lock(op->arg, status,
-                &(struct client_lock){.type = (enum lock_type)found.type,
-                                      .first = found.first,
-                                      .last = found.last,
-                                      .pid = found.pid});
+    end_with(op->arg, status,
+             &(struct client_lock){.type = (enum lock_type)found.type,
+                                   .first = found.first,
+                                   .last = found.last,
+                                   .pid = found.pid});
+}
+
+static void look(struct lock_call *call)
+{
+    struct meta_op *op = new_op(call->h->file, on_found, call);
+    struct msg_meta_lock_find m = question(call->h->file, &call->lock);
+    loop_timer_stop(&call->pause);
+    encode_meta_lock_find(&op->call.body, &m);
+    meta_op_start(op, META_READ, MSG_meta_lock_find);
 }
 
 void client_lock_find(struct client_handle *h, const struct client_lock *lock, client_lock_fn *done,
                       void *arg)
 {
-    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct meta_op *op = new_op(h->file, on_found, arg);
-    struct msg_meta_lock_find m = question(h->file, lock);
-    op->fn.lock = done;
-    encode_meta_lock_find(&op->call.body, &m);
-    meta_op_start(op, META_READ, MSG_meta_lock_find);
+    begin((struct lock_call){.h = h, .lock = *lock, .found = done, .arg = arg});
 }

@@ -23,7 +23,6 @@ struct meta_op {
         client_done_fn *done;
         client_xattrs_fn *xattrs;
         client_reply_fn *reply;
-        client_lock_fn *lock;
     } fn;
     void *arg;
     uint64_t inode, parent, new_parent;

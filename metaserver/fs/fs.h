@@ -203,7 +203,8 @@ struct fs_lock {
                                .type = (m)->type,     \
                                .first = (m)->first,   \
                                .last = (m)->last}})
-/* A lock of another owner that is in the way; -ERR_NO_ENTRY. */
+/* A lock of another owner that is in the way, and of those the one that begins first;
+ * -ERR_NO_ENTRY. */
 int fs_find_lock(struct fs_view *view, const struct fs_lock *wanted, struct fs_lock *ret);
 /* The same of one that is not taken yet. */
 bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other);

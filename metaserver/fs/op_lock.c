@@ -45,13 +45,17 @@ int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock
     if (wanted->lock.type == LOCK_NONE)
         return -ERR_NO_ENTRY;
     int status = row_seek(v, from, from.size, &key, &value);
+    bool is_found = false;
     for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
-        *ret = (struct fs_lock){.session = key_u64(key, 9), .inode = wanted->inode};
-        while (rec_lock_next(&value, &ret->lock))
-            if (is_in_the_way(wanted, ret->session, &ret->lock))
-                return 0;
+        struct fs_lock other = {.session = key_u64(key, 9), .inode = wanted->inode};
+        while (rec_lock_next(&value, &other.lock))
+            if (is_in_the_way(wanted, other.session, &other.lock) &&
+                (!is_found || other.lock.first < ret->lock.first)) {
+                *ret = other;
+                is_found = true;
+            }
     }
-    return status;
+    return is_found && status == -ERR_NO_ENTRY ? 0 : status;
 }
 
 bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other)

@@ -24,4 +24,22 @@ def moved_on():
             assert os.path.isdir(f'{two}/jobs/{goal}/{name}')
 
 
+def lock(fd, command, kind, start=0, length=0):
+    return struct.unpack('hhqqi4x', fcntl.fcntl(fd, command, struct.pack('hhqqi4x', kind, 0, start, length, 0)))
+
+
+def locks_named():
+    def asks():
+        return lock(asker, fcntl.F_OFD_GETLK, fcntl.F_WRLCK)
+
+    asker = os.open(f'{one}/locked', os.O_CREAT | os.O_RDWR)
+    for _ in range(30):
+        fd = os.open(f'{one}/locked', os.O_RDWR)
+        lock(fd, fcntl.F_OFD_SETLK, fcntl.F_WRLCK), os.close(fd)
+        assert asks()[0] == fcntl.F_UNLCK
+    for mount, start in (one, 30), (two, 20), (two, 10), (one, 5):
+        lock(os.open(f'{mount}/locked', os.O_RDWR), fcntl.F_OFD_SETLK, fcntl.F_RDLCK, start, 1)
+        assert asks()[2] == start
+
+
 globals()[step]()

@@ -23,6 +23,8 @@ umount "$work/root"
 check "the layers are mounted on another host" overlay "$second"
 check "it shows the same" shows_them
 umount "$work/root"
+
+check "F_GETLK names no lock that was closed here, and of two the lower one" step locks_named
 #MORE
 check "the second mount ends" "$cairn" umount "$second"
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
