@@ -315,15 +315,14 @@ struct chain_work {
     uint32_t flags; /* enum chunk_write_flags, as on the wire */
     uint32_t chunk_length;
     uint32_t blocks; /* REPLY */
-    uint32_t
-        reserve;   /* STORE_RESYNC_FINISH: so many bytes shall have their place, if there is room */
-    bool reserved; /* REPLY */
+    bool reserved;   /* REPLY */
     bool create, sync, gently, keep, verify, absent, lost;
     bool crcs_only;      /* STORE_READ for a client: the CRCs without the bytes */
     bool listed;         /* STORE_LOAD: a resync from here has just read this part of the index */
     struct buf *payload; /* borrowed until the next step: take buf_ref for longer */
     uint32_t payload_size;
-    struct slice crcs; /* borrowed likewise, little-endian u32 each */
+    struct slice crcs; /* borrowed likewise, little-endian u32 each. Of a STORE_WRITE without bytes,
+                          and of STORE_RESYNC_FINISH: the block_map to be reserved, or nothing */
     enum shard_report_kind report;
     uint32_t witnesses[COPIES_MAX]; /* STORE_ADOPT: targets; 0 ends the list */
     bool went_back;                 /* STORE_ADOPT: our disk did */

@@ -41,7 +41,6 @@ struct op {
     uint32_t blocks; /* answered with it */
     /* CHUNK_WRITE_RESERVE: done here, and by those behind us. */
     bool reserved, reserved_behind;
-    uint32_t reserve; /* OP_RESYNC_FINISH: bytes */
     struct buf *payload;
     uint32_t payload_size;
     uint8_t *crcs;
@@ -230,6 +229,11 @@ void own_store_check(struct chain *c, struct shard *s);
 /* op.c */
 struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event);
 void op_set_shard(struct op *op, const struct wire_shardref *ref);
+/* One without bytes has a struct block_map in the place of their CRCs: what is to be reserved. */
+static inline bool op_has_map_or_none(const struct op *op)
+{
+    return op->crcs_size == 0 || op->crcs_size == sizeof(struct block_map);
+}
 void op_set_crcs(struct op *op, struct slice crcs);
 void op_destroy(struct chain *c, struct op *take_op);       /* unlinks; freed at the next step */
 void op_answer(struct chain *c, struct op *op, int status); /* at most once; keeps the op */

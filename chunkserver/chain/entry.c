@@ -17,9 +17,10 @@ static bool write_is_whole(const struct chain *c, const struct op *op)
         return true;
     uint32_t first = op->offset / BLOCK_SIZE;
     uint32_t end = (op->offset + op->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    size_t blocks = op->length ? end - first : 0;
-    return op->payload_size == op->length && (op->length == 0 || op->payload) &&
-           op->crcs_size == blocks * sizeof(uint32_t);
+    if (op->length == 0)
+        return op->payload_size == 0 && op_has_map_or_none(op);
+    return op->payload_size == op->length && op->payload &&
+           op->crcs_size == (end - first) * sizeof(uint32_t);
 }
 
 static void op_refuse(struct chain *c, struct op *take_op, int status)

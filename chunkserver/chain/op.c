@@ -79,7 +79,6 @@ void work_set_op(struct chain_work *w, const struct op *op)
     w->offset = op->offset;
     w->length = op->length;
     w->chunk_length = op->chunk_length;
-    w->reserve = op->reserve;
     w->flags = op->flags;
     w->create = (op->flags & CHUNK_WRITE_CREATE) != 0;
     w->sync = (op->flags & CHUNK_WRITE_SYNC) != 0;

@@ -159,7 +159,7 @@ static struct op *change_op(struct chain *c, const struct chain_event *event)
         op_set_shard(op, &m->shard);
         op->absent = m->absent != 0;
         op->length = m->length;
-        op->reserve = m->reserved;
+        op_set_crcs(op, m->reserved);
         op->version = (struct chunk_version){m->version_epoch, m->version_seq};
     }
     return op;
@@ -168,7 +168,7 @@ static struct op *change_op(struct chain *c, const struct chain_event *event)
 static bool change_is_sane(const struct chain *c, const struct op *op)
 {
     if (op->kind == OP_RESYNC_FINISH)
-        return op->length <= CHUNK_SIZE && op->reserve <= CHUNK_SIZE &&
+        return op->length <= CHUNK_SIZE && op_has_map_or_none(op) &&
                (op->absent || !version_is_zero(op->version));
     if (op->kind != OP_RESYNC_WRITE)
         return true;

@@ -345,7 +345,7 @@ enum store_block {
 
 struct store_copy {
     struct chunk_version version;
-    uint32_t length, reserved; /* bytes */
+    uint32_t length; /* bytes */
     uint32_t shard;
     uint8_t copies;
     bool damaged, suspect, has_lost; /* enum store_entry_flags */
@@ -398,18 +398,18 @@ int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost,
                      struct chunk_version *ret_version);
 
-/* Gives all blocks before `end` (bytes) their place on the disk, so that writes there need no room
- * any more, until one before them is made a hole; they go on reading as zeros. The chunk exists;
- * its version stays. 0 gives back the places that nothing was written to. -ERR_NO_SPACE: nothing
- * was taken; much is refused earlier than little, so that what may never be written does not fill
- * the disk for others. */
-int store_reserve(struct store *s, const struct chunk_id *id, uint32_t end);
-/* Up to where that was done; 0 = nowhere. */
-uint32_t store_reserved(struct store *s, const struct chunk_id *id);
+/* Gives these blocks their place on the disk, so that writes there need no room any more, until
+ * they are made holes or truncated; they go on reading as zeros. The chunk exists; its version
+ * stays. NULL gives back the places that nothing was written to. -ERR_NO_SPACE: nothing was taken;
+ * much is refused earlier than little, so that what may never be written does not fill the disk for
+ * others. */
+int store_reserve(struct store *s, const struct chunk_id *id, const struct block_map *wanted);
+/* False: no block is reserved, and `ret_map` stays as it is. It may be NULL. */
+bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map *ret_map);
 
-/* How many blocks of the chunk were ever written, those that are lost among them; 0 when there is
- * none that can be used. */
-uint32_t store_data_blocks(struct store *s, const struct chunk_id *id);
+/* How many blocks of the chunk are written or reserved, those that are lost among them; 0 when
+ * there is none that can be used. */
+uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id);
 
 /* All of it lies in blocks that have their place on the disk: a write there needs no room, and a
  * full disk does not refuse it. */

@@ -128,12 +128,11 @@ int chunk_want_tail(struct store *s, struct chunk *c, struct block_range range)
     return 0;
 }
 
-void chunk_count_blocks(struct chunk *c)
+void chunk_count_blocks(struct chunk *c, uint32_t end)
 {
-    uint32_t end = (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    c->data_blocks = 0;
+    c->placed_blocks = 0;
     for (uint32_t block = 0; block < end; block++)
-        c->data_blocks += chunk_crc(c, block) != 0;
+        c->placed_blocks += chunk_has_place(c, block);
 }
 
 void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint32_t *crcs)
@@ -146,8 +145,9 @@ void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint3
             c->header.tail_generation[page] = c->intent_generation;
             header_seal(&c->id, c->page, c->tail, start, start + TAIL_PAGE_CRC_COUNT - 1);
         }
-        c->data_blocks += (crcs[i] != 0) - (chunk_crc(c, first + i) != 0);
+        c->placed_blocks -= chunk_has_place(c, first + i);
         header_set_crc(c->page, c->tail, first + i, crcs[i]);
+        c->placed_blocks += chunk_has_place(c, first + i);
     }
     if (count > 0)
         header_seal(&c->id, c->page, c->tail, first, first + count - 1);

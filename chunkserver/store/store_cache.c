@@ -27,6 +27,8 @@ void chunk_forget_file(struct chunk *c)
     c->fd = -1;
     free(c->tail);
     c->tail = NULL;
+    free(c->reserved);
+    c->reserved = NULL;
 }
 
 static void chunk_destroy(struct chunk *c)
@@ -163,12 +165,11 @@ void chunk_unlock(struct chunk *c)
     CHECK(pthread_rwlock_unlock(&c->lock) == 0);
 }
 
-/* Reserved blocks are a chunk's first ones, and are written first: they are taken for the same
- * blocks as those with data. */
 static uint16_t blocks_of(const struct chunk *c)
 {
-    uint32_t data = c->data_blocks > c->header.reserved ? c->data_blocks : c->header.reserved;
-    return (uint16_t)(1 + data + (uint32_t)__builtin_popcount(c->header.tail_pages));
+    uint32_t pages =
+        1u + c->header.has_reserved + (uint32_t)__builtin_popcount(c->header.tail_pages);
+    return (uint16_t)(pages + c->placed_blocks);
 }
 
 static struct store_entry entry_of(const struct chunk *c)
@@ -251,7 +252,9 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     if (status == 0) {
         c->state = CHUNK_PRESENT;
         c->intent_generation = c->header.generation;
-        chunk_count_blocks(c);
+        reserved_load(c);
+        chunk_count_blocks(c, c->reserved ? CHUNK_BLOCK_COUNT
+                                          : (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE);
     } else if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_VERSION) {
         c->state = status == -ERR_LOST_CHUNK ? CHUNK_LOST : CHUNK_DAMAGED;
         /* What it was is remembered: another member may have the same. */
@@ -260,7 +263,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
                                           .shard = e.shard,
                                           .copies = e.copies,
                                           .length = e.length};
-        c->data_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
+        c->placed_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
         if (e.flags & STORE_ENTRY_SUSPECT)
             c->header.flags = HEADER_SUSPECT;
     } else {

@@ -90,6 +90,8 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
         status = zero_edge(s, c, from, head_end, ret_fault);
     if (status == 0)
         status = zero_edge(s, c, tail_from, to, ret_fault);
+    if (status == 0)
+        status = reserved_drop(s, c, whole_first, whole_end);
     if (status != 0)
         return status;
     for (uint32_t block = whole_first; block < whole_end;) {
@@ -97,8 +99,6 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
         chunk_set_crcs(c, block, count, none);
         block += count;
     }
-    if (whole_end > whole_first && whole_first < c->header.reserved)
-        c->header.reserved = whole_first;
     struct block_range changed = {from / BLOCK_SIZE,
                                   to > from ? (to - 1) / BLOCK_SIZE : from / BLOCK_SIZE};
     if (changed.last >= CHUNK_BLOCK_COUNT)
@@ -124,7 +124,7 @@ int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_vers
     if (status != 0)
         return status;
     struct chunk_header before = c->header;
-    uint32_t end = block_end(before.length);
+    uint32_t end = c->reserved && length < before.length ? CHUNK_SIZE : block_end(before.length);
     c->header.version = version;
     c->header.length = length;
     status = clear(s, c, length, length < end ? end : length, ret_fault);
@@ -146,11 +146,8 @@ int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version 
         return status;
     struct chunk_version before = c->header.version;
     uint32_t to = offset + size, end = block_end(c->header.length);
-    uint32_t reserved = c->header.reserved * BLOCK_SIZE;
-    if (to >= c->header.length) { /* behind it are zeros already, but places may be given back */
-        reserved = to < reserved ? to : reserved;
-        to = end > reserved ? end : reserved;
-    }
+    if (to >= c->header.length) /* behind it are zeros already, but places may be given back */
+        to = c->reserved && to > end ? to : end;
     c->header.version = version;
     status = clear(s, c, offset < to ? offset : to, to, ret_fault);
     if (status != 0)
@@ -256,9 +253,8 @@ static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t
         if (status == 0)
             status = source_write(s, c, &source);
     } else {
+        status = reserved_drop(s, c, first, first + count);
         blocks_punch(c, first, first + count - 1);
-        if (first < c->header.reserved)
-            c->header.reserved = first;
     }
     if (status == 0)
         chunk_set_crcs(c, first, count, crcs);

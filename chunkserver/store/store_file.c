@@ -149,7 +149,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     if (status != 0)
         return status;
     memset(c->page, 0, sizeof c->page);
-    c->data_blocks = 0;
+    c->placed_blocks = 0;
     header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     c->state = CHUNK_PRESENT;
     lock_mutex(&s->cache.lock);

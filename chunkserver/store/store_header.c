@@ -50,7 +50,7 @@ void header_pack(const struct chunk_header *h, uint8_t *page)
     memcpy(page + LOST_AT, h->lost, sizeof h->lost);
     put_u64(page + LOST_VERSION_AT, h->lost_version.epoch);
     put_u64(page + LOST_VERSION_AT + 8, h->lost_version.seq);
-    put_u32(page + RESERVED_AT, h->reserved);
+    put_u32(page + RESERVED_AT, h->has_reserved);
     put_u32(page + SECTOR_CRC_AT, sector_crc(&h->id, 0, page));
 }
 
@@ -71,14 +71,14 @@ int header_unpack(const uint8_t page[HEADER_SIZE], struct chunk_header *ret_head
         .length = get_u32(page + 56),
         .tail_pages = get_u32(page + 60),
         .generation = get_u64(page + 64),
-        .reserved = get_u32(page + RESERVED_AT),
+        .has_reserved = get_u32(page + RESERVED_AT) != 0,
     };
     if (get_u64(page) != HEADER_MAGIC ||
         get_u32(page + SECTOR_CRC_AT) != sector_crc(&h.id, 0, page))
         return -ERR_CORRUPT;
     if (get_u32(page + 8) != HEADER_FORMAT)
         return -ERR_VERSION;
-    if (get_u32(page + 36) > UINT8_MAX || h.length > CHUNK_SIZE || h.reserved > CHUNK_BLOCK_COUNT ||
+    if (get_u32(page + 36) > UINT8_MAX || h.length > CHUNK_SIZE ||
         h.tail_pages >= 1u << TAIL_PAGE_COUNT || (h.flags & ~(uint32_t)HEADER_SUSPECT) != 0)
         return -ERR_CORRUPT;
     for (unsigned i = FIELDS_END; i < SECTOR_CRC_AT; i++)

@@ -26,8 +26,9 @@ enum {
     LOST_GROUP = 8, /* blocks for each bit of the map of losses */
     LOST_MAP_SIZE = CHUNK_BLOCK_COUNT / LOST_GROUP / 8,
 };
-#define DATA_AT ((uint64_t)HEADER_SIZE)
-#define TAIL_AT (DATA_AT + CHUNK_SIZE)
+#define DATA_AT         ((uint64_t)HEADER_SIZE)
+#define TAIL_AT         (DATA_AT + CHUNK_SIZE)
+#define RESERVED_MAP_AT (TAIL_AT + TAIL_SIZE)
 
 /* A CRC whose sector is damaged: it matches no data but by the chance of any wrong CRC. */
 #define CRC_LOST UINT32_C(0xffffffff)
@@ -51,7 +52,7 @@ struct chunk_header {
     /* What those of them hold whose CRC is CRC_LOST, too: the content of this version. Zero when
      * that is not known any more. */
     struct chunk_version lost_version;
-    uint32_t reserved; /* the blocks before it have their place, written or not */
+    bool has_reserved; /* there is a map of reserved blocks at RESERVED_MAP_AT */
 };
 
 static inline bool header_is_lost(const struct chunk_header *h, uint32_t block)

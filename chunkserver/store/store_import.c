@@ -66,7 +66,6 @@ int store_export(struct store *s, const struct chunk_id *id, struct store_blocks
     if (status == 0)
         *ret_copy = (struct store_copy){.version = h->version,
                                         .length = h->length,
-                                        .reserved = h->reserved * BLOCK_SIZE,
                                         .shard = h->shard,
                                         .copies = h->copies,
                                         .damaged = c->state != CHUNK_PRESENT,
@@ -184,7 +183,7 @@ static int take_place(struct store *s, struct chunk *c, struct store_import *im)
     c->fd = made->fd;
     c->tail = made->tail;
     c->header = made->header;
-    c->data_blocks = made->data_blocks;
+    c->placed_blocks = made->placed_blocks;
     memcpy(c->page, made->page, sizeof c->page);
     made->fd = -1;
     made->tail = NULL;

@@ -153,7 +153,7 @@ static void fill_lost(struct chunk *c, const struct chunk_header *was)
     uint32_t unknown[CRC_BATCH], count = (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE;
     memset(unknown, 0xff, sizeof unknown);
     memset(c->page, 0, sizeof c->page);
-    c->data_blocks = 0;
+    c->placed_blocks = 0;
     header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     for (uint32_t block = 0; block < count; block += CRC_BATCH)
         chunk_set_crcs(c, block, count - block < CRC_BATCH ? count - block : CRC_BATCH, unknown);

@@ -116,7 +116,8 @@ struct chunk {
     struct chunk_header header;
     uint8_t *tail;              /* TAIL_SIZE bytes, NULL while no block that far is written */
     uint64_t intent_generation; /* covered by the intent log in this generation */
-    uint32_t data_blocks;       /* whose CRC is not 0; chunk_set_crcs keeps it */
+    struct block_map *reserved; /* they have their place, written or not; NULL = none */
+    uint32_t placed_blocks;     /* for which chunk_has_place holds; chunk_set_crcs keeps it */
     uint8_t page[HEADER_SIZE];
 
     /* guarded by cache.lock */
@@ -274,8 +275,13 @@ int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,
 int chunk_read_block(struct store *s, struct chunk *c, uint32_t block, uint8_t *into,
                      struct store_fault *ret_fault);
 void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint32_t *crcs);
-/* Of a chunk just loaded: its data_blocks. */
-void chunk_count_blocks(struct chunk *c);
+/* store_reserve.c. Of a chunk just loaded: reads its map of reserved blocks. */
+void reserved_load(struct chunk *c);
+/* Blocks [first, end) are about to become holes. The caller writes the header. */
+int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end);
+
+/* Counts its placed_blocks anew. There is none from block `end` on. */
+void chunk_count_blocks(struct chunk *c, uint32_t end);
 int chunk_want_tail(struct store *s, struct chunk *c, struct block_range range);
 static inline uint32_t chunk_crc(const struct chunk *c, uint32_t block)
 {
@@ -285,7 +291,7 @@ static inline uint32_t chunk_crc(const struct chunk *c, uint32_t block)
 /* A write there needs no room: it was written before, or reserved. */
 static inline bool chunk_has_place(const struct chunk *c, uint32_t block)
 {
-    return chunk_crc(c, block) != 0 || block < c->header.reserved;
+    return chunk_crc(c, block) != 0 || (c->reserved && block_map_has(c->reserved, block));
 }
 
 /* store_lost.c: before a header is written, what was lost of the changed blocks and is not now */

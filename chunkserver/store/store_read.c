@@ -136,24 +136,26 @@ int store_crcs(struct store *s, const struct chunk_id *id, uint32_t *ret_crcs, u
     return status;
 }
 
-uint32_t store_data_blocks(struct store *s, const struct chunk_id *id)
+uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c;
     if (chunk_acquire(s, id, CHUNK_READ, &c) != 0)
         return 0;
-    uint32_t count = c->state == CHUNK_PRESENT ? c->data_blocks : 0;
+    uint32_t count = c->state == CHUNK_PRESENT ? c->placed_blocks : 0;
     chunk_let_go(s, c, false);
     return count;
 }
 
-uint32_t store_reserved(struct store *s, const struct chunk_id *id)
+bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map *ret_map)
 {
     struct chunk *c;
     if (chunk_acquire(s, id, CHUNK_READ, &c) != 0)
-        return 0;
-    uint32_t end = c->state == CHUNK_PRESENT ? c->header.reserved * BLOCK_SIZE : 0;
+        return false;
+    bool has_some = c->state == CHUNK_PRESENT && c->reserved;
+    if (has_some && ret_map)
+        *ret_map = *c->reserved;
     chunk_let_go(s, c, false);
-    return end;
+    return has_some;
 }
 
 bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size)

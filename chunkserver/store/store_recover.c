@@ -158,7 +158,7 @@ static bool is_misplaced(int fd, const struct store_entry *e)
  * first use of the chunk puts a difference right. */
 static uint16_t blocks_on_disk(int fd)
 {
-    enum { MOST = 1 + CHUNK_BLOCK_COUNT + TAIL_PAGE_COUNT };
+    enum { MOST = 2 + CHUNK_BLOCK_COUNT + TAIL_PAGE_COUNT };
     struct stat st;
     uint64_t blocks = fstat(fd, &st) == 0 ? (uint64_t)st.st_blocks * S_BLKSIZE / BLOCK_SIZE : 1;
     return (uint16_t)(blocks < MOST ? blocks : MOST);

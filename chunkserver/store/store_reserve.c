@@ -1,12 +1,94 @@
-/* Places on the disk for what may be written later. */
+/* Places on the disk for what may be written later, and the map of them behind the CRC table. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "chunkserver/store/store_blocks.h"
+#include "common/base/checksum.h"
 #include "common/base/banned.h"
 
 enum { MARGIN = 4 /* times what is asked for */ };
+
+/* ---- the map ---- */
+
+struct stored_map {
+    struct block_map map;
+    uint8_t crc[4];
+};
+
+/* A map that is torn or cannot be read is none: it promises room, and holds no data. */
+void reserved_load(struct chunk *c)
+{
+    struct stored_map stored;
+    size_t size = 0;
+    if (!c->header.has_reserved)
+        return;
+    if (io_read(c->fd, &stored, sizeof stored, RESERVED_MAP_AT, &size) != 0 ||
+        size != sizeof stored ||
+        get_u32(stored.crc) != checksum_crc32(0, &stored.map, sizeof stored.map)) {
+        c->header.has_reserved = false;
+        return;
+    }
+    c->reserved = malloc(sizeof *c->reserved);
+    CHECK(c->reserved != NULL);
+    *c->reserved = stored.map;
+}
+
+/* The caller writes the header. */
+static int set_map(struct store *s, struct chunk *c, const struct block_map *map)
+{
+    struct stored_map stored = {*map, {0}};
+    bool is_empty = block_map_is_empty(map);
+    put_u32(stored.crc, checksum_crc32(0, map, sizeof *map));
+    int error = is_empty ? 0 : io_write(c->fd, &stored, sizeof stored, RESERVED_MAP_AT);
+    if (error != 0)
+        return store_write_error(s, "write of a map of reserved blocks", error);
+    free(c->reserved);
+    c->reserved = is_empty ? NULL : malloc(sizeof *map);
+    CHECK(is_empty || c->reserved != NULL);
+    if (c->reserved)
+        *c->reserved = *map;
+    c->header.has_reserved = !is_empty;
+    chunk_count_blocks(c, CHUNK_BLOCK_COUNT);
+    return 0;
+}
+
+int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
+{
+    if (!c->reserved)
+        return 0;
+    struct block_map map = *c->reserved;
+    block_map_set(&map, first, end, false);
+    if (memcmp(&map, c->reserved, sizeof map) == 0)
+        return 0;
+    int status = set_map(s, c, &map);
+    /* A file system that copies on write may have no room for it. It has promised nothing. */
+    return status == -ERR_NO_SPACE ? set_map(s, c, &(struct block_map){0}) : status;
+}
+
+/* ---- places ---- */
+
+/* The blocks of `map` that have no place yet; returns how many. */
+static uint32_t find_homeless(const struct chunk *c, const struct block_map *map,
+                              struct block_map *ret_homeless)
+{
+    uint32_t count = 0;
+    *ret_homeless = (struct block_map){0};
+    for (uint32_t block = 0; block < CHUNK_BLOCK_COUNT; block++)
+        if (block_map_has(map, block) && !chunk_has_place(c, block)) {
+            block_map_set(ret_homeless, block, block + 1, true);
+            count++;
+        }
+    return count;
+}
+
+static void punch_all(const struct chunk *c, const struct block_map *map)
+{
+    for (uint32_t first, end = 0; block_map_next_run(map, end, &first, &end);)
+        blocks_punch(c, first, end - 1);
+}
 
 /* What may never be written must not fill the disk for others: as much again as the reserve stays
  * free. A small reservation, which is written soon, most likely, needs less. */
@@ -14,7 +96,7 @@ static int check_room(struct store *s, uint64_t bytes)
 {
     struct store_space space;
     int status = store_space(s, &space);
-    if (status != 0 || bytes == 0)
+    if (status != 0)
         return status;
     uint64_t left = MARGIN * bytes < space.bytes_reserve ? MARGIN * bytes : space.bytes_reserve;
     return space.bytes_free >= bytes + left ? 0 : -ERR_NO_SPACE;
@@ -23,59 +105,52 @@ static int check_room(struct store *s, uint64_t bytes)
 /* With the file's size, which says nothing about the chunk: ext4 makes no holes behind it, so what
  * lies there could not be given back. A file system without fallocate has had its room looked at:
  * it promises no more itself. */
-static int allocate(struct store *s, const struct chunk *c, uint32_t first, uint32_t last)
+static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
 {
     off_t from = (off_t)(DATA_AT + (uint64_t)first * BLOCK_SIZE);
-    int error = fallocate(c->fd, 0, from, (off_t)(last - first + 1) * BLOCK_SIZE) == 0 ? 0 : errno;
-    if (error == 0 || error == EOPNOTSUPP)
-        return 0;
-    for (uint32_t block = first; block <= last; block++)
-        if (!chunk_has_place(c, block))
-            blocks_punch(c, block, block);
-    return store_write_error(s, "reserving room for a chunk", error);
+    int status = chunk_want_tail(s, c, (struct block_range){first, end - 1});
+    if (status != 0 || fallocate(c->fd, 0, from, (off_t)(end - first) * BLOCK_SIZE) == 0)
+        return status;
+    return errno == EOPNOTSUPP ? 0 : store_write_error(s, "reserving room for a chunk", errno);
 }
 
 static int give_back(struct store *s, struct chunk *c)
 {
-    uint32_t end = c->header.reserved;
-    c->header.reserved = 0;
-    int status = chunk_write_header(s, c, (struct block_range){0, 0});
-    for (uint32_t first = 0, next; status == 0 && first < end; first = next) {
-        for (next = first + 1;
-             next < end && (chunk_crc(c, next) == 0) == (chunk_crc(c, first) == 0);)
-            next++;
-        if (chunk_crc(c, first) == 0)
-            blocks_punch(c, first, next - 1);
-    }
+    struct block_map was = c->reserved ? *c->reserved : (struct block_map){0}, unwritten;
+    int status = reserved_drop(s, c, 0, CHUNK_BLOCK_COUNT);
+    if (status == 0)
+        status = chunk_write_header(s, c, (struct block_range){0, 0});
+    if (status == 0 && find_homeless(c, &was, &unwritten) > 0)
+        punch_all(c, &unwritten);
     return status;
 }
 
-int store_reserve(struct store *s, const struct chunk_id *id, uint32_t end)
+int store_reserve(struct store *s, const struct chunk_id *id, const struct block_map *wanted)
 {
     struct chunk *c;
-    uint32_t count = (end + BLOCK_SIZE - 1) / BLOCK_SIZE, homeless = 0;
-    if (end > CHUNK_SIZE)
-        return -ERR_INVALID;
+    struct block_map homeless;
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
-    uint32_t first = c->header.reserved;
-    if (count == 0)
+    if (!wanted)
         return edit_end(s, c, give_back(s, c));
-    if (count <= first) {
+    uint32_t count = find_homeless(c, wanted, &homeless);
+    if (count == 0) {
         chunk_let_go(s, c, false);
         return 0;
     }
-    for (uint32_t block = first; block < count; block++)
-        homeless += !chunk_has_place(c, block);
-    status = check_room(s, (uint64_t)homeless * BLOCK_SIZE);
-    if (status == 0)
-        status = chunk_want_tail(s, c, (struct block_range){first, count - 1});
-    if (status == 0)
-        status = allocate(s, c, first, count - 1);
-    if (status == 0) {
-        c->header.reserved = count;
-        status = chunk_write_header(s, c, (struct block_range){0, 0});
+    struct block_map all = c->reserved ? *c->reserved : (struct block_map){0};
+    status = check_room(s, (uint64_t)count * BLOCK_SIZE);
+    for (uint32_t first, end = 0;
+         status == 0 && block_map_next_run(&homeless, end, &first, &end);) {
+        block_map_set(&all, first, end, true);
+        status = allocate(s, c, first, end);
     }
+    if (status == 0)
+        status = set_map(s, c, &all);
+    if (status == 0)
+        status = chunk_write_header(s, c, (struct block_range){0, 0});
+    else
+        punch_all(c, &homeless);
     return edit_end(s, c, status);
 }

@@ -22,6 +22,7 @@ struct adoption {
     bool is_doubted; /* our disk went back, and no witness has vouched for `own` yet */
     uint32_t winner; /* 0 = our own copy is the best so far */
     struct store_copy best;
+    struct block_map reserved; /* at the winner */
     struct store_import *import;
     /* The piece that has come. */
     struct store_blocks blocks;
@@ -68,6 +69,11 @@ int adopt_export(struct store_action *a)
     if (status == 0 && copy.copies == w->copies && copy.shard == w->shard) {
         a->copy = copy;
         a->read.size = blocks.count * BLOCK_SIZE;
+    }
+    if (status == 0 && store_reserved(a->cs->store, &w->chunk, NULL)) {
+        a->reserved = calloc(1, sizeof *a->reserved);
+        CHECK(a->reserved != NULL);
+        (void)store_reserved(a->cs->store, &w->chunk, a->reserved);
     }
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
@@ -120,8 +126,9 @@ static int put_piece(struct adoption *a)
         return status;
     status = store_import_end(a->import);
     a->import = NULL;
-    if (status == 0 && a->best.reserved > 0) /* without room a copy is worth more than that */
-        (void)store_reserve(store, &a->id, a->best.reserved);
+    if (status == 0 &&
+        !block_map_is_empty(&a->reserved)) /* without room a copy is worth more than that */
+        (void)store_reserve(store, &a->id, &a->reserved);
     if (status == 0)
         status = look(a, &now);
     if (status == 0)
@@ -238,7 +245,6 @@ static int read_answer(const struct adoption *a, const struct rpc_reply *reply,
         return -ERR_PROTOCOL;
     *ret_copy = (struct store_copy){.version = {ret_m->version_epoch, ret_m->version_seq},
                                     .length = ret_m->chunk_length,
-                                    .reserved = ret_m->reserved,
                                     .shard = a->shard.shard,
                                     .copies = a->shard.copies,
                                     .damaged = ret_m->damaged != 0,
@@ -261,6 +267,8 @@ static int take_piece(struct adoption *a, struct rpc_reply *reply)
     if (count > PIECE_BLOCKS || m.crcs.size != count * sizeof *a->crcs ||
         reply->payload_size != count * BLOCK_SIZE || (count == 0 && copy.length > 0))
         return -ERR_PROTOCOL;
+    if (m.reserved.size == sizeof a->reserved)
+        memcpy(&a->reserved, m.reserved.data, sizeof a->reserved);
     if (count > 0) {
         memcpy(a->crcs, m.crcs.data, m.crcs.size);
         memcpy(a->states, m.states.data, count);

@@ -34,17 +34,17 @@ struct taken_task {
     bool is_busy;    /* a read, a work or a call is under way */
     bool is_unasked; /* nobody wants it any more: freed when it is not busy */
     int status;
-    uint64_t bytes;       /* that were written */
-    uint64_t due_ms;      /* not before */
-    uint64_t deadline_ms; /* of this step, once it has failed */
-    uint32_t at;          /* what lies before it is copied */
-    bool exists;          /* at the new chain, */
-    uint64_t epoch;       /* since this one of its shard */
-    uint32_t hole_end;    /* the chunk ends there, in a hole, and the new one not yet; or 0 */
-    uint64_t sent_epoch;  /* of the write under way */
-    uint64_t op;          /* of the write under way: the same when it is sent again */
-    uint32_t reserved;    /* so many bytes have their place here, written or not; */
-    bool has_reserved;    /* the new chain was asked for as many */
+    uint64_t bytes;            /* that were written */
+    uint64_t due_ms;           /* not before */
+    uint64_t deadline_ms;      /* of this step, once it has failed */
+    uint32_t at;               /* what lies before it is copied */
+    bool exists;               /* at the new chain, */
+    uint64_t epoch;            /* since this one of its shard */
+    uint32_t hole_end;         /* the chunk ends there, in a hole, and the new one not yet; or 0 */
+    uint64_t sent_epoch;       /* of the write under way */
+    uint64_t op;               /* of the write under way: the same when it is sent again */
+    struct block_map reserved; /* these have their place here, written or not; */
+    bool has_reserved;         /* the new chain was asked for them */
     /* the piece in hand */
     uint32_t size;
     struct buf *data;
@@ -141,7 +141,7 @@ static void check_run(struct work *work)
     struct taken_task *c = CONTAINER_OF(work, struct taken_task, work);
     const struct chunk_id id = new_id(c);
     uint32_t first = c->at / BLOCK_SIZE;
-    c->reserved = store_reserved(c->cs->store, &c->ask.id);
+    (void)store_reserved(c->cs->store, &c->ask.id, &c->reserved);
     work->status = 0;
     for (uint32_t i = 0; i * BLOCK_SIZE < c->size; i++) {
         uint8_t *block = c->data->data + (size_t)i * BLOCK_SIZE;
@@ -329,15 +329,16 @@ static void write_piece(struct taken_task *c)
     struct net_slice data = {.buf = c->data, .offset = c->run_at, .size = c->run_size};
     bool is_bare = c->size == 0;
     uint32_t crc_count = (c->run_size + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    struct msg_chunk_write m = {.id = new_id(c),
-                                .shard = shard_of(c, c->ask.new_copies, &head),
-                                .session = session_of(cs),
-                                .op = c->op,
-                                .offset = is_bare ? c->reserved : c->at + c->run_at,
-                                .length = c->run_size,
-                                .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
-                                .crcs = slice_of(is_bare ? NULL : c->crcs + c->run_at / BLOCK_SIZE,
-                                                 crc_count * sizeof *c->crcs)};
+    struct msg_chunk_write m = {
+        .id = new_id(c),
+        .shard = shard_of(c, c->ask.new_copies, &head),
+        .session = session_of(cs),
+        .op = c->op,
+        .offset = is_bare ? 0 : c->at + c->run_at,
+        .length = c->run_size,
+        .flags = CHUNK_WRITE_CREATE | (is_bare ? CHUNK_WRITE_RESERVE : 0u),
+        .crcs = is_bare ? slice_of(&c->reserved, sizeof c->reserved)
+                        : slice_of(c->crcs + c->run_at / BLOCK_SIZE, crc_count * sizeof *c->crcs)};
     c->sent_epoch = m.shard.epoch;
     bytes_clear(&cs->body);
     encode_chunk_write(&cs->body, &m);
@@ -391,7 +392,7 @@ static void go_on(struct taken_task *c)
         next_step(c, COPY_READ);
     }
     if (c->step == COPY_READ && c->at >= c->ask.length) {
-        bool is_whole = c->exists && (c->reserved == 0 || c->has_reserved);
+        bool is_whole = c->exists && (c->has_reserved || block_map_is_empty(&c->reserved));
         if (!is_whole)
             make_bare(c);
         next_step(c, is_whole ? COPY_SYNC : COPY_WRITE);

@@ -17,4 +17,5 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/store_actions.c \
     %D%/strangers.c \
     %D%/stray.c \
-    %D%/table.c
+    %D%/table.c \
+    %D%/write_crcs.c

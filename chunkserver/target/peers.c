@@ -280,11 +280,13 @@ struct finish_length {
     struct work work;
     struct chunkserver *cs;
     struct chain_work item;
-    uint32_t length, reserved;
+    uint32_t length;
+    bool has_reserved;
+    struct block_map reserved;
 };
 
 static void finish_send(struct chunkserver *cs, const struct chain_work *w, uint32_t length,
-                        uint32_t reserved)
+                        struct slice reserved)
 {
     struct msg_resync_finish m = {.id = w->chunk,
                                   .shard = shard_of(w),
@@ -306,7 +308,7 @@ static void finish_run(struct work *work)
     struct store_entry e;
     work->status = store_stat(f->cs->store, &f->item.chunk, &e);
     f->length = work->status == 0 ? e.length : 0;
-    f->reserved = store_reserved(f->cs->store, &f->item.chunk);
+    f->has_reserved = store_reserved(f->cs->store, &f->item.chunk, &f->reserved);
 }
 
 static void finish_done(struct work *work)
@@ -314,7 +316,8 @@ static void finish_done(struct work *work)
     struct finish_length *f = CONTAINER_OF(work, struct finish_length, work);
     struct chunkserver *cs = f->cs;
     if (!cs->closing && work->status == 0)
-        finish_send(cs, &f->item, f->length, f->reserved);
+        finish_send(cs, &f->item, f->length,
+                    slice_of(&f->reserved, f->has_reserved ? sizeof f->reserved : 0));
     else if (!cs->closing) {
         struct call *call = calloc(1, sizeof *call);
         CHECK(call != NULL);
@@ -329,7 +332,7 @@ static void finish_done(struct work *work)
 static void finish(struct chunkserver *cs, const struct chain_work *w)
 {
     if (w->absent) {
-        finish_send(cs, w, 0, 0);
+        finish_send(cs, w, 0, slice_of(NULL, 0));
         return;
     }
     struct finish_length *f = calloc(1, sizeof *f);

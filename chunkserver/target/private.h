@@ -62,8 +62,9 @@ struct store_action {
     struct chain_inventory *entries;
     struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
     uint8_t *states;
-    bool was_damaged; /* a copy that could not be used made room for the source's */
-    bool put_away;    /* a copy of another version made room for a loss */
+    struct block_map *reserved; /* NULL = none */
+    bool was_damaged;           /* a copy that could not be used made room for the source's */
+    bool put_away;              /* a copy of another version made room for a loss */
 };
 
 /* A call to another chunkserver that is an action of the core. */

@@ -89,7 +89,8 @@ static void reply_witness(struct pending *p, const struct store_action *a)
     struct msg_witness_read_r m = {.version_epoch = a->copy.version.epoch,
                                    .version_seq = a->copy.version.seq,
                                    .chunk_length = a->copy.length,
-                                   .reserved = a->copy.reserved,
+                                   .reserved =
+                                       slice_of(a->reserved, a->reserved ? sizeof *a->reserved : 0),
                                    .suspect = a->copy.suspect,
                                    .damaged = a->copy.damaged,
                                    .has_lost = a->copy.has_lost,

@@ -21,43 +21,14 @@ void store_status_note(struct chunkserver *cs, int status)
         heartbeat_fail(cs);
 }
 
-/* ---- CRCs of a write as they travel: one per block touched ---- */
-
-/* A block covered in part: its bytes as if the rest were zeros. */
-static bool edge_is_good(const struct chunk_id *id, uint32_t block, uint32_t from, uint32_t to,
-                         const uint8_t *data, uint32_t crc)
-{
-    uint8_t page[BLOCK_SIZE];
-    memset(page, 0, sizeof page);
-    CHECK(data != NULL);
-    memcpy(page + from, data, to - from);
-    return chunk_block_crc(id, block, page) == crc;
-}
-
-int write_crcs_check(const struct chunk_id *id, uint32_t offset, struct slice data,
-                     const uint32_t *crcs, uint32_t crc_count)
-{
-    if (offset > CHUNK_SIZE || data.size > CHUNK_SIZE - offset)
-        return -ERR_INVALID;
-    uint32_t end = offset + (uint32_t)data.size, at = offset;
-    uint32_t first = offset / BLOCK_SIZE, last = (end + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    if (crc_count != (data.size ? last - first : 0))
-        return -ERR_INVALID;
-    while (at < end) {
-        uint32_t block = at / BLOCK_SIZE, start = block * BLOCK_SIZE;
-        uint32_t to = end - start < BLOCK_SIZE ? end - start : BLOCK_SIZE;
-        const uint8_t *bytes = data.data + (at - offset);
-        bool whole = at == start && to == BLOCK_SIZE;
-        bool good = whole ? chunk_block_crc(id, block, bytes) == crcs[block - first]
-                          : edge_is_good(id, block, at - start, to, bytes, crcs[block - first]);
-        if (!good)
-            return -ERR_CORRUPT;
-        at = start + to;
-    }
-    return 0;
-}
-
 /* ---- on a worker ---- */
+
+/* An action without bytes has a map of blocks in the place of their CRCs, or none. */
+static const struct block_map *map_of(const struct store_action *a)
+{
+    bool has_map = a->crc_count * sizeof *a->crcs == sizeof(struct block_map);
+    return has_map ? (const struct block_map *)a->crcs : NULL;
+}
 
 static int run_write(struct store_action *a)
 {
@@ -83,7 +54,7 @@ static int run_write(struct store_action *a)
     status = store_write(a->cs->store, &write, &a->fault);
     if (status != 0 || !(w->flags & CHUNK_WRITE_RESERVE) || w->length > 0)
         return status;
-    status = store_reserve(a->cs->store, &w->chunk, w->offset);
+    status = store_reserve(a->cs->store, &w->chunk, map_of(a));
     a->action.done.reserved = status == 0;
     return status == -ERR_TARGET_FAILED ? status : 0;
 }
@@ -148,7 +119,7 @@ static int trim(struct store_action *a)
     struct chain_work *w = &a->item;
     if (a->read.length > w->length)
         return -ERR_LIMIT;
-    if (store_reserved(a->cs->store, &w->chunk) > 0)
+    if (store_reserved(a->cs->store, &w->chunk, NULL))
         return -ERR_LIMIT; /* told when it is finished */
     if (chunk_version_compare(&a->read.version, &w->version) != 0)
         return -ERR_BUSY;
@@ -330,8 +301,8 @@ static int finish_copy(struct store_action *a, uint32_t length)
         status =
             store_truncate(a->cs->store, &w->chunk, (struct chunk_version){0}, length, &a->fault);
     /* Where there is no room a copy without it is better than none. */
-    if (status == 0 && w->reserve > 0 &&
-        store_reserve(a->cs->store, &w->chunk, w->reserve) == -ERR_TARGET_FAILED)
+    if (status == 0 && map_of(a) &&
+        store_reserve(a->cs->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)
         status = -ERR_TARGET_FAILED;
     if (status == 0)
         status = store_set_version(a->cs->store, &w->chunk, w->version);
@@ -446,6 +417,7 @@ static void action_free(struct driver_action *take_action)
     free(a->read_crcs);
     free(a->entries);
     free(a->states);
+    free(a->reserved);
     free(a);
 }
 
@@ -535,7 +507,7 @@ static void on_worker(struct work *work)
     if (!is_behind(a->item.kind))
         housekeeping_worked(a->cs, began_ms);
     if (work->status == 0 && changes_chunk(a->item.kind))
-        a->action.done.blocks = store_data_blocks(a->cs->store, &a->item.chunk);
+        a->action.done.blocks = store_placed_blocks(a->cs->store, &a->item.chunk);
 }
 
 static void on_loop(struct work *work)

@@ -116,3 +116,29 @@ int chunk_id_parse(const char *text, struct chunk_id *ret_id)
     *ret_id = id;
     return 0;
 }
+
+void block_map_set(struct block_map *map, uint32_t first, uint32_t end, bool is_in)
+{
+    for (uint32_t block = first; block < end; block++) {
+        uint8_t bit = (uint8_t)(1u << block % 8), *byte = &map->bits[block / 8];
+        *byte = (uint8_t)(is_in ? *byte | bit : *byte & ~bit);
+    }
+}
+
+bool block_map_is_empty(const struct block_map *map)
+{
+    static const struct block_map none;
+    return memcmp(map, &none, sizeof none) == 0;
+}
+
+bool block_map_next_run(const struct block_map *map, uint32_t from, uint32_t *ret_first,
+                        uint32_t *ret_end)
+{
+    while (from < CHUNK_BLOCK_COUNT && !block_map_has(map, from))
+        from++;
+    *ret_first = from;
+    while (from < CHUNK_BLOCK_COUNT && block_map_has(map, from))
+        from++;
+    *ret_end = from;
+    return *ret_first < from;
+}

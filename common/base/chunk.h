@@ -48,6 +48,23 @@ uint32_t chunk_block_crc_padded(const struct chunk_id *id, uint32_t block, const
 void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const void *data,
                       uint32_t count, uint32_t *ret_crcs);
 
+/* A set of blocks of one chunk: block b is bit b % 8 of byte b / 8. It travels and is stored so. */
+struct block_map {
+    uint8_t bits[CHUNK_BLOCK_COUNT / 8];
+};
+
+static inline bool block_map_has(const struct block_map *map, uint32_t block)
+{
+    return map->bits[block / 8] >> block % 8 & 1;
+}
+
+/* Blocks [first, end) are in it from now on, or are not. */
+void block_map_set(struct block_map *map, uint32_t first, uint32_t end, bool is_in);
+bool block_map_is_empty(const struct block_map *map);
+/* The next blocks [*ret_first, *ret_end) in it, from block `from` on. False: there are no more. */
+bool block_map_next_run(const struct block_map *map, uint32_t from, uint32_t *ret_first,
+                        uint32_t *ret_end);
+
 /* "inode.index.generation" in hexadecimal without leading zeros, the name of a chunk in messages
  * and on disk. */
 enum { CHUNK_ID_TEXT_SIZE = 16 + 1 + 8 + 1 + 8 + 1 };

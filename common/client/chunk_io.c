@@ -389,6 +389,11 @@ void chunk_io_start(struct chunk_io *io)
     io->last_status = -ERR_UNAVAILABLE;
     if (io->kind == CHUNK_IO_WRITE)
         chunk_crc_of_slices(&io->id, io->offset, io->slices, io->slice_count, &io->crcs);
+    if (io->reserve_end > io->reserve_first) {
+        struct block_map map = {0};
+        block_map_set(&map, io->reserve_first, io->reserve_end, true);
+        bytes_append(&io->crcs, &map, sizeof map);
+    }
     attempt(io);
 }
 

@@ -38,6 +38,7 @@ struct chunk_io {
     uint32_t unwanted;       /* READ: bytes at the end of the last block that nobody will look at */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
     struct net_slice slices[NET_SLICES_MAX];
+    uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = give back */
     unsigned slice_count; /* WRITE: the bytes; references are the caller's until the end */
     chunk_io_fn *done;
     uint64_t deadline_ms; /* of the call that it is a part of; 0 = it is one of its own */

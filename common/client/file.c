@@ -84,7 +84,8 @@ void file_overlay(struct client *c, struct wire_attr *attr)
         attr->ctime_ns = f->dirty_mtime_ns;
     /* Rather too much than too little: 0 would mean to some programs that there is no data. */
     uint64_t blocks = attr->blocks + f->blocks_written - f->blocks_told;
-    attr->blocks = blocks < blocks_of(attr->size) ? blocks : blocks_of(attr->size);
+    uint64_t most = attr->blocks > blocks_of(attr->size) ? attr->blocks : blocks_of(attr->size);
+    attr->blocks = blocks < most ? blocks : most;
 }
 
 void file_invalidate(struct client_file *f)

@@ -190,7 +190,11 @@ static void reserve_more(struct resize *r);
 
 static void on_reserved(struct chunk_io *io, int status);
 
-/* All before the end of the range in this chunk: a reservation begins with the chunk. */
+static uint64_t clamp(uint64_t offset, uint64_t from, uint64_t end)
+{
+    return offset < from ? from : offset > end ? end : offset;
+}
+
 static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
 {
     uint64_t start = (uint64_t)index * CHUNK_SIZE;
@@ -200,8 +204,10 @@ static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
     change->is_again = is_again;
     change->io.kind = CHUNK_IO_WRITE;
     change->io.flags = CHUNK_WRITE_RESERVE | (exists ? 0u : CHUNK_WRITE_CREATE);
-    change->io.offset =
-        (uint32_t)(r->reserve_end - start < CHUNK_SIZE ? r->reserve_end - start : CHUNK_SIZE);
+    uint64_t from = clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
+    uint64_t end = clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
+    change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
+    change->io.reserve_end = (uint32_t)((end + BLOCK_SIZE - 1) / BLOCK_SIZE);
     chunk_io_start(&change->io);
 }
 
@@ -290,11 +296,6 @@ static void on_zeroed(struct chunk_io *io, int status)
     }
     change_free(zero);
     zero_more(r);
-}
-
-static uint64_t clamp(uint64_t offset, uint64_t from, uint64_t end)
-{
-    return offset < from ? from : offset > end ? end : offset;
 }
 
 /* What was asked for, and of a chunk that was cut the gap, which ends where that ends. */

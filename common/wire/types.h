@@ -70,7 +70,7 @@ struct wire_attr {
     uint32_t uid, gid;
     uint32_t rdev;
     uint64_t size;
-    uint64_t blocks; /* of 4 KiB that have data; never 0 while there is data */
+    uint64_t blocks; /* of 4 KiB that have data or are reserved; never 0 while there is data */
     int64_t atime_ns, mtime_ns, ctime_ns;
     uint64_t version;          /* raft index of the last change of attributes or contents */
     uint64_t data_version;     /* raft index of the last change of contents: kernel pages stay valid
@@ -262,8 +262,9 @@ enum shard_report_kind {
  * chunks that it had flushed were missing or unusable. */
 enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2 };
 
-/* RESERVE: of a write without bytes: all before its offset gets its place on the disks; with offset
- * 0 the places are given back that nothing was written to. */
+/* RESERVE: of a write without bytes, which has a struct block_map in the place of CRCs: these
+ * blocks get their place on the disks. Without a map the places are given back that nothing was
+ * written to. */
 enum chunk_write_flags {
     CHUNK_WRITE_CREATE = 1u << 0,
     CHUNK_WRITE_SYNC = 1u << 1,

@@ -179,7 +179,6 @@ void inode_put(struct fs *fs, const struct inode *i)
 
 struct wire_attr inode_attr(const struct inode *i)
 {
-    uint64_t most = blocks_of(i->size); /* a truncate leaves bytes behind the end on the disks */
     return (struct wire_attr){
         .inode = i->number,
         .mode = i->mode,
@@ -188,7 +187,7 @@ struct wire_attr inode_attr(const struct inode *i)
         .gid = i->gid,
         .rdev = i->rdev,
         .size = i->size,
-        .blocks = i->blocks < most ? i->blocks : most,
+        .blocks = i->blocks,
         .atime_ns = i->atime_ns,
         .mtime_ns = i->mtime_ns,
         .ctime_ns = i->ctime_ns,

@@ -25,6 +25,15 @@ check "it shows the same" shows_them
 umount "$work/root"
 
 check "F_GETLK names no lock that was closed here, and of two the lower one" step locks_named
+
+taken_kib() { du -sk --exclude=trash "$D"/c1/data/[1-5]-* | awk '{ sum += $1 } END { print sum }'; }
+reserves_a_little() {
+    local before; before=$(taken_kib)
+    for mib in $(seq 3 5 100); do fallocate -n -o "$mib"M -l 4096 "$M/image.raw" || return; done
+    du -k "$second/image.raw" | grep '^80\s' && [ $(($(taken_kib) - before)) -lt 400 ]
+}
+truncate -s 90M "$M/image.raw"
+check "fallocate takes what was asked for, also behind the end, and du shows it" reserves_a_little
 #MORE
 check "the second mount ends" "$cairn" umount "$second"
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"

@@ -330,11 +330,13 @@ static bool reserve(uint32_t end)
     struct bytes body = {0};
     struct answer a;
     static uint64_t op = 1000000;
+    struct block_map map = {0};
+    block_map_set(&map, 0, (end + BLOCK_SIZE - 1) / BLOCK_SIZE, true);
     struct msg_chunk_write m = {.id = id,
                                 .shard = shardref(SHARD),
                                 .session = 1,
                                 .op = op++,
-                                .offset = end,
+                                .crcs = slice_of(&map, sizeof map),
                                 .flags = CHUNK_WRITE_CREATE | CHUNK_WRITE_RESERVE};
     encode_chunk_write(&body, &m);
     client_call(member_at(SHARD, 0), MSG_chunk_write, &body, NULL, 0, &a);
@@ -345,7 +347,10 @@ static bool reserve(uint32_t end)
 
 static uint32_t reserved_at(unsigned server)
 {
-    return store_reserved(chunkserver_store(f.servers[server]), &id);
+    struct block_map map = {0};
+    uint32_t first, end;
+    (void)store_reserved(chunkserver_store(f.servers[server]), &id, &map);
+    return block_map_next_run(&map, 0, &first, &end) ? end * BLOCK_SIZE : 0;
 }
 
 /* A reservation is on all copies, on one that is made anew, too; without room it is refused, and

@@ -138,8 +138,8 @@ static void small_holes_stay(void)
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copies(SIZE);
     for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(store_data_blocks(chunkserver_store(f.servers[i]), &new_id),
-                        store_data_blocks(chunkserver_store(f.servers[source]), &old_id));
+        CU_ASSERT_EQUAL(store_placed_blocks(chunkserver_store(f.servers[i]), &new_id),
+                        store_placed_blocks(chunkserver_store(f.servers[source]), &old_id));
 }
 
 /* D8: one of which nothing belongs to the file exists all the same. */
@@ -159,15 +159,19 @@ static void empty_chunks_exist(void)
 static void reservations_are_copied(void)
 {
     begin();
-    CU_ASSERT_EQUAL(client_write(member_at(shard, 0), &old_id, shard,
-                                 2 * SIZE / BLOCK_SIZE * BLOCK_SIZE, data, 0, CHUNK_WRITE_RESERVE),
-                    0);
+    struct block_map map = {0};
+    block_map_set(&map, 5000, 5003, true);
+    block_map_set(&map, 9000, 9100, true);
+    for (unsigned i = 0; i < 3; i++) /* at those that have it */
+        (void)store_reserve(chunkserver_store(f.servers[i]), &old_id, &map);
     give(5, &old_id, SIZE);
     CU_ASSERT_EQUAL(ended(), 0);
     expect_copies(SIZE);
-    for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(store_reserved(chunkserver_store(f.servers[i]), &new_id),
-                        2 * SIZE / BLOCK_SIZE * BLOCK_SIZE);
+    for (unsigned i = 0; i < 3; i++) {
+        struct block_map copied = {0};
+        CU_ASSERT_TRUE(store_reserved(chunkserver_store(f.servers[i]), &new_id, &copied));
+        CU_ASSERT(memcmp(&copied, &map, sizeof map) == 0);
+    }
 }
 
 /* D12: the file may have been switched to the new chunk, and written, when an old answer names the

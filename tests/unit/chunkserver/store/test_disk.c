@@ -153,6 +153,38 @@ static uint64_t disk_free(void)
     return space.bytes_free;
 }
 
+static int reserve(const struct chunk_id *id, uint32_t from, uint32_t end)
+{
+    struct block_map map = {0};
+    block_map_set(&map, from / BLOCK_SIZE, (end + BLOCK_SIZE - 1) / BLOCK_SIZE, true);
+    return store_reserve(f.store, id, &map);
+}
+
+/* Just the blocks that were asked for, until a hole or a truncate takes them. */
+static void reservations_are_exact(void)
+{
+    enum { APART = 1 << 20, COUNT = 60 };
+    struct chunk_id id = id_of(1);
+    struct chunk_version next = {1, 2};
+    if (!disk_setup("96M"))
+        return;
+    CU_ASSERT_EQUAL(put_sync(1, 0, data, 2 * BLOCK_SIZE, 1), 0);
+    uint64_t before = disk_free();
+    for (uint32_t i = 1; i <= COUNT; i++)
+        CU_ASSERT_EQUAL(reserve(&id, i * APART, i * APART + 1), 0);
+    CU_ASSERT_TRUE(disk_free() + APART >= before);
+    CU_ASSERT_EQUAL(store_zero(f.store, &id, next, 2 * APART, BLOCK_SIZE, NULL), 0);
+    reopen_clean();
+    CU_ASSERT_EQUAL(store_placed_blocks(f.store, &id), 2 + COUNT - 1);
+    for (uint32_t i = 1; i <= COUNT; i++) {
+        CU_ASSERT_EQUAL(store_has_place(f.store, &id, i * APART, BLOCK_SIZE), i != 2);
+        CU_ASSERT_FALSE(store_has_place(f.store, &id, i * APART, BLOCK_SIZE + 1));
+    }
+    CU_ASSERT_EQUAL(store_truncate(f.store, &id, next, BLOCK_SIZE, NULL), 0);
+    CU_ASSERT_EQUAL(store_placed_blocks(f.store, &id), 1);
+    disk_teardown();
+}
+
 /* What is reserved is zeros, and can be written on a disk that is full to the last block; what does
  * not fit is refused and takes nothing, and a hole gives all of it back. */
 static void reservations(void)
@@ -165,31 +197,31 @@ static void reservations(void)
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 100, 1), 0);
     CU_ASSERT_EQUAL(put_sync(2, 0, data, 100, 1), 0);
     uint64_t before = disk_free();
-    CU_ASSERT_EQUAL(store_reserve(f.store, &large, CHUNK_SIZE), 0);
-    CU_ASSERT_EQUAL(store_reserved(f.store, &large), CHUNK_SIZE);
+    CU_ASSERT_EQUAL(reserve(&large, 0, CHUNK_SIZE), 0);
+    CU_ASSERT_EQUAL(store_placed_blocks(f.store, &large), CHUNK_BLOCK_COUNT);
     CU_ASSERT_TRUE(disk_free() + CHUNK_SIZE - 65536 <= before);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &id, CHUNK_SIZE), -ERR_NO_SPACE);
-    CU_ASSERT_EQUAL(store_reserved(f.store, &id), 0);
+    CU_ASSERT_EQUAL(reserve(&id, 0, CHUNK_SIZE), -ERR_NO_SPACE);
+    CU_ASSERT_FALSE(store_reserved(f.store, &id, NULL));
     CU_ASSERT_EQUAL(store_zero(f.store, &large, (struct chunk_version){1, 2}, 0, CHUNK_SIZE, NULL),
                     0);
-    CU_ASSERT_EQUAL(store_reserved(f.store, &large), 0);
+    CU_ASSERT_FALSE(store_reserved(f.store, &large, NULL));
 
     CU_ASSERT_TRUE(disk_free() + 262144 >= before);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &large, CHUNK_SIZE), 0);
+    CU_ASSERT_EQUAL(reserve(&large, 0, CHUNK_SIZE), 0);
     CU_ASSERT_EQUAL(put(2, 8192, data, 4096, 5), 0);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &large, 0), 0);
-    CU_ASSERT_EQUAL(store_reserved(f.store, &large), 0);
+    CU_ASSERT_EQUAL(store_reserve(f.store, &large, NULL), 0);
+    CU_ASSERT_FALSE(store_reserved(f.store, &large, NULL));
     CU_ASSERT_TRUE(disk_free() + 262144 >= before);
     CU_ASSERT_EQUAL(get(2, 8192, 4096, back, &r, NULL), 0);
     CU_ASSERT(memcmp(back, data, 4096) == 0);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &id, LENGTH), 0);
+    CU_ASSERT_EQUAL(reserve(&id, 0, LENGTH), 0);
     struct store_space space;
     CU_ASSERT_EQUAL(store_space(f.store, &space), 0);
     fill_disk(space.bytes_reserve + (1 << 20));
-    CU_ASSERT_EQUAL(store_reserve(f.store, &large, 1 << 20), -ERR_NO_SPACE);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &large, 100000), 0); /* little is granted longer */
+    CU_ASSERT_EQUAL(reserve(&large, 0, 1 << 20), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(reserve(&large, 0, 100000), 0); /* little is granted longer */
     free_disk();
-    CU_ASSERT_EQUAL(store_data_blocks(f.store, &id), 1);
+    CU_ASSERT_EQUAL(store_placed_blocks(f.store, &id), LENGTH / BLOCK_SIZE);
     CU_ASSERT_EQUAL(get(1, 0, 4096, back, &r, NULL), 0);
     CU_ASSERT_EQUAL(r.length, 100);
     fill_disk(0);
@@ -199,7 +231,7 @@ static void reservations(void)
     CU_ASSERT_EQUAL(get(1, 0, LENGTH, back, &r, NULL), 0);
     CU_ASSERT(memcmp(back, data, LENGTH) == 0);
     reopen_clean();
-    CU_ASSERT_EQUAL(store_reserved(f.store, &id), LENGTH);
+    CU_ASSERT_TRUE(store_reserved(f.store, &id, NULL));
     CU_ASSERT_EQUAL(check_faults(true), 0);
     free_disk();
     disk_teardown();
@@ -350,9 +382,10 @@ out:
     free(now);
 }
 
-#define TESTS(T)    \
-    T(full_disk)    \
-    T(reservations) \
+#define TESTS(T)              \
+    T(full_disk)              \
+    T(reservations)           \
+    T(reservations_are_exact) \
     T(power_cut)
 CU_TestInfo store_disk_tests[] = {
 #define T(name) {#name, name},

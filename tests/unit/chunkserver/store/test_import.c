@@ -79,7 +79,7 @@ static void import_is_the_same_copy(void)
     for (unsigned i = 0; i < 3; i++) {
         CU_ASSERT_EQUAL(store_import_end(import(BLOCKS)), 0);
         CU_ASSERT(is_chunk(fresh, 9));
-        CU_ASSERT_EQUAL(store_data_blocks(f.store, &id), BLOCKS - 1);
+        CU_ASSERT_EQUAL(store_placed_blocks(f.store, &id), BLOCKS - 1);
         reopen[i]();
         CU_ASSERT(is_chunk(fresh, 9));
         CU_ASSERT_EQUAL(check_faults(true), 0);

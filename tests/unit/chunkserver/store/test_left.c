@@ -93,8 +93,10 @@ static void holes_are_not_counted(void)
     CU_ASSERT_TRUE(holds(SHARD, 1, 3 + 1));
     struct chunk_id other = id_of(2);
     CU_ASSERT_EQUAL(put_in(SHARD + 1, 2, 1000), 0);
-    CU_ASSERT_EQUAL(store_reserve(f.store, &other, 100 * BLOCK_SIZE), 0);
-    CU_ASSERT_TRUE(holds(SHARD + 1, 1, 100));
+    struct block_map map = {0};
+    block_map_set(&map, 0, 100, true);
+    CU_ASSERT_EQUAL(store_reserve(f.store, &other, &map), 0);
+    CU_ASSERT_TRUE(holds(SHARD + 1, 1, 100 + 1)); /* and the map */
 }
 
 static unsigned trash_count(void)

@@ -245,8 +245,8 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
     if (is_new) {
         if (m.length > 0)
             memcpy(c->data + m.offset, req->payload->data, m.length);
-        k->reserves += (m.flags & CHUNK_WRITE_RESERVE) && m.offset > 0;
-        k->releases += (m.flags & CHUNK_WRITE_RESERVE) && m.offset == 0;
+        k->reserves += (m.flags & CHUNK_WRITE_RESERVE) && m.crcs.size > 0;
+        k->releases += (m.flags & CHUNK_WRITE_RESERVE) && m.crcs.size == 0;
         if (m.length > 0 && m.offset + m.length > c->length)
             c->length = m.offset + m.length;
         for (uint32_t b = m.offset / BLOCK_SIZE;

@@ -89,8 +89,8 @@ static void lengths_are_kept(void)
     machine_stop(&m);
 }
 
-/* Chunks that are dropped count no more, and of the last one no more than lies before the end; what
- * a truncate leaves there on the disks is never told as the file's. */
+/* Chunks that are dropped count no more, and of the last one no more than lies before the end. What
+ * is reserved behind the end later counts. */
 static void cuts_count(void)
 {
     machine_start(&m, kv_mem_create());
@@ -109,7 +109,7 @@ static void cuts_count(void)
     CU_ASSERT_EQUAL(blocks_of_file(f), 3);
     slot.index = 0;
     CU_ASSERT_EQUAL(tell(f, 0, false, slot), 0);
-    CU_ASSERT_EQUAL(blocks_of_file(f), 3);
+    CU_ASSERT_EQUAL(blocks_of_file(f), CHUNK_BLOCK_COUNT);
     machine_check(&m);
     CU_ASSERT_EQUAL(cut(f, 0), 0);
     CU_ASSERT_EQUAL(blocks_of_file(f), 0);
