@@ -95,6 +95,8 @@ static int client_error(struct chain *c, struct chunk_state *k, const struct op 
     /* That it is not here would be a read, and a leaving head may be behind the others already. */
     if (!k->exists && !creates)
         return shard_is_leaving(k->shard) ? -ERR_STALE : -ERR_LOST_CHUNK;
+    if (!version_is_zero(op->previous) && !version_equal(op->previous, k->latest))
+        return -ERR_REFUSED; /* D9: a trim that comes late */
     if (op->kind == CHAIN_WRITE && !op->space_ok)
         return -ERR_NO_SPACE;
     return 0;

@@ -60,6 +60,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
         op->op = m->op;
         op->offset = m->offset;
         op->length = m->length;
+        op->previous = (struct chunk_version){m->if_epoch, m->if_seq};
     }
     if (sane)
         entry_op(c, op);

@@ -116,6 +116,8 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     if (r.chunk_length < io->known_length &&
         r.chunk_length < io->offset + io->length - io->unwanted)
         return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
+    io->version = (struct chunk_version){r.version_epoch, r.version_seq};
+    io->chunk_length = r.chunk_length;
     if (io->flags & CHUNK_READ_CRCS)
         return take_crcs(io, r.crcs);
     uint32_t bad_block = 0, first_block = io->offset / BLOCK_SIZE;
@@ -273,7 +275,9 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                              .op = io->op,
                                                              .kind = (uint8_t)io->change,
                                                              .offset = io->offset,
-                                                             .length = io->length});
+                                                             .length = io->length,
+                                                             .if_epoch = io->version.epoch,
+                                                             .if_seq = io->version.seq});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);

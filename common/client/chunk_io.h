@@ -45,6 +45,9 @@ struct chunk_io {
     uint64_t since_epoch; /* of a sync: of the oldest write it is for. -ERR_FORGOTTEN when that may
                              have been lost since (P1) */
 
+    /* READ, at the end: of the chunk. CHANGE: unless it is zero, the chunk must have it. */
+    struct chunk_version version;
+    uint32_t chunk_length;  /* READ, at the end */
     uint64_t version_epoch; /* WRITE, CHANGE, at the end: in which it took effect */
     bool reserved;          /* with CHUNK_WRITE_RESERVE: surely on all servers of the chunk */
     uint32_t blocks;        /* and how many blocks of the chunk have data since; not of a sync */

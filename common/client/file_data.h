@@ -301,6 +301,7 @@ struct resize {
     uint32_t first_chunk, next_chunk, end_chunk;
     bool is_map_old, refreshed; /* a chunk is gone: it may have moved to another table */
     int status;
+    struct wire_attr attr; /* TRUNCATE: before the leader was told, then of its answer */
 };
 /* The gate is closed for it. Takes the memory. */
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);

@@ -6,7 +6,10 @@
 
 #include "common/base/banned.h"
 
-enum { CHANGES_MAX = 16 /* chunk operations under way */ };
+enum {
+    CHANGES_MAX = 16, /* chunk operations under way */
+    TRIM_MS = 2000,   /* the truncate is done: servers that are away do not hold it up for long */
+};
 
 struct chunk_change {
     struct list node; /* resize->changes */
@@ -74,6 +77,8 @@ static bool is_abandoned(struct resize *r)
     return true;
 }
 
+static bool trim_begin(struct resize *r, const struct wire_attr *attr);
+
 static void on_size_set(void *arg, int status, const struct wire_attr *attr)
 {
     struct resize *r = arg;
@@ -90,7 +95,8 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     }
     if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
         (void)map_remove(&r->f->c->untold, r->f->inode);
-    finish(r, status, attr);
+    if (status != 0 || !trim_begin(r, attr))
+        finish(r, status, attr);
 }
 
 static void on_committed(void *arg, int status)
@@ -113,6 +119,7 @@ static void tell_leader(struct resize *r)
         finish(r, r->status, NULL);
     } else if (r->kind == RESIZE_TRUNCATE) {
         r->at_leader = true;
+        r->attr = f->attr;
         file_set_size(f, &r->who, r->size, r->by_handle, r->deadline_ms, on_size_set, r);
     } else if (r->commits) {
         r->at_leader = true;
@@ -273,6 +280,68 @@ static void reserve_begin(struct resize *r)
     }
     r->at_leader = true;
     client_statfs(r->f->c, on_room, r);
+}
+
+/* ---- the chunk with the new end gives its room back ---- */
+
+/* If it fails, bytes stay behind the end, where nobody reads them. */
+static void on_trimmed(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    if (status == 0 && io->kind == CHUNK_IO_CHANGE) {
+        struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+        state->generation = io->id.generation;
+        state->blocks = io->blocks;
+        state->blocks_new = true;
+    }
+    change_free(change);
+    finish(r, 0, &r->attr);
+}
+
+/* D9: only of the version that was read, for the request may arrive after later writes. At the end
+ * of a block, which is not written anew. And never to a greater length, which would hide a loss
+ * (D8). */
+static void on_version_known(struct chunk_io *io, int status)
+{
+    struct chunk_change *asked = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = asked->resize;
+    uint32_t end = (uint32_t)(r->size % CHUNK_SIZE + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    bool has_bytes = io->chunk_length > end;
+    buf_unref(io->data);
+    if (status != 0 || io->version.epoch == 0) {
+        on_trimmed(io, status);
+        return;
+    }
+    struct chunk_change *trim = change_new(r, io->id.index, io->id.generation, on_trimmed);
+    trim->io.kind = CHUNK_IO_CHANGE;
+    trim->io.change = has_bytes ? CHANGE_TRUNCATE : CHANGE_ZERO; /* else there are reservations */
+    trim->io.offset = has_bytes ? 0 : end;
+    trim->io.length = has_bytes ? end : CHUNK_SIZE - end;
+    trim->io.version = io->version;
+    change_free(asked);
+    chunk_io_start(&trim->io);
+}
+
+/* The leader has the new size: `attr`. False: there is nothing to do. A tool leaves it, for it has
+ * no turn with the file. */
+static bool trim_begin(struct resize *r, const struct wire_attr *attr)
+{
+    uint32_t generation, index = (uint32_t)(r->size / CHUNK_SIZE);
+    uint64_t end = (r->size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    bool has_shrunk =
+        r->attr.size > end || (r->attr.size >= r->size && r->attr.blocks > attr->blocks);
+    if (!r->f->c->sweep || !has_shrunk || end % CHUNK_SIZE == 0 ||
+        !file_chunk(r->f, index, &generation))
+        return false;
+    r->attr = *attr;
+    r->deadline_ms = loop_now_ms() + TRIM_MS;
+    struct chunk_change *ask = change_new(r, index, generation, on_version_known);
+    ask->io.kind = CHUNK_IO_READ;
+    ask->io.flags = CHUNK_READ_CRCS;
+    ask->io.length = BLOCK_SIZE;
+    chunk_io_start(&ask->io);
+    return true;
 }
 
 /* ---- zeros ---- */

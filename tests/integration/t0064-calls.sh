@@ -34,7 +34,15 @@ reserves_a_little() {
 }
 truncate -s 90M "$M/image.raw"
 check "fallocate takes what was asked for, also behind the end, and du shows it" reserves_a_little
-#MORE
+gives_back() {
+    local before; before=$(taken_kib)
+    truncate -s 5000 "$M/log" && [ $((before - $(taken_kib))) -gt 8000 ] && cmp -n 5000 "$work/log" "$second/log" &&
+        truncate -s 1M "$M/log" && cmp -i 5000 -n $((2 ** 20 - 5000)) "$second/log" /dev/zero
+}
+head -c 8M /dev/urandom | tee "$work/log" > "$M/log"
+check "a truncate gives the room of its last chunk back" gives_back
+gives_reserved_back() { truncate -s 9M "$M/image.raw" && echo x >> "$M/image.raw" && du -k "$second/image.raw" | grep '^12\s'; }
+check "and what was reserved behind the new end, but not before it" gives_reserved_back
 check "the second mount ends" "$cairn" umount "$second"
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down

@@ -379,6 +379,45 @@ static void reservations_are_on_all_copies(void)
     CU_ASSERT_TRUE(copies_equal(0, 1, &id));
 }
 
+static int trim(struct chunk_version version)
+{
+    struct bytes body = {0};
+    struct answer a;
+    static uint64_t op = 2000000;
+    encode_chunk_change(&body, &(struct msg_chunk_change){.id = id,
+                                                          .shard = shardref(SHARD),
+                                                          .session = 1,
+                                                          .op = op++,
+                                                          .kind = CHANGE_TRUNCATE,
+                                                          .length = BLOCK_SIZE,
+                                                          .if_epoch = version.epoch,
+                                                          .if_seq = version.seq});
+    client_call(member_at(SHARD, 0), MSG_chunk_change, &body, NULL, 0, &a);
+    bytes_release(&body);
+    return a.status;
+}
+
+static struct store_entry stored(void)
+{
+    struct store_entry e = {0};
+    CU_ASSERT_EQUAL(store_stat(chunkserver_store(f.servers[member_at(SHARD, 1)]), &id, &e), 0);
+    return e;
+}
+
+/* D9: its sender has given it up, and has written more since. */
+static void late_trim_is_refused(void)
+{
+    cluster_start(2, 2);
+    CU_ASSERT_EQUAL(
+        client_write(member_at(SHARD, 0), &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
+    struct chunk_version before = stored().version;
+    CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, SIZE, data, 10, 0), 0);
+    CU_ASSERT_EQUAL(trim(before), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(stored().length, SIZE + 10);
+    CU_ASSERT_EQUAL(trim(stored().version), 0);
+    CU_ASSERT_EQUAL(stored().length, BLOCK_SIZE);
+}
+
 #define TESTS(T)                              \
     T(hanging_head_gives_way)                 \
     T(hanging_disk_is_down)                   \
@@ -393,6 +432,7 @@ static void reservations_are_on_all_copies(void)
     T(write_into_a_bad_block_ends)            \
     T(write_into_a_bad_block_of_one_copy)     \
     T(full_disk_takes_overwrites)             \
+    T(late_trim_is_refused)                   \
     T(reservations_are_on_all_copies)
 CU_TestInfo bad_disk_tests[] = {
 #define T(name) {#name, name},
