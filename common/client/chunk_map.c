@@ -204,7 +204,9 @@ bool chunk_map_restore(struct client_file *f, const struct kept_chunks *kept,
 {
     struct wire_attr as_of = *attr;
     struct map map;
-    if (kept->data_version != attr->data_version || kept->copies != attr->copies ||
+    /* 0: made or written here under the same turn, and the leader's answer named no version. */
+    bool is_same = kept->data_version == 0 || kept->data_version == attr->data_version;
+    if (!is_same || kept->copies != attr->copies ||
         kept->chunk_generation != attr->chunk_generation)
         return false;
     map_init(&map, prng_next(&f->c->prng));
@@ -367,6 +369,7 @@ static void on_queued(void *arg, int status, uint64_t index)
         slots_are_known(f, op->name);
         file_overlay(c, &attr);
         attr.version = index;
+        attr.data_version = 0;
         file_absorb(c, &attr, is_known ? c->cache.moment : 0);
     }
     op->fn.done(op->arg, status);

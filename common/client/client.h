@@ -362,7 +362,8 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
 
 /* close(2): everything written before is acknowledged by all in-sync replicas, and size, mtime and
  * new chunks are committed. Where nobody else knows the file, the answer comes before that
- * (docs/leases.md). Reports an error of the file, and leaves it for client_fsync (D11). */
+ * (docs/leases.md). Reports an error of the file, and leaves it for client_fsync (D11). A handle
+ * that only reads waits for nothing, and reports nothing. */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2): everything written before is on stable storage everywhere, with all that client_sync
  * waits for (P1). Reports each error of the file once per handle. */

@@ -471,7 +471,7 @@ static void flush_handle(struct client_handle *h, bool sync, client_done_fn *don
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    if (own_close(h)) {
+    if (!(h->flags & OPEN_WRITE) || own_close(h)) {
         done(arg, 0);
         return;
     }

@@ -175,7 +175,6 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
         .mtime_ns = now_ns,
         .ctime_ns = now_ns,
         .version = folder->version,
-        .data_version = folder->version,
         .chunk_generation = S_ISREG(mode) ? c->own.generation : 0,
         .copies = folder->copies,
     };
