@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "common/client/own.h"
+
 #include "common/base/banned.h"
 
 /* ---- reading ---- */
@@ -69,6 +71,10 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
 {
     if (name.size > XATTR_NAME_LENGTH_MAX || value.size > XATTR_VALUE_MAX) {
         done(arg, -ERR_RANGE);
+        return;
+    }
+    if (own_set_acl(c, who, inode, name, value, flags)) {
+        done(arg, 0);
         return;
     }
     struct client_file *f = file_find(c, inode);

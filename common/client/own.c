@@ -105,8 +105,7 @@ static const struct wire_attr *folder_of(struct client *c, const struct client_c
 {
     const struct wire_attr *folder =
         may_answer(c) && own_has(c, parent) ? client_known_attr(c, parent) : NULL;
-    bool is_plain = folder && S_ISDIR(folder->mode) && folder->nlink > 0 && folder->extras == 0 &&
-                    (folder->mode & S_ISGID) == 0;
+    bool is_plain = folder && S_ISDIR(folder->mode) && folder->nlink > 0 && folder->extras == 0;
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
     bool is_owner = who->uid == folder->uid && (folder->mode & 0300) == 0300;
@@ -165,12 +164,13 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
 {
     int64_t now_ns = client_time_ns(c);
     uint64_t parent = folder->inode;
+    uint32_t inherited = folder->mode & S_ISGID;
     struct wire_attr attr = {
         .inode = take_number(c, parent),
-        .mode = mode,
+        .mode = S_ISDIR(mode) ? mode | inherited : mode,
         .nlink = S_ISDIR(mode) ? 2 : 1,
         .uid = who->uid,
-        .gid = who->gid,
+        .gid = inherited ? folder->gid : who->gid,
         .atime_ns = now_ns,
         .mtime_ns = now_ns,
         .ctime_ns = now_ns,
@@ -234,7 +234,7 @@ bool own_create(struct client *c, const struct client_caller *who, uint64_t pare
     struct bytes body = {0};
     /* Files are being given back, and each new one would be ours: that would not end. */
     if (c->session.gives_back || !folder || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
-        !provide_number(c))
+        (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c))
         return false;
     struct wire_attr attr =
         make(c, who, folder, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
@@ -342,16 +342,21 @@ bool own_rename(struct client *c, const struct client_caller *who, uint64_t pare
 
 /* ---- attributes ---- */
 
+/* The leader would allow it, and would change no more than was asked for. */
 static bool may_set(const struct wire_attr *attr, const struct client_caller *who,
                     const struct client_setattr *set)
 {
-    bool is_allowed = who->uid == 0 || (who->flags & CALLER_CHECKED);
-    bool is_owner = is_allowed || who->uid == attr->uid;
-    bool gives = (set->valid & (SETATTR_UID | SETATTR_GID)) != 0;
-    bool has_rights = (attr->mode & (S_ISUID | S_ISGID)) != 0; /* that go with chown */
-    return is_owner && (set->valid & ~(uint32_t)SET_BITS) == 0 && attr->extras == 0 &&
-           !has_rights && (!gives || is_allowed) &&
-           (is_allowed || (set->valid & SETATTR_MODE) == 0 || (set->mode & S_ISGID) == 0);
+    bool has_rights =
+        !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
+    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || attr->extras != 0 || has_rights)
+        return false;
+    if (who->uid == 0 || (who->flags & CALLER_CHECKED))
+        return true;
+    uint32_t uid = set->valid & SETATTR_UID ? set->uid : attr->uid;
+    uint32_t gid = set->valid & SETATTR_GID ? set->gid : attr->gid;
+    bool sets_sgid = (set->valid & SETATTR_MODE) && (set->mode & S_ISGID);
+    return who->uid == attr->uid && uid == attr->uid &&
+           (gid == who->gid || (gid == attr->gid && !sets_sgid));
 }
 
 /* A commit that has no place in the queue would put the time of the last write over this one. And
@@ -404,6 +409,46 @@ bool own_setattr(struct client *c, const struct client_caller *who, uint64_t ino
     file_overlay(c, &attr);
     done(arg, 0, &attr);
     return true;
+}
+
+/* An ACL with the three entries that a mode has, in the kernel's binary form. */
+static bool acl_is_mode(struct slice acl, uint32_t *ret_mode)
+{
+    enum { VERSION = 2, HEAD = 4, ENTRY = 8 };
+    static const uint16_t tags[] = {0x01, 0x04, 0x20}; /* owner, owning group, others */
+    *ret_mode = 0;
+    if (acl.size != HEAD + 3 * ENTRY || load_u32(acl.data) != VERSION)
+        return false;
+    for (unsigned i = 0; i < 3; i++) {
+        const uint8_t *entry = acl.data + HEAD + (size_t)i * ENTRY;
+        if (load_u16(entry) != tags[i] || load_u16(entry + 2) > 7)
+            return false;
+        *ret_mode = *ret_mode << 3 | load_u16(entry + 2);
+    }
+    return true;
+}
+
+static void on_acl_set(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)arg, (void)status, (void)attr; /* own_setattr has answered with success */
+}
+
+bool own_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
+                 struct slice name, struct slice value, uint32_t flags)
+{
+    const struct wire_attr *known = own_has(c, inode) ? client_known_attr(c, inode) : NULL;
+    bool is_access = slice_equal(name, slice_str(XATTR_ACL));
+    struct client_setattr set = {.valid = 0}; /* to remove an ACL that is not there moves ctime */
+    if (!known || S_ISLNK(known->mode) ||
+        (!is_access && !slice_equal(name, slice_str(XATTR_DEFAULT_ACL))))
+        return false;
+    if (flags != XATTR_REMOVE) {
+        if (!is_access || (flags & ~(uint32_t)XATTR_KILL_SGID) || !acl_is_mode(value, &set.mode))
+            return false;
+        set.valid = SETATTR_MODE;
+        set.mode |= known->mode & (S_ISUID | S_ISVTX | (flags ? 0 : S_ISGID));
+    }
+    return own_setattr(c, who, inode, &set, on_acl_set, NULL);
 }
 
 /* ---- close ---- */

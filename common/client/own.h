@@ -29,6 +29,10 @@ bool own_rename(struct client *c, const struct client_caller *who, uint64_t pare
                 void *arg);
 bool own_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
                  const struct client_setattr *set, client_attr_fn *done, void *arg);
+/* As client_set_xattr, for an ACL that says no more than a mode: `cp -a` sets one on each file.
+ * True: it is done, and the caller answers. */
+bool own_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
+                 struct slice name, struct slice value, uint32_t flags);
 /* close: what was written goes out behind it. Nobody waits. */
 bool own_close(struct client_handle *h);
 

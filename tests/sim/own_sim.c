@@ -121,8 +121,8 @@ static bool is_equal(const struct result *a, const struct result *b)
 {
     bool is_late = b->size >= a->certain && b->size < a->size;
     return a->is_good == b->is_good &&
-           (!a->is_good ||
-            (a->mode == b->mode && (a->size == b->size || is_late) && a->list == b->list));
+           (!a->is_good || (a->mode == b->mode && a->gid == b->gid &&
+                            (a->size == b->size || is_late) && a->list == b->list));
 }
 
 static void add(unsigned mount, const struct task *task, bool is_open)
@@ -289,6 +289,8 @@ static struct task make_task(unsigned tree, bool is_own)
         task.path.depth = 1;
     task.mode = 0700 + (uint32_t)between(0, 077);
     task.size = sizes[between(0, 4)];
+    task.way = (enum way)between(0, WAYS - 1);
+    task.gid = (uint32_t)between(1, 3);
     return task;
 }
 

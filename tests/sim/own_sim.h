@@ -65,7 +65,7 @@ void leader_check(void);
 enum { NAMES = 4, DEPTH = 4, NODES = 1024 };
 
 /* WRITE: to the front; of 0 bytes it cuts the file to nothing. TEMPORARY: a file that loses its
- * name before it is written. */
+ * name before it is written. CHMOD: by the `way` of its task. */
 enum action {
     STAT,
     LIST,
@@ -86,8 +86,13 @@ struct path {
     unsigned depth;
 };
 
+/* Only directories get the set-gid bit. */
+enum way { BY_MODE, BY_MODE_WITH_SGID, BY_ACL, OF_GROUP, WAYS };
+
 struct task {
     enum action action;
+    enum way way;
+    uint32_t gid; /* of the caller */
     struct path path, to;
     uint32_t mode;
     uint64_t size;
@@ -95,13 +100,13 @@ struct task {
 
 struct result {
     bool is_good;
-    uint32_t mode;                /* with its type */
+    uint32_t mode, gid;           /* with its type */
     uint64_t size, certain, list; /* `certain`: as in struct node */
 };
 
 struct node {
     bool is_there;
-    uint32_t mode;
+    uint32_t mode, gid;
     uint64_t size, certain; /* the rest was on its way when its mount ended */
     uint64_t was;           /* certain before the last write */
     uint16_t child[NAMES];

@@ -18,6 +18,7 @@ struct life {
 struct run {
     struct life *life;
     struct task task;
+    struct client_caller who;
     struct result result;
     bool is_done;
     uint64_t told_lost;         /* of its life, when the change was asked for */
@@ -29,7 +30,6 @@ struct run {
 static struct life *lives[MOUNTS];
 static struct run *runs[MOUNTS];
 static unsigned open_count;
-static const struct client_caller root = {0};
 
 /* ---- programs ---- */
 
@@ -66,7 +66,8 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 {
     struct run *r = arg;
     if (status == 0 && r->task.action == STAT) {
-        r->result.mode = attr->mode & (S_IFMT | 0777);
+        r->result.mode = attr->mode;
+        r->result.gid = attr->gid;
         r->result.size = S_ISREG(attr->mode) ? attr->size : 0;
     }
     if (status == 0 && r->task.action != STAT && r->life->told_lost != r->told_lost)
@@ -133,7 +134,7 @@ static void on_made(void *arg, int status, const struct client_opened *opened)
     }
     r->handle = opened->handle;
     if (r->task.action == TEMPORARY)
-        client_unlink(r->life->client, &root, r->folders[0], last_name(r, 0), on_nameless, r);
+        client_unlink(r->life->client, &r->who, r->folders[0], last_name(r, 0), on_nameless, r);
     else
         fill(r);
 }
@@ -149,6 +150,31 @@ static void on_opened(void *arg, int status, const struct client_opened *opened)
     fill(r);
 }
 
+static void on_acl_set(void *arg, int status)
+{
+    on_attr(arg, status, &(struct wire_attr){0});
+}
+
+static void change(struct run *r, const struct wire_attr *attr)
+{
+    static const uint16_t tags[] = {0x01, 0x04, 0x20};
+    struct client_setattr set = {.valid = r->task.way == OF_GROUP ? SETATTR_GID : SETATTR_MODE,
+                                 .mode = r->task.mode,
+                                 .gid = r->task.gid};
+    uint8_t acl[28] = {2};
+    for (unsigned i = 0; i < 3; i++) {
+        store_u16(acl + 4 + 8 * i, tags[i]);
+        store_u16(acl + 6 + 8 * i, r->task.mode >> (6 - 3 * i) & 7);
+    }
+    if (r->task.way == BY_MODE_WITH_SGID && S_ISDIR(attr->mode))
+        set.mode |= S_ISGID;
+    if (r->task.way == BY_ACL)
+        client_set_xattr(r->life->client, &r->who, attr->inode, slice_str(XATTR_ACL),
+                         slice_of(acl, sizeof acl), 0, on_acl_set, r);
+    else
+        client_setattr(r->life->client, &r->who, attr->inode, NULL, &set, on_attr, r);
+}
+
 /* WRITE, CHMOD and RENAME have looked at it first, as the kernel does. */
 static void on_looked(void *arg, int status, const struct wire_attr *attr)
 {
@@ -158,16 +184,14 @@ static void on_looked(void *arg, int status, const struct wire_attr *attr)
     if (status != 0 || r->life->is_dead)
         end(r, status);
     else if (r->task.action == CHMOD)
-        client_setattr(c, &root, attr->inode, NULL,
-                       &(struct client_setattr){.valid = SETATTR_MODE, .mode = r->task.mode},
-                       on_attr, r);
+        change(r, attr);
     else if (!S_ISREG(attr->mode))
         end(r, -ERR_IS_DIR);
     else if (r->task.action == WRITE)
-        client_open(c, &root, attr->inode,
+        client_open(c, &r->who, attr->inode,
                     OPEN_READ | OPEN_WRITE | (r->task.size == 0 ? OPEN_TRUNCATE : 0), on_opened, r);
     else
-        client_rename(c, &root, r->folders[0], last_name(r, 0), r->folders[1], last_name(r, 1), 0,
+        client_rename(c, &r->who, r->folders[0], last_name(r, 0), r->folders[1], last_name(r, 1), 0,
                       on_attr, r);
 }
 
@@ -178,29 +202,29 @@ static void act(struct run *r)
     r->told_lost = r->life->told_lost;
     switch (r->task.action) {
     case STAT:
-        client_lookup(c, &root, folder, last_name(r, 0), on_attr, r);
+        client_lookup(c, &r->who, folder, last_name(r, 0), on_attr, r);
         return;
     case LIST:
-        client_readdir(c, &root, folder, 0, 65536, on_list, r);
+        client_readdir(c, &r->who, folder, 0, 65536, on_list, r);
         return;
     case MKDIR:
-        client_mkdir(c, &root, folder, last_name(r, 0), r->task.mode, on_attr, r);
+        client_mkdir(c, &r->who, folder, last_name(r, 0), r->task.mode, on_attr, r);
         return;
     case MAKE:
     case TEMPORARY:
-        client_create_file(c, &root, folder, last_name(r, 0), r->task.mode,
+        client_create_file(c, &r->who, folder, last_name(r, 0), r->task.mode,
                            OPEN_READ | OPEN_WRITE | OPEN_EXCLUSIVE, on_made, r);
         return;
     case WRITE:
     case CHMOD:
     case RENAME:
-        client_lookup(c, &root, folder, last_name(r, 0), on_looked, r);
+        client_lookup(c, &r->who, folder, last_name(r, 0), on_looked, r);
         return;
     case UNLINK:
-        client_unlink(c, &root, folder, last_name(r, 0), on_attr, r);
+        client_unlink(c, &r->who, folder, last_name(r, 0), on_attr, r);
         return;
     case RMDIR:
-        client_rmdir(c, &root, folder, last_name(r, 0), on_attr, r);
+        client_rmdir(c, &r->who, folder, last_name(r, 0), on_attr, r);
         return;
     case SYNC:
     case ACTIONS:
@@ -227,7 +251,8 @@ static void walk(struct run *r)
 {
     const struct path *path = path_of(r, r->which);
     if (r->at + 1 < path->depth) {
-        client_lookup(r->life->client, &root, r->inode, name_of(r, r->which, r->at), on_walked, r);
+        client_lookup(r->life->client, &r->who, r->inode, name_of(r, r->which, r->at), on_walked,
+                      r);
         return;
     }
     r->folders[r->which++] = r->inode;
@@ -243,7 +268,10 @@ void mount_run(unsigned mount, const struct task *task)
 {
     struct run *r = calloc(1, sizeof *r);
     CHECK(r != NULL && !runs[mount]);
-    *r = (struct run){.life = lives[mount], .task = *task, .inode = ROOT_INODE};
+    *r = (struct run){.life = lives[mount],
+                      .task = *task,
+                      .who = {.uid = 1000, .gid = task->gid, .flags = CALLER_CHECKED},
+                      .inode = ROOT_INODE};
     runs[mount] = r;
     if (task->action == SYNC)
         act(r);

@@ -32,14 +32,20 @@ static bool is_empty(const struct node *folder)
     return true;
 }
 
-static bool make(struct tree *t, struct node *folder, unsigned name, uint32_t mode, uint64_t size)
+static bool make(struct tree *t, struct node *folder, unsigned name, uint32_t mode, uint32_t gid,
+                 uint64_t size)
 {
     unsigned at = ROOT;
     if (!S_ISDIR(folder->mode) || folder->child[name] != 0)
         return false;
     while (t->nodes[at].is_there)
         CHECK(++at < NODES);
-    t->nodes[at] = (struct node){.is_there = true, .mode = mode, .size = size, .certain = size};
+    if (folder->mode & S_ISGID) {
+        gid = folder->gid;
+        mode |= S_ISDIR(mode) ? S_ISGID : 0;
+    }
+    t->nodes[at] =
+        (struct node){.is_there = true, .mode = mode, .gid = gid, .size = size, .certain = size};
     folder->child[name] = (uint16_t)at;
     return true;
 }
@@ -75,7 +81,7 @@ static bool move(struct tree *t, const struct task *task, struct node *folder)
 
 uint64_t list_entry(unsigned name, uint32_t mode)
 {
-    return (uint64_t)(mode & (S_IFMT | 0777)) << 16 * name;
+    return (uint64_t)mode << 16 * name;
 }
 
 static uint64_t list(const struct tree *t, const struct node *folder)
@@ -85,6 +91,16 @@ static uint64_t list(const struct tree *t, const struct node *folder)
         if (folder->child[i] != 0)
             sum += list_entry(i, t->nodes[folder->child[i]].mode);
     return sum;
+}
+
+static void change(struct node *n, const struct task *task)
+{
+    uint32_t kept = n->mode & (task->way == BY_ACL ? S_IFMT | S_ISGID : S_IFMT);
+    if (task->way == OF_GROUP)
+        n->gid = task->gid;
+    else
+        n->mode =
+            kept | task->mode | (task->way == BY_MODE_WITH_SGID && S_ISDIR(kept) ? S_ISGID : 0);
 }
 
 struct result tree_run(struct tree *t, const struct task *task)
@@ -97,15 +113,18 @@ struct result tree_run(struct tree *t, const struct task *task)
         return (struct result){.is_good = task->action == SYNC};
     switch (task->action) {
     case STAT:
-        return (struct result){
-            .is_good = is_good, .certain = n->certain, .mode = n->mode, .size = n->size};
+        return (struct result){.is_good = is_good,
+                               .certain = n->certain,
+                               .mode = n->mode,
+                               .gid = n->gid,
+                               .size = n->size};
     case LIST:
         return (struct result){.is_good = true, .list = list(t, folder)};
     case MKDIR:
-        r.is_good = make(t, folder, name, S_IFDIR | task->mode, 0);
+        r.is_good = make(t, folder, name, S_IFDIR | task->mode, task->gid, 0);
         break;
     case MAKE:
-        r.is_good = make(t, folder, name, S_IFREG | task->mode, task->size);
+        r.is_good = make(t, folder, name, S_IFREG | task->mode, task->gid, task->size);
         break;
     case WRITE:
         r.is_good = is_good && S_ISREG(n->mode);
@@ -118,7 +137,8 @@ struct result tree_run(struct tree *t, const struct task *task)
             n->certain = task->size;
         break;
     case CHMOD:
-        n->mode = is_good ? (n->mode & S_IFMT) | task->mode : 0;
+        if (is_good)
+            change(n, task);
         r.is_good = is_good;
         break;
     case UNLINK:
@@ -155,7 +175,7 @@ static bool is_same(struct tree *t, unsigned at, uint64_t inode)
             return false;
         if (!is_there)
             continue;
-        if ((attr.mode & (S_IFMT | 0777)) != n->mode)
+        if (attr.mode != n->mode || attr.gid != n->gid)
             return false;
         if (S_ISREG(n->mode) && (attr.size < n->certain || attr.size > n->size))
             return false;
