@@ -209,6 +209,11 @@ static void drop_pages(struct request *r)
         answer_write(r);
 }
 
+static void sync_file(struct request *r, client_done_fn *done)
+{
+    (r->syncs_times ? client_fsync : client_fdatasync)(r->file->handle, done, r);
+}
+
 static void on_synced(void *arg, int status)
 {
     if (status == 0)
@@ -229,7 +234,7 @@ static void on_written(void *arg, int status)
         request_end_status(r, status);
     } else if (r->syncs && r->req) {
         r->append.is_placed = false; /* it is not done before it is on the disks */
-        client_fsync(r->file->handle, on_synced, r);
+        sync_file(r, on_synced);
     } else if (r->is_direct) {
         drop_pages(r);
     } else {
@@ -298,6 +303,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     r->appends = (fi->flags & O_APPEND) != 0 && !r->is_writeback;
     r->is_direct = r->append.is_direct = r->file->is_direct && !r->is_writeback;
     r->syncs = r->is_direct && (fi->flags & O_DSYNC) != 0; /* else the kernel asks for it */
+    r->syncs_times = (fi->flags & O_SYNC) == O_SYNC;
     struct wire_attr attr = {.inode = inode, .mode = r->file->mode};
     if (kills_setid) /* somebody may have set them since the open */
         client_newest_attr(m->client, &attr);
@@ -347,17 +353,16 @@ static void on_fsync_turn(void *arg, int status)
     struct request *r = arg;
     r->status = status;
     if (r->req && !r->m->ended) /* an interrupted request may outlive its handle */
-        client_fsync(r->file->handle, on_fsynced, r);
+        sync_file(r, on_fsynced);
     else
         request_end_status(r, -ERR_CANCELLED);
 }
 
-/* It is for what other mounts have written, too: with the turn that is at the chunkservers.
- * fdatasync is fsync: the size is always committed, and times cost nothing extra. */
+/* It is for what other mounts have written, too: with the turn that is at the chunkservers. */
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
     struct request *r = request_new(req);
-    (void)datasync;
+    r->syncs_times = !datasync;
     r->file = open_file_of(fi);
     client_await_size(r->m->client, inode, on_fsync_turn, r);
 }

@@ -35,7 +35,7 @@ struct request {
     uint64_t lock_owner;
     struct directory *directory;
     bool plus;
-    bool appends, is_writeback, is_direct, syncs, truncates;
+    bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;
     loop_fn *then; /* of request_tell_size */
     off_t from;    /* of a seek */
     int whence;

@@ -63,6 +63,7 @@ uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t
 
 void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end)
 {
+    f->dirty_has_grown = f->dirty_has_grown || end > file_chunk_length(f, index, generation);
     raise_length(&f->chunks, index, generation, end);
 }
 

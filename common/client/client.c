@@ -351,7 +351,7 @@ void client_close(struct client *c, client_done_fn *done, void *arg)
             file_data_abandon(files[i], c->session.over);
             on_last_flush(closing, c->session.over);
         } else if (is_unwritten)
-            file_data_flush(files[i], false, client_deadline(c), on_last_flush, closing);
+            file_data_flush(files[i], FLUSH_CLOSE, client_deadline(c), on_last_flush, closing);
         else
             on_last_flush(closing, 0);
         file_drop(files[i]);

@@ -368,6 +368,9 @@ void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2): everything written before is on stable storage everywhere, with all that client_sync
  * waits for (P1). Reports each error of the file once per handle. */
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg);
+/* fdatasync(2): the same, but after overwrites it tells the leader nothing. mtime and the number of
+ * blocks follow within 5 s, or with the close. */
+void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg);
 
 /* Sets the size. Growing zeroes the gap behind the old end first (bytes beyond the end are
  * undefined on the chunkservers); shrinking drops whole chunks by generation (D9). Earlier writes

@@ -246,6 +246,7 @@ struct client_file {
 
     /* data path writes these, file.c reads them for answers to getattr */
     bool dirty;                      /* data unflushed, or size, mtime or chunks uncommitted */
+    bool dirty_has_grown;            /* a chunk is longer than its last commit says */
     uint64_t dirty_end;              /* end of the furthest uncommitted write, 0 when clean */
     int64_t dirty_mtime_ns;          /* local time of the last uncommitted write */
     uint64_t blocks_written;         /* of 4 KiB, by each write so far, */
@@ -386,10 +387,11 @@ void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
+enum flush_kind { FLUSH_CLOSE, FLUSH_FSYNC, FLUSH_FDATASYNC };
 /* client_flush without a handle: `done` gets the status of this flush; errors are also kept with
- * file_fail. `sync` = fsync. Holds the file itself. */
-void file_data_flush(struct client_file *f, bool sync, uint64_t deadline_ms, client_done_fn *done,
-                     void *arg);
+ * file_fail. Holds the file itself. */
+void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
+                     client_done_fn *done, void *arg);
 /* As its `done` (file.c): there is no hurry. An error is kept with file_fail, or told by
  * client_close. */
 void flush_nobody_waits(void *arg, int status);

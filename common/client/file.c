@@ -115,7 +115,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
 
 void file_cleaned(struct client_file *f)
 {
-    f->dirty = f->is_promised = false;
+    f->dirty = f->is_promised = f->dirty_has_grown = false;
     f->dirty_end = 0;
     f->dirty_mtime_ns = 0;
     f->blocks_told = f->blocks_written;
@@ -198,7 +198,7 @@ void client_write_out(struct client *c, bool with_open, client_done_fn *done, vo
     }
     *w = (struct write_out){.pending = (unsigned)count + 1, .done = done, .arg = arg};
     for (size_t i = 0; i < count; i++) {
-        file_data_flush(files[i], false, client_deadline(c), on_written_out, w);
+        file_data_flush(files[i], FLUSH_CLOSE, client_deadline(c), on_written_out, w);
         file_drop(files[i]);
     }
     free(files);
@@ -274,7 +274,7 @@ void client_release(struct client_handle *h)
     list_remove(&h->node);
     locks_release(h);
     if (f->dirty && list_empty(&f->handles))
-        file_data_flush(f, false, client_deadline(f->c), flush_nobody_waits, NULL);
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
     if (h->uses == 0)
         handle_free(h);
 }

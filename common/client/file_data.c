@@ -86,7 +86,7 @@ static void on_commit_time(void *arg)
     struct file_data *fd = arg;
     loop_timer_start_ms(&fd->commit_timer, COMMIT_MS);
     if (!fd->gate_closed && list_empty(&fd->flushes))
-        flush_start(fd, false, client_deadline(fd->f->c), flush_nobody_waits, NULL);
+        flush_start(fd, FLUSH_CLOSE, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 
 struct file_data *file_data_get(struct client_file *f)
@@ -205,7 +205,7 @@ static void run_call(struct data_call *call)
         write_run(call);
         return;
     case CALL_FLUSH:
-        flush_start(fd, call->sync, call->deadline_ms, call->done, call->arg);
+        flush_start(fd, call->flush, call->deadline_ms, call->done, call->arg);
         return;
     case CALL_RESIZE:
         if (turns_was_lost(call->f->c, call->f->inode)) {
@@ -458,14 +458,15 @@ static void on_handle_flushed(void *arg, int status)
         end_handle_flush(hf, status);
 }
 
-static void flush_handle(struct client_handle *h, bool sync, client_done_fn *done, void *arg)
+static void flush_handle(struct client_handle *h, enum flush_kind kind, client_done_fn *done,
+                         void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
     struct handle_flush *hf = malloc(sizeof *hf);
     CHECK(hf);
-    *hf = (struct handle_flush){.h = h, .sync = sync, .done = done, .arg = arg};
+    *hf = (struct handle_flush){.h = h, .sync = kind != FLUSH_CLOSE, .done = done, .arg = arg};
     file_handle_hold(h);
-    file_data_flush(h->file, sync, client_deadline(h->file->c), on_handle_flushed, hf);
+    file_data_flush(h->file, kind, client_deadline(h->file->c), on_handle_flushed, hf);
 }
 
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
@@ -475,26 +476,31 @@ void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
         done(arg, 0);
         return;
     }
-    flush_handle(h, false, done, arg);
+    flush_handle(h, FLUSH_CLOSE, done, arg);
 }
 
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
 {
-    flush_handle(h, true, done, arg);
+    flush_handle(h, FLUSH_FSYNC, done, arg);
 }
 
-void file_data_flush(struct client_file *f, bool sync, uint64_t deadline_ms, client_done_fn *done,
-                     void *arg)
+void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
+{
+    flush_handle(h, FLUSH_FDATASYNC, done, arg);
+}
+
+void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
+                     client_done_fn *done, void *arg)
 {
     bool waits = f->data && must_wait(f->data, CALL_FLUSH);
-    if (!waits && !f->dirty && (!sync || (!f->data && !unsynced_known(f)))) {
+    if (!waits && !f->dirty && (kind == FLUSH_CLOSE || (!f->data && !unsynced_known(f)))) {
         done(arg, 0);
         return;
     }
     gate_submit(&(struct data_call){.kind = CALL_FLUSH,
                                     .f = f,
                                     .deadline_ms = deadline_ms,
-                                    .sync = sync,
+                                    .flush = kind,
                                     .done = done,
                                     .arg = arg});
 }

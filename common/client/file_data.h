@@ -216,8 +216,8 @@ void flush_abandon(struct file_data *fd, int status);
 uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms);
 /* Ends at that deadline with -ERR_TIMEOUT while data is under way: this stays dirty, and the next
  * flush waits for it (B14). */
-void flush_start(struct file_data *fd, bool sync, uint64_t deadline_ms, client_done_fn *done,
-                 void *arg);
+void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
+                 client_done_fn *done, void *arg);
 
 /* ---- file_data.c: the gate ---- */
 
@@ -242,7 +242,8 @@ struct data_call {
     struct buf *buf;
     uint32_t uid, gid;
     uint64_t errors_told; /* of the handle that writes */
-    bool sync, gap_zeroed;
+    enum flush_kind flush;
+    bool gap_zeroed;
     bool is_direct, is_writeback, has_waited;
     uint64_t swept_size; /* of the file when it was given back while this call waited; or 0 */
     struct resize *resize;

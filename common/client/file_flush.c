@@ -23,7 +23,9 @@ struct flush {
     struct file_data *fd;
     struct client_file *f; /* held */
     enum flush_stage stage;
-    bool sync, abandoned;
+    enum flush_kind kind;
+    bool abandoned;
+    bool stays_dirty; /* it has left the commit to the next one */
     int late; /* a stage did not end in time: nothing is lost, the next flush begins it anew (B14)
                */
     uint64_t deadline_ms;    /* of the whole call */
@@ -95,7 +97,8 @@ static void finish(struct flush *flush)
     struct client_file *f = file_hold(flush->f);
     bool failed = f->error_count != flush->errors_before;
     uint64_t abandons = fd->abandons;
-    if (!flush->late && fd->write_count == flush->write_count && fd->piece_count == 0 && f->dirty)
+    if (!flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
+        fd->piece_count == 0 && f->dirty)
         file_data_clean(fd);
     flush_end(flush, failed ? f->error : flush->late);
     if (f->data == fd && fd->abandons == abandons)
@@ -143,9 +146,33 @@ static void on_committed(void *arg, int status)
     finish(flush);
 }
 
+static bool has_made(const struct file_data *fd)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
+        if (((const struct chunk_state *)e->value)->made)
+            return true;
+    return false;
+}
+
+/* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
+ * read them. Times and st_blocks follow with the next commit. */
+static bool needs_no_commit(const struct flush *flush)
+{
+    const struct client_file *f = flush->f;
+    return flush->kind == FLUSH_FDATASYNC && f->dirty && !f->dirty_has_grown &&
+           flush->size <= f->attr.size && f->attr.blocks > 0 && !flush->late &&
+           f->error_count == flush->errors_before && !has_made(flush->fd);
+}
+
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
+    flush->stays_dirty = needs_no_commit(flush);
+    if (flush->stays_dirty) {
+        finish(flush);
+        return;
+    }
     bool has_news = flush->write_count != fd->committed_count;
     uint64_t last_ms = loop_now_ms() + LAST_MS;
     flush->stage = FLUSH_COMMIT;
@@ -246,7 +273,7 @@ static void advance(struct file_data *fd)
     if (first->stage != FLUSH_QUEUED)
         return;
     loop_timer_stop(&first->timer);
-    if (first->sync)
+    if (first->kind != FLUSH_CLOSE)
         sync_all(first);
     else
         commit(first);
@@ -301,7 +328,7 @@ static void on_late(void *arg)
     struct client_file *f = file_hold(flush->f);
     if (is_data)
         fd->flushes_of_data--;
-    if (is_data && flush->sync)
+    if (is_data && flush->kind != FLUSH_CLOSE)
         fd->fail_floor = UINT64_MAX; /* it is told now */
     flush_end(flush, -ERR_TIMEOUT);
     if (f->data)
@@ -309,8 +336,8 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
-void flush_start(struct file_data *fd, bool sync, uint64_t deadline_ms, client_done_fn *done,
-                 void *arg)
+void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
+                 client_done_fn *done, void *arg)
 {
     struct client_file *f = fd->f;
     struct flush *flush = calloc(1, sizeof *flush);
@@ -318,7 +345,7 @@ void flush_start(struct file_data *fd, bool sync, uint64_t deadline_ms, client_d
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),
-        .sync = sync,
+        .kind = kind,
         .deadline_ms = deadline_ms,
         .errors_before = f->error_count,
         .done = done,
@@ -333,7 +360,7 @@ void flush_start(struct file_data *fd, bool sync, uint64_t deadline_ms, client_d
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
         fd->push = true;
-        fd->sync_next = sync && write_buf_is_one_run(fd);
+        fd->sync_next = kind != FLUSH_CLOSE && write_buf_is_one_run(fd);
         write_send(fd);
     }
     flush_check(fd);

@@ -489,7 +489,7 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     r->abandons = r->fd->abandons;
     list_append(&r->fd->resizes, &r->node);
     read_ahead_drop(r->fd, 0, UINT64_MAX);
-    flush_start(r->fd, false, deadline_ms, on_flushed, r);
+    flush_start(r->fd, FLUSH_CLOSE, deadline_ms, on_flushed, r);
 }
 
 void resize_abandon(struct file_data *fd, int status)

@@ -179,7 +179,7 @@ void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what
                           .done = done,
                           .arg = arg};
     list_init(&seek->node);
-    file_data_flush(seek->f, false, seek->deadline_ms, on_flushed, seek);
+    file_data_flush(seek->f, FLUSH_CLOSE, seek->deadline_ms, on_flushed, seek);
 }
 
 void seek_abandon(struct file_data *fd, int status)

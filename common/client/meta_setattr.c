@@ -142,7 +142,7 @@ void client_setattr(struct client *c, const struct client_caller *who, uint64_t 
     if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0) {
         /* A later commit would put the time of the last write over the one asked for. */
         struct setattr_steps *s = steps_new(c, who, file_hold(f), by_handle, set, done, arg);
-        file_data_flush(f, false, s->deadline_ms, on_flushed, s);
+        file_data_flush(f, FLUSH_CLOSE, s->deadline_ms, on_flushed, s);
         return;
     }
     send_setattr(c, who, inode, f, set, by_handle, client_deadline(c), done, arg);

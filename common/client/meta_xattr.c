@@ -93,7 +93,7 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
     if (f && f->dirty && slice_equal(name, slice_str(XATTR_CAPABILITY))) {
         op->file = file_hold(f);
         op->call.deadline_ms = client_deadline(c);
-        file_data_flush(f, false, op->call.deadline_ms, on_flushed, op);
+        file_data_flush(f, FLUSH_CLOSE, op->call.deadline_ms, on_flushed, op);
     } else {
         meta_op_start(op, META_CHANGE, MSG_meta_set_xattr);
     }

@@ -486,7 +486,7 @@ bool own_close(struct client_handle *h)
         return false;
     queue_place(c, &f->place);
     promise(f);
-    file_data_flush(f, false, client_deadline(c), on_written, file_hold(f));
+    file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_written, file_hold(f));
     return true;
 }
 

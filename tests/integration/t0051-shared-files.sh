@@ -27,6 +27,29 @@ print(os.lseek(file, 0, os.SEEK_END), flush=True)' "$second/cut" "$work/is_silen
 wait_for 10 grep -qx 5000 "$work/ends"
 truncate -s 3000 "$M/cut"
 
+# P1: fdatasync of an overwrite asks the leader nothing. A mount that has lost its session meanwhile must not succeed with it.
+overwrites_late() {
+    python3 - "$M/pages" "$second/pages" "$(mount_pid "$second")" << 'P'
+import os, signal, sys
+mine, holder = os.open(sys.argv[2], os.O_RDWR | os.O_CREAT), int(sys.argv[3])
+os.write(mine, b'first'), os.fsync(mine), os.pwrite(mine, b'kept.', 0), os.fdatasync(mine), os.pwrite(mine, b'late.', 0)
+os.kill(holder, signal.SIGSTOP)
+try:
+    other = os.open(sys.argv[1], os.O_RDWR)
+    assert os.pread(other, 5, 0) == b'kept.'
+    os.pwrite(other, b'other', 0), os.fsync(other)
+finally:
+    os.kill(holder, signal.SIGCONT)
+try:
+    os.fdatasync(mine)
+    sys.exit('fdatasync has succeeded')
+except OSError:
+    assert os.pread(other, 5, 0) == b'other'
+os._exit(0)
+P
+}
+check "fdatasync keeps an overwrite, and fails after the session has ended" overwrites_late
+
 # L16, L19: what a silent mount has synced is there; what it has not may be gone, and others go on.
 holder=$(mount_pid "$second")
 for signal in STOP KILL; do

@@ -91,10 +91,10 @@ static void on_commit(void *arg, int status)
     free(flushing);
 }
 
-void file_data_flush(struct client_file *f, bool sync, uint64_t deadline_ms, client_done_fn *done,
-                     void *arg)
+void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
+                     client_done_fn *done, void *arg)
 {
-    (void)sync;
+    (void)kind;
     if (!f->dirty) {
         done(arg, 0);
         return;
@@ -173,7 +173,7 @@ static void flush(struct client_handle *h, bool is_sync, client_done_fn *done, v
     struct reporting *r = calloc(1, sizeof *r);
     CHECK(r);
     *r = (struct reporting){h, is_sync, done, arg};
-    file_data_flush(h->file, false, client_deadline(h->file->c), on_flushed, r);
+    file_data_flush(h->file, FLUSH_CLOSE, client_deadline(h->file->c), on_flushed, r);
 }
 
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
@@ -322,6 +322,11 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
                        size_t size, client_done_fn *done, void *arg)
 {
     client_write(h, offset, take_block, at, size, done, arg);
+}
+
+void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
+{
+    client_fsync(h, done, arg);
 }
 
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg)

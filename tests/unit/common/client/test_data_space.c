@@ -220,7 +220,36 @@ static void nothing_is_promised_without_room(void)
     client_release(df.handle);
 }
 
+static unsigned commits_of_fdatasync(uint64_t offset)
+{
+    unsigned before = df.cluster->commits, syncs = df.cluster->syncs;
+    CU_ASSERT_EQUAL(data_write(offset, 100, 1), 0);
+    data_begin();
+    client_fdatasync(df.handle, data_on_done, NULL);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(df.cluster->syncs > syncs);
+    return df.cluster->commits - before;
+}
+
+/* P1: the leader hears at once of all that it takes to read the bytes, and of the rest later. */
+static void fdatasync_commits_what_has_grown(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(commits_of_fdatasync(0), 1);
+    CU_ASSERT_EQUAL(commits_of_fdatasync(0), 0);
+    CU_ASSERT_EQUAL(commits_of_fdatasync(1), 1); /* the file */
+    CU_ASSERT_EQUAL(data_truncate(2 * CHUNK), 0);
+    CU_ASSERT_EQUAL(commits_of_fdatasync(9000), 1);  /* a chunk */
+    CU_ASSERT_EQUAL(commits_of_fdatasync(CHUNK), 1); /* a new one */
+    CU_ASSERT_EQUAL(commits_of_fdatasync(5000), 0);
+    unsigned before = df.cluster->commits;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->commits, before + 1);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                               \
+    T(fdatasync_commits_what_has_grown)        \
     T(reservations_reach_the_servers)          \
     T(nothing_is_promised_without_room)        \
     T(blocks_are_counted)                      \
