@@ -19,7 +19,13 @@ struct attr_entry {
     uint32_t present;       /* so many of them lead somewhere, as long as it is whole */
     uint64_t shown_ms;      /* somebody above us may go by it until then */
     uint64_t calm_ms;       /* it is not shown before */
+    /* Under this lease: names in it that the leader has found one by one, and its list since. */
+    uint32_t found, guesses;
+    uint64_t cookie; /* LISTED: to its end */
 };
+
+#define LISTED UINT64_MAX
+enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
 
 /* The key is parent (8 bytes) and name. */
 struct name_entry {
@@ -125,7 +131,8 @@ static void lend(struct attr_cache *cache, struct attr_entry *e)
     if (is_lent(cache, e))
         return;
     e->lease = ++cache->leases;
-    e->told = 0;
+    e->told = e->cookie = 0;
+    e->found = e->guesses = 0;
 }
 
 void attr_cache_lend(struct attr_cache *cache, uint64_t inode)
@@ -361,4 +368,33 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
 {
     const struct attr_entry *e = attr_find(cache, parent);
     return e ? e->names_changed : 0;
+}
+
+/* ---- lists in the place of look-ups ---- */
+
+void attr_cache_found(struct attr_cache *cache, uint64_t parent)
+{
+    struct attr_entry *folder = attr_find(cache, parent);
+    if (folder && folder->found < UINT32_MAX)
+        folder->found++;
+}
+
+uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
+                          uint64_t *ret_cookie)
+{
+    struct attr_entry *folder = believed(cache, parent, now_ms);
+    if (!folder || is_whole(cache, folder) || now_ms < folder->calm_ms ||
+        folder->cookie == LISTED || folder->found < ((uint64_t)2 << folder->guesses) - 1)
+        return 0;
+    uint32_t doublings = folder->guesses < GUESS_DOUBLINGS ? folder->guesses : GUESS_DOUBLINGS;
+    folder->guesses++;
+    *ret_cookie = folder->cookie;
+    return GUESS_BYTES << doublings;
+}
+
+void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end)
+{
+    struct attr_entry *folder = attr_find(cache, parent);
+    if (folder)
+        folder->cookie = is_end ? LISTED : cookie;
 }

@@ -90,4 +90,15 @@ bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t folder, 
 /* Another number after each own change of names in the directory. */
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent);
 
+/* git asks for each name by itself, and one list would answer many. */
+/* The leader has found a name in the folder. */
+void attr_cache_found(struct attr_cache *cache, uint64_t parent);
+/* The leader is asked for one more. Returns how many bytes of the list behind `*ret_cookie` are
+ * worth fetching with it; 0 = none. That is so with the 2nd, 4th, 8th ... name: a few names of a
+ * large folder cost little. Never of a folder that another client changes. */
+uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
+                          uint64_t *ret_cookie);
+/* That part has come, up to `cookie`. */
+void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end);
+
 #endif

@@ -167,6 +167,8 @@ static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *repl
     if (is_known)
         attr_cache_name_put(&op->c->cache, op->parent, op->name, status == 0 ? entry.attr.inode : 0,
                             op->lent_at);
+    if (status == 0)
+        attr_cache_found(&op->c->cache, op->parent);
     if (status == 0 && own_is_newer(op, entry.attr.inode))
         client_getattr(op->c, &(struct client_caller){0}, entry.attr.inode, op->fn.attr, op->arg);
     else if (status == 0)
@@ -204,6 +206,8 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
+    if (!is_dots) /* its answer then comes before the program can ask for the next name */
+        meta_guess_list(c, parent);
     meta_op_start(op, META_READ, MSG_meta_lookup);
 }
 

@@ -68,7 +68,11 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;
     }
-    if (status == 0)
+    if (!op->fn.readdir) /* a guess; one that is refused is not made again */
+        attr_cache_guessed(&op->c->cache, op->parent,
+                           status == 0 && entries ? entries[r.entries.count - 1].cookie : 0,
+                           status != 0 || r.end);
+    else if (status == 0)
         op->fn.readdir(op->arg, 0, entries, r.entries.count, r.end != 0);
     else
         op->fn.readdir(op->arg, status, NULL, 0, false);
@@ -85,6 +89,18 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
                                                                    .inode = inode,
                                                                    .cookie = cookie,
                                                                    .bytes_max = bytes_max});
+    meta_op_start(op, META_READ, MSG_meta_readdir);
+}
+
+void meta_guess_list(struct client *c, uint64_t folder)
+{
+    struct msg_meta_readdir m = {.inode = folder, .is_guess = 1};
+    m.bytes_max = attr_cache_guess(&c->cache, folder, client_lease_ms(), &m.cookie);
+    if (m.bytes_max == 0)
+        return;
+    struct meta_op *op = meta_op_new(c, finish_readdir, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    op->parent = folder;
+    encode_meta_readdir(&op->call.body, &m);
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 

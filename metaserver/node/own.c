@@ -93,16 +93,21 @@ static void ask_back(struct metaserver *m, uint64_t session)
     lend_go_on(m);
 }
 
+static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    uint64_t owner = own_session(m, inode);
+    return owner != session && own_is_of(m, owner, inode);
+}
+
 /* All are asked at once, and then one is waited for. */
 static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes, unsigned count,
                  struct waiter as)
 {
     as.inode = 0;
     for (unsigned i = 0; m->own.count != 0 && i < count; i++) {
-        uint64_t owner = own_session(m, inodes[i]);
-        if (owner == session || !own_is_of(m, owner, inodes[i]))
+        if (!is_of_another(m, session, inodes[i]))
             continue;
-        ask_back(m, owner);
+        ask_back(m, own_session(m, inodes[i]));
         as.inode = inodes[i];
     }
     if (as.inode == 0)
@@ -115,13 +120,27 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     return true;
 }
 
+static bool is_guess(const struct rpc_request *request)
+{
+    struct msg_meta_readdir ask;
+    return request->code == MSG_meta_readdir &&
+           decode_meta_readdir(request->body, request->version, &ask) == 0 && ask.is_guess;
+}
+
 bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, struct slice told,
                            meta_request_fn *ask)
 {
     uint64_t session = request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
-    return wait(m, session, (const uint64_t *)(const void *)told.data,
-                (unsigned)(told.size / sizeof(uint64_t)),
-                (struct waiter){.request = request, .ask = ask});
+    const uint64_t *inodes = (const uint64_t *)(const void *)told.data;
+    unsigned count = (unsigned)(told.size / sizeof(uint64_t));
+    if (!is_guess(request))
+        return wait(m, session, inodes, count, (struct waiter){.request = request, .ask = ask});
+    for (unsigned i = 0; i < count; i++)
+        if (is_of_another(m, session, inodes[i])) {
+            rpc_reply_error(request, -ERR_REFUSED, NULL, NULL);
+            return true;
+        }
+    return false;
 }
 
 /* The answer to a create tells of the file that its name may already mean. */

@@ -32,7 +32,8 @@ uint64_t own_session(const struct metaserver *m, uint64_t inode);
 bool own_is_of(const struct metaserver *m, uint64_t session, uint64_t inode);
 
 /* An answer tells of these inodes (lend_told). True: one is somebody else's own; then the request
- * is kept, and given to `ask` later, to be answered anew. */
+ * is kept, and given to `ask` later, to be answered anew. A list that is only a guess is refused.
+ */
 bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, struct slice told,
                            meta_request_fn *ask);
 /* The same of a change that has found its inodes; it goes on with lend_again. */
