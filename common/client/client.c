@@ -8,6 +8,7 @@
 
 #include "common/client/file_turn.h"
 #include "common/client/meta_op.h"
+#include "common/client/open_ahead.h"
 #include "common/client/queue.h"
 #include "common/client/table.h"
 
@@ -140,6 +141,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     list_init(&c->lock_calls);
     read_times_init(c);
     turns_init(c);
+    open_ahead_init(c);
     queue_init(c);
     table_init(c);
     make_leader(c);
@@ -255,6 +257,7 @@ static void destroy(struct client *c)
         ;
     client_changes_cancel(c);
     client_locks_cancel(c);
+    open_ahead_release(c);
     table_release(c);
     free_files(c);
     client_data_destroy(c);

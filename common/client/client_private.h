@@ -9,6 +9,7 @@
  *   meta_xattr.c  extended attributes
  *   read_times.c  when files were read last                            c->reads
  *   meta_open.c   open, create
+ *   open_ahead.c  files that a program will open next                  c->ahead
  *   own.c         changes that are answered here first                  c->own
  *   queue.c       and how the leader hears of them                      c->queue
  *   lock.c        flock and fcntl locks                                 file->lockers
@@ -167,6 +168,15 @@ struct client_turns {
     struct loop_timer silence;
 };
 
+/* ---- open_ahead.c ---- */
+struct client_ahead {
+    struct map notes;  /* inode -> struct note */
+    struct list order; /* the same, as they were listed */
+    struct map held;   /* inode -> struct held */
+    unsigned streak;   /* opens of noted files in a row */
+    uint64_t opened_ms;
+};
+
 struct client {
     uint32_t magic;
     struct loop *loop;
@@ -196,6 +206,7 @@ struct client {
     struct client_turns turns;
     struct client_queue queue;
     struct client_own own;
+    struct client_ahead ahead;
     bool waits;                /* for each change: -o sync_metadata */
     struct list opens_waiting; /* meta_open.c */
     struct list changes;       /* copies.c */
@@ -362,6 +373,9 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
 void file_set_size(struct client_file *f, const struct client_caller *who, uint64_t size,
                    bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg);
 
+/* client_open that is no sign of what programs do. */
+void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+               client_open_fn *done, void *arg);
 /* Nobody here uses the file any more: the leader is told if it would not ask. */
 void file_closed(const struct client_file *f);
 

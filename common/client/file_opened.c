@@ -70,6 +70,12 @@ void turns_removed(struct client *c, uint64_t inode, bool is_said)
     turn_pump(t);
 }
 
+bool turns_has(const struct client *c, uint64_t inode)
+{
+    const struct file_turn *t = turn_find(c, inode);
+    return t && t->turn.hold != HOLD_NONE;
+}
+
 bool turns_bar_writers(const struct client *c, uint64_t inode)
 {
     const struct file_turn *t = turn_find(c, inode);

@@ -38,6 +38,8 @@ void turns_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */
 void turns_removed(struct client *c, uint64_t inode, bool is_said);
+/* This mount holds the file, for reading at least. */
+bool turns_has(const struct client *c, uint64_t inode);
 /* It is read here, or about to be: nobody may open it for writing yet. */
 bool turns_bar_writers(const struct client *c, uint64_t inode);
 /* Others may have it though it was ours, and the kernel shows the pages that it has: nobody may

@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/meta_xattr.c \
     %D%/read_times.c \
     %D%/op.c %D%/op.h \
+    %D%/open_ahead.c %D%/open_ahead.h \
     %D%/own.c %D%/own.h \
     %D%/queue.c %D%/queue.h \
     %D%/session.c \

@@ -7,6 +7,7 @@
 #include "common/client/chunk_map.h"
 #include "common/client/file_data.h"
 #include "common/client/file_turn.h"
+#include "common/client/open_ahead.h"
 #include "common/client/own.h"
 
 #include "common/base/banned.h"
@@ -170,8 +171,8 @@ void opens_go_on(struct client *c)
     }
 }
 
-void client_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
-                 client_open_fn *done, void *arg)
+void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+               client_open_fn *done, void *arg)
 {
     if (!session_may_open(c, inode)) {
         done(arg, -ERR_TOO_MANY_FILES, NULL);
@@ -182,6 +183,13 @@ void client_open(struct client *c, const struct client_caller *who, uint64_t ino
     o->truncate = (flags & OPEN_TRUNCATE) != 0;
     o->file->writes_pending += o->may_write;
     start_open(o);
+}
+
+void client_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+                 client_open_fn *done, void *arg)
+{
+    file_open(c, who, inode, flags, done, arg);
+    open_ahead_opened(c, inode, flags); /* the open holds the file by now */
 }
 
 /* ---- close ---- */

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/client/open_ahead.h"
 #include "common/client/own.h"
 
 #include "common/base/banned.h"
@@ -68,6 +69,8 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;
     }
+    if (op->fn.readdir && status == 0)
+        open_ahead_listed(op->c, op->parent, entries, r.entries.count);
     if (!op->fn.readdir) /* a guess; one that is refused is not made again */
         attr_cache_guessed(&op->c->cache, op->parent,
                            status == 0 && entries ? entries[r.entries.count - 1].cookie : 0,

@@ -229,6 +229,12 @@ void turns_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counte
     (void)c, (void)inode, (void)hold, (void)is_counted;
 }
 
+bool turns_has(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return true;
+}
+
 bool turns_reopen(struct client_file *f)
 {
     (void)f;
@@ -327,6 +333,16 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
 void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
 {
     client_fsync(h, done, arg);
+}
+
+struct file_data *file_data_get(struct client_file *f)
+{
+    return f->data;
+}
+
+void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
+{
+    (void)fd, (void)from, (void)until;
 }
 
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg)
