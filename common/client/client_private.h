@@ -145,7 +145,8 @@ struct client_own {
     bool is_asked;            /* for numbers */
     bool is_recalled;         /* somebody waits: nothing is answered early meanwhile */
     uint64_t said, gone_ms;   /* what keep-alives say of `from`; and from when on the new one */
-    uint64_t calm_ms;         /* until then nothing new is our own, but in own folders */
+    uint64_t calm_ms;         /* until then nothing new is our own */
+    bool is_unlent;           /* the leader has not noted that we keep all that we made */
     bool has_room;            /* as the leader said last */
 };
 

@@ -20,7 +20,7 @@ enum {
      * they must not take all room of a file's requests. */
     BEHIND_MAX = FILE_FLYING_MAX / 2,
     BEHIND_PIECES_MAX = PIECES_MAX / 2,
-    CALM_MS = 1000, /* until who asked has his answer, and those of all others */
+    CALM_MS = 1000, /* after the second recall within this time: until all have their answers */
     VICTIM_BYTES = 1 << 30,
 };
 
@@ -80,7 +80,7 @@ static uint64_t take_number(struct client *c, uint64_t parent)
  * lead past a full disk. */
 uint64_t own_number(struct client *c, uint64_t parent)
 {
-    bool must_be_calm = c->own.is_recalled || loop_now_ms() < c->own.calm_ms;
+    bool must_be_calm = own_is_awaited(c) || loop_now_ms() < c->own.calm_ms;
     bool may_choose = c->own.has_room && !must_be_calm;
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
@@ -492,18 +492,22 @@ bool own_close(struct client_handle *h)
 
 /* ---- others ---- */
 
-/* From now on what was made until now is everybody's. That is said when the kernel does not go by
- * it any more. */
+/* From now on what was made until now is everybody's. It is lent to us like anything else. If it is
+ * not, it is forgotten, and that is said when the kernel does not go by it any more. */
 static void on_told(void *arg, int status)
 {
     struct client *c = arg;
     struct client_own *own = &c->own;
+    uint64_t now_ms = loop_now_ms();
     if (status != 0 || c->closing || !own->is_recalled)
         return;
-    own->gone_ms = loop_now_ms() + attr_cache_recall_all(&c->cache, client_lease_ms());
-    own->calm_ms = own->gone_ms + CALM_MS;
+    bool is_again = own->gone_ms != 0 && now_ms < own->gone_ms + CALM_MS;
+    uint64_t gone_ms =
+        now_ms + (own->is_unlent ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
+    own->gone_ms = gone_ms > own->gone_ms ? gone_ms : own->gone_ms;
+    own->calm_ms = is_again ? own->gone_ms + CALM_MS : 0;
     own->from = own->next;
-    own->is_recalled = false;
+    own->is_recalled = own->is_unlent = false;
 }
 
 void own_recalled(struct client *c)

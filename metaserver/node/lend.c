@@ -295,13 +295,47 @@ void lend_answer(struct metaserver *m, struct rpc_request *request, struct slice
     request->is_lent = m->leases && count > 0 && leases_lend(m->leases, &answer, loop_now_ms());
 }
 
+/* The inode that the change makes; 0 = none. */
+static uint64_t made_by(const struct rec_change *change, uint8_t version)
+{
+    struct msg_meta_create create;
+    struct msg_meta_mkdir mkdir;
+    struct msg_meta_symlink symlink;
+    if (change->code == MSG_meta_create && decode_meta_create(change->body, version, &create) == 0)
+        return create.number;
+    if (change->code == MSG_meta_mkdir && decode_meta_mkdir(change->body, version, &mkdir) == 0)
+        return mkdir.number;
+    if (change->code == MSG_meta_symlink &&
+        decode_meta_symlink(change->body, version, &symlink) == 0)
+        return symlink.number;
+    return 0;
+}
+
+/* Its client keeps what it has made, also when that is not its own any more. */
+static void lend_made(struct metaserver *m, struct rpc_request *request)
+{
+    uint64_t inodes[MANY_MAX];
+    struct slice changes = msg_changes(request->code, request->body, request->version);
+    struct rec_change change;
+    struct leases_answer answer = {.session = session_of(request),
+                                   .connection = request->remote->connection,
+                                   .inodes = inodes,
+                                   .since = LEASES_IN_ORDER};
+    while (answer.count < MANY_MAX && rec_change_next(&changes, &change))
+        if ((inodes[answer.count] = made_by(&change, request->version)) != 0)
+            answer.count++;
+    request->is_lent = leases_lend(m->leases, &answer, loop_now_ms());
+}
+
 void lend_changed(struct metaserver *m, struct rpc_request *request, const struct lend_change *c,
                   uint16_t code, struct slice body)
 {
     uint64_t inodes[LEND_FEW + 1];
     unsigned count = c->change.count;
+    if (m->leases && request->code == MSG_meta_many)
+        lend_made(m, request);
     if (!m->leases || count == 0 || count > LEND_FEW)
-        return; /* the answers to changes of many tell of none */
+        return; /* the answers to changes of many files tell of none */
     memcpy(inodes, c->few, count * sizeof inodes[0]);
     if ((code == MSG_meta_entry_r || code == MSG_meta_open_r) && body.size >= sizeof(uint64_t))
         inodes[count++] = load_u64(body.data); /* what it has made, or a create has opened */

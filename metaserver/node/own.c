@@ -10,7 +10,7 @@
 
 enum {
     ASK_AGAIN_MS = 500, /* a client that has just got another number forgets what was asked */
-    PAUSE_MS = 900,     /* who has given up all makes nothing own for a second */
+    PAUSE_MS = 900,     /* who is asked twice makes nothing own for a second */
 };
 
 struct waiter {
@@ -82,7 +82,7 @@ static void ask_back(struct metaserver *m, uint64_t session)
 {
     struct own *own = sessions_own(m, session);
     uint64_t now_ms = loop_now_ms();
-    if (now_ms < own->asked_ms + ASK_AGAIN_MS)
+    if (own->is_asked && now_ms < own->asked_ms + ASK_AGAIN_MS)
         return;
     if (now_ms >= own->asked_ms + PAUSE_MS)
         own->since_ms = now_ms;
