@@ -11,11 +11,10 @@ tree=${TREE:-/usr/include} files=${FILES:-2000} disk=$work
 truncate -s 20G "$disk/image" && mkfs.ext4 -q -m 0 -E lazy_itable_init=0 "$disk/image" || exit 1
 tar cf "$disk/tree.tar" -C "$tree" . && git clone -q --bare --no-local "$bench/../.." "$disk/project.git" || exit 1
 loop=$(losetup -f --show --direct-io=on "$disk/image") && mount "$loop" "$M" && losetup -d "$loop" || exit 1
-work=$M M=$work/far near=$work/near
-mkdir "$M" "$near"
+work=$M M=$work/far
+mkdir "$M"
 . "$here/rig.sh"
 rig_down() { # in place of that of the tests
-    umount -l "$near" 2> /dev/null
     rig_stop
     umount -l "$work" && rm -rf "$disk"
 }
@@ -31,16 +30,17 @@ job() {
     "$@" > /dev/null && sync "$M" || exit 1
     ms=$((($(date +%s%N) - begun) / 1000000))
     awk -v trip="$trip" -v name="$name" -v n="$count" -v ms="$ms" -v entries="$(($(entries) - entries))" -v wake_ups="$(($(wake_ups) - wake_ups))" 'BEGIN {
-        printf "%4s ms  %-26s %6.1f s %7.0f a second   each: %5.2f log entries, %5.1f wake-ups\n", trip, name, ms / 1000, n * 1000 / ms, entries / n, wake_ups / n }'
+        printf "%4s ms  %-26s %6.1f s %7.0f a second   each: %5.2f log entries, %5.1f wake-ups%s\n", trip, name, ms / 1000, n * 1000 / ms, entries / n, wake_ups / n,
+            (trip >= 10 ? sprintf(", the time of %.2f round trips", ms / trip / n) : "") }'
 }
 # create THREADS: all in one folder.
 create() {
     mkdir "$at/create$1" && seq "$files" | sed "s|^|$at/create$1/|" | xargs -P "$1" -n $((files / $1)) sh -c 'for f; do : > "$f"; done' sh
 }
+mount_anew() { umount "$M" && on u1 "$build/fuse/cairn-mount" "$metas" "$M" -o "${MOUNT_OPTIONS:-rw}" || exit 1; }
 
 rig_up
-[ -z "${MOUNT_OPTIONS:-}" ] || { umount "$M" && on u1 "$build/fuse/cairn-mount" "$metas" "$M" -o "$MOUNT_OPTIONS"; } || exit 1
-on m1 "$build/fuse/cairn-mount" "$metas" "$near" || exit 1
+mount_anew
 names=$(tar tf "$disk/tree.tar" | wc -l) tracked=$(git -C "$disk/project.git" ls-tree -r HEAD | wc -l)
 for trip in ${TRIPS:-0 0.5 2 10}; do
     far "$trip"
@@ -52,7 +52,11 @@ for trip in ${TRIPS:-0 0.5 2 10}; do
     job "cp -r" "$names" cp -r "$tree" "$at/cp"
     job "git clone" "$tracked" git clone -q "$disk/project.git" "$at/git"
     job "git status" "$tracked" git -C "$at/git" status
-    job "rm -rf" "$names" rm -rf "$at/tar"
-    ls "$near/$trip" > /dev/null # nothing is the far mount's own any more
-    job "rm -rf, seen by another" "$files" rm -rf "$at/create1"
+    # By a mount that knows nothing of them yet, when they are some seconds old.
+    sleep 3
+    mount_anew && job "the first git status" "$tracked" git -C "$at/git" --no-optional-locks status
+    mount_anew && job "tar c" "$names" eval 'tar c -C "$at" cp | cat'
+    mkdir "$at/own" && tar xf "$disk/tree.tar" -C "$at/own" && sync "$M" || exit 1
+    job "rm -rf" "$names" rm -rf "$at/own"
+    job "rm -rf, by a new mount" "$files" rm -rf "$at/create1"
 done
