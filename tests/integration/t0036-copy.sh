@@ -40,6 +40,22 @@ for way in "$L/all cairn:/all" "cairn:/all $L/back" "cairn:/all/ cairn:/all2"; d
     check "again, ${way//"$L/"/}: nothing is sent" grep -qE '^copied 0 files \(0 B\), unchanged [0-9]+, in' <(said sync $way)
 done
 
+# ---- holes are compared without being read ----
+poke() { printf "$3" | dd of="$1" bs=1M seek="$2" conv=notrunc status=none && touch -d 2001-01-01 "$1"; } # FILE MIB BYTES
+copies() { timeout 20 "$cairn" cp "${@:2}" 2>&1 | grep "^copied $1 "; } # COUNT ARGUMENTS...
+truncate -s 400G "$L/thin"; poke "$L/thin" 0 first; poke "$L/thin" 300000 far
+for way in "$L/thin cairn:/thin" "cairn:/thin cairn:/thin2" "$M/thin2 $L/thin2"; do
+    read -r from to <<< "$way"
+    name=${way//"$work/"/} mounted=${to/#cairn:/$M}
+    check "400 GiB of holes, $name: --verify" copies 1 --verify "$from" "$to"
+    poke "$mounted" 100000 '\0'
+    check "--checksum: zeros equal a hole" copies 0 --checksum "$from" "$to"
+    poke "$mounted" 200000 x
+    check "data at the target differs from a hole" copies 1 --checksum "$from" "$to"
+    fallocate -p -o 300000M -l 1M "$mounted"; touch -d 2001-01-01 "$mounted"
+    check "a hole at the target differs from data" copies 1 --checksum "$from" "$to"
+done
+
 # ---- what was changed at the target ----
 change() {
     cd "$L/back" || exit 2

@@ -13,7 +13,11 @@ check "the log has one chunk file" cp "$chunk" "$work/chunk"
 cluster_up
 echo "never synced" >> "$M/log"
 truncate -s 1M "$M/log"
+# Another file loses its only chunk, which lies between holes.
+echo data | dd of="$M/thin" bs=1M seek=100 conv=fsync status=none
+truncate -s 200M "$M/thin" "$work/holes" && touch -r "$M/thin" "$work/holes"
 cluster_down
+find "$D"/c?/data -type f -size +8k -regex '.*/data/[0-9a-f]-[0-9a-f]*/.*' ! -path "$chunk" -delete
 cp "$work/chunk" "$chunk" && rm -r "${chunk%/*/*}/index"
 cluster_up
 
@@ -22,6 +26,7 @@ check "the synced pages are there" cmp -n 8192 "$work/synced" "$M/log"
 refuse "the next append is refused" 1 "Input/output error" dd if="$work/synced" of="$M/log" oflag=append conv=notrunc
 refuse "cp takes it for no hole" 1 "Input/output error" cp --sparse=always "$M/log" "$work/copy"
 refuse "nor does cairn cp" 6 "chunk is missing" "$cairn" cp --cluster "$D" cairn:/log "$work/copy2"
+refuse "nor does --checksum" 6 "chunk is missing" "$cairn" cp --checksum --cluster "$D" cairn:/thin "$work/holes"
 check "the log gets another replica" timeout 60 "$cairn" replicas set 2 "$M/log" --wait
 refuse "the line is still an error" 1 "chunk is missing" "$cairn" cat --cluster "$D" cairn:/log
 truncate -r "$work/synced" "$M/log"

@@ -195,7 +195,8 @@ int new_file_end(struct new_file *n, const char *name, int status);
 /* ---- data.c ---- */
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
-/* -ERR_CORRUPT when they differ. */
+/* Compares the first `size` bytes. It skips what is a hole in both files; a hole equals zeros.
+ * -ERR_CORRUPT when they differ or one is shorter, else the error of a read. */
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other,
                  uint64_t size);
 /* Waits until so many bytes more keep to the limit. */

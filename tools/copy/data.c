@@ -129,22 +129,57 @@ int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
 
 /* ---- comparing ---- */
 
+/* One of two files that are compared, and the range with data that was found in it last. */
+struct compared {
+    struct side_file *file;
+    struct buf *block;
+    uint64_t begin, end;
+};
+
+/* Moves *at over what is a hole in both files. It stops at the last byte, because the end of a file
+ * that is too short looks like a hole. */
+static int skip_holes(struct compared both[2], uint64_t size, uint64_t *at)
+{
+    uint64_t data = size - 1;
+    for (struct compared *f = both; f < both + 2; f++) {
+        int status = *at < f->end
+                         ? 0
+                         : f->file->side->ops->next_data(f->file, *at, size, &f->begin, &f->end);
+        if (status != 0)
+            return status;
+        data = f->begin < data ? f->begin : data;
+    }
+    *at = data > *at ? data : *at;
+    return 0;
+}
+
+static int compare_piece(struct compared both[2], uint64_t at, size_t size)
+{
+    for (struct compared *f = both; f < both + 2; f++) {
+        size_t got = 0;
+        int status = f->file->side->ops->read(f->file, at, size, f->block, &got);
+        if (status != 0 || got != size)
+            return status != 0 ? status : -ERR_CORRUPT;
+    }
+    return memcmp(both[0].block->data, both[1].block->data, size) == 0 ? 0 : -ERR_CORRUPT;
+}
+
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other, uint64_t size)
 {
-    struct buf *a = buf_create(SIDE_PIECE), *b = buf_create(SIDE_PIECE);
+    struct compared both[2] = {{.file = one, .block = buf_create(SIDE_PIECE)},
+                               {.file = other, .block = buf_create(SIDE_PIECE)}};
     int status = 0;
     for (uint64_t at = 0; at < size && status == 0; at += SIDE_PIECE) {
-        size_t want = size - at < SIDE_PIECE ? (size_t)(size - at) : SIDE_PIECE, x = 0, y = 0;
-        status = one->side->ops->read(one, at, want, a, &x);
+        if (size - at > SIDE_PIECE) /* else to read it costs no more than to ask */
+            status = skip_holes(both, size, &at);
+        size_t want = size - at < SIDE_PIECE ? (size_t)(size - at) : SIDE_PIECE;
         if (status == 0)
-            status = other->side->ops->read(other, at, want, b, &y);
-        if (status == 0 && (x != want || y != want || memcmp(a->data, b->data, want) != 0))
-            status = -ERR_CORRUPT;
+            status = compare_piece(both, at, want);
         if (status == 0 && c->over)
             status = c->over;
         copy_pace(c, want);
     }
-    buf_unref(a);
-    buf_unref(b);
+    buf_unref(both[0].block);
+    buf_unref(both[1].block);
     return status;
 }

@@ -115,7 +115,8 @@ struct side_ops {
                 size_t *ret_size);
     /* Takes the reference. */
     int (*write)(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size);
-    /* The next range with data at or behind `offset`; *ret_begin is the size when none is left. */
+    /* The next range with data at or behind `offset`; *ret_begin is the size when none is left.
+     * What is lost is data or an error, never a hole. */
     int (*next_data)(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
                      uint64_t *ret_end);
     /* All is written: the size is set, and where the side is not settling, the data is safe. */
