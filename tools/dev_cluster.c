@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/base/conf.h"
@@ -177,6 +178,11 @@ int dev_cluster_set_mount(struct dev_cluster *c, const char *mount, struct err_t
 
 /* ---- making one ---- */
 
+enum {
+    PORT_BLOCK = 100, /* from the first metaserver's port to the first chunkserver's */
+    PORT_END = 32000, /* a little higher begin the ports that the kernel gives to connections */
+};
+
 static bool port_is_free(unsigned port)
 {
     int one = 1, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -191,16 +197,46 @@ static bool port_is_free(unsigned port)
     return is_free;
 }
 
-/* The first of `count` free ports in a row, trying `first` and then every 200th behind it. */
+/* A port looks free until its daemon listens. So a command first claims the block of ports that it
+ * lies in. The claim is an abstract socket: the kernel gives its name to one process of a network,
+ * and frees it when that process ends. Returns the socket, or -1. */
+static int claim_block(unsigned block)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    (void)snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "cairn-dev-ports-%u", block);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) == 0)
+        return fd;
+    (void)close(fd);
+    return -1;
+}
+
+/* Claims all of these ports until the process ends, or none. */
+static bool claim_ports(unsigned first, unsigned count)
+{
+    int claims[PORT_END / PORT_BLOCK];
+    unsigned claim_count = 0;
+    bool is_ours = true;
+    for (unsigned port = first; is_ours && port < first + count; port++) {
+        if (port == first || port % PORT_BLOCK == 0) {
+            claims[claim_count] = claim_block(port / PORT_BLOCK);
+            is_ours = claims[claim_count] >= 0;
+            claim_count += is_ours;
+        }
+        is_ours = is_ours && port_is_free(port);
+    }
+    while (!is_ours && claim_count > 0)
+        (void)close(claims[--claim_count]);
+    return is_ours;
+}
+
+/* Claims `count` free ports in a row, and returns the first, or 0. It tries `first` and then every
+ * second block: metaservers and chunkservers take turns. */
 static unsigned free_ports(unsigned first, unsigned count)
 {
-    for (unsigned base = first; base + count < 32000; base += 200) {
-        unsigned good = 0;
-        while (good < count && port_is_free(base + good))
-            good++;
-        if (good == count)
+    for (unsigned base = first; base + count < PORT_END; base += 2 * PORT_BLOCK)
+        if (claim_ports(base, count))
             return base;
-    }
     return 0;
 }
 

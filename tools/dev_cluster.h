@@ -52,7 +52,8 @@ struct dev_daemon {
 /* Reads cluster.ini. -ERR_NO_ENTRY when the folder holds no cluster. */
 int dev_cluster_load(const char *folder, struct dev_cluster *ret_cluster, struct err_text *why);
 /* Makes the folder and its files with a new cluster id and free ports. -ERR_REFUSED when there is
- * something in it. */
+ * something in it. No other call chooses these ports until this process ends, so it has time to
+ * start the daemons. The same holds for the port of a daemon that is added. */
 int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
                      struct dev_cluster *ret_cluster, struct err_text *why);
 /* Makes files for another metaserver, which is to join. -ERR_LIMIT, -ERR_ADDRESS_IN_USE, -ERR_IO.

@@ -63,6 +63,18 @@ static void made_is_read_back(void)
     clean();
 }
 
+/* Two clusters get different ports, though no daemon of the first one listens yet. */
+static void chosen_ports_are_taken(void)
+{
+    make();
+    clean();
+    unsigned meta_port = made.meta_port, chunk_port = made.chunk_port;
+    make();
+    clean();
+    CU_ASSERT_NOT_EQUAL(made.meta_port, meta_port);
+    CU_ASSERT_NOT_EQUAL(made.chunk_port, chunk_port);
+}
+
 /* A folder without cluster.ini is no cluster; more copies than servers are refused. */
 static void no_cluster_is_told(void)
 {
@@ -180,6 +192,7 @@ static void targets_have_folders_and_ports(void)
 #define TESTS(T)                      \
     T(made_is_read_back)              \
     T(targets_have_folders_and_ports) \
+    T(chosen_ports_are_taken)         \
     T(no_cluster_is_told)             \
     T(only_our_places_are_filled)     \
     T(daemons_have_names)             \
