@@ -57,6 +57,8 @@ int err_from_errno(int errno_value)
         return -ERR_BUSY;
     if (errno_value == EDQUOT) /* a quota is room, too */
         return -ERR_NO_SPACE;
+    if (errno_value == EMFILE) /* the limit of the process; ENFILE is that of the machine */
+        return -ERR_TOO_MANY_FILES;
     for (int row = 1; row < ERR_MAX; row++)
         if (rows[row].name && rows[row].errno_value == errno_value)
             return -row;
