@@ -158,11 +158,14 @@ static int local_link(struct dir *d, const char *name, struct dir *of_dir, const
                       const struct entry *of)
 {
     (void)of;
-    int from = local_fd(of_dir);
-    int to = from < 0 ? from : local_fd(d);
-    if (to >= 0 && of_dir->fd != from) /* closed to open the other */
-        from = local_fd(of_dir);
-    return to < 0 ? to : from < 0 ? from : local_status(linkat(from, of_name, to, name, 0));
+    int at = local_fd(of_dir);
+    int from = at < 0 ? at : fcntl(at, F_DUPFD_CLOEXEC, 0); /* the next local_fd may close `at` */
+    if (from < 0)
+        return at < 0 ? at : err_from_errno(errno);
+    int to = local_fd(d);
+    int status = to < 0 ? to : local_status(linkat(from, of_name, to, name, 0));
+    (void)close(from);
+    return status;
 }
 
 static int local_rename(struct dir *d, const char *name, const char *new_name, bool replaces)

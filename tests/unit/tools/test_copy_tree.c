@@ -152,6 +152,29 @@ static void names_of_one_file(void)
     end();
 }
 
+/* The way to one name of a file takes all descriptors, and closes the directory of the other. */
+static void names_far_from_each_other(void)
+{
+    enum { LEVELS = 12 };
+    char paths[2][64] = {"from/a", "from/b"};
+    struct stat st;
+    int status;
+    begin();
+    for (unsigned i = 0; i < 2; i++) {
+        for (size_t end = strlen(paths[i]), level = 0; level < LEVELS; level++, end += 2) {
+            CHECK(mkdir(paths[i], 0755) == 0);
+            memcpy(paths[i] + end, "/x", 3);
+        }
+    }
+    write_file(paths[0], "text");
+    CHECK(link(paths[0], paths[1]) == 0);
+    CU_ASSERT_EQUAL(copy_with(&plain, 3, &status).linked, 1);
+    CHECK(rename("from", "old") == 0 && rename("to", "from") == 0);
+    for (unsigned i = 0; i < 2; i++)
+        CU_ASSERT_TRUE(stat(paths[i], &st) == 0 && st.st_nlink == 2);
+    end();
+}
+
 /* A link where the source has a folder is not followed: an error for a copy, replaced by a mirror.
  */
 static void links_in_the_way(void)
@@ -232,6 +255,7 @@ static void mirrors_keep_what_is_left_out(void)
 #define TESTS(T)                         \
     T(trees_are_deeper_than_descriptors) \
     T(names_of_one_file)                 \
+    T(names_far_from_each_other)         \
     T(links_in_the_way)                  \
     T(mirrors_remove_little)             \
     T(mirrors_keep_what_is_left_out)
