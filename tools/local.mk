@@ -62,6 +62,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/report.c %D%/copy/report.h \
     %D%/copy/run.c %D%/copy/run.h \
     %D%/copy/settle.c \
+    %D%/copy/shares.c %D%/copy/shares.h \
     %D%/copy/side.c %D%/copy/side.h \
     %D%/copy/stream.c %D%/copy/stream.h \
     %D%/copy/task.c %D%/copy/task.h \

@@ -98,6 +98,8 @@ void client_close(struct client *c, client_done_fn *done, void *arg);
 /* The cluster as it was named, for error texts and the virtual attribute of a mount. */
 const char *client_cluster_text(const struct client *c);
 struct loop *client_loop(struct client *c);
+/* The targets in the shard table. The client may open a connection to each. */
+unsigned client_target_count(const struct client *c);
 /* 0 while the session is being replaced. */
 uint64_t client_session(const struct client *c);
 /* Copies of new files, as the cluster says at session open. */

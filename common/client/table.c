@@ -27,6 +27,11 @@ const struct shard_table *client_shard_table(const struct client *c)
     return c->table.table;
 }
 
+unsigned client_target_count(const struct client *c)
+{
+    return client_shard_table(c)->target_count;
+}
+
 uint64_t client_table_version(void *arg)
 {
     const struct client *c = arg;

@@ -163,6 +163,26 @@ check "ls -R names it" bash -c "'$cairn' ls -R cairn:/levels | grep -q bottom"
 check "rm -r removes it" "$cairn" rm -r cairn:/levels
 refuse "all of it" 3 'no such' "$cairn" ls cairn:/levels
 
+# ---- few descriptors ----
+limited=(bash -c 'ulimit -n "$0" && exec "$@"') # LIMIT COMMAND...
+mkdir -p "$L/wide"/{1..40} && for n in {1..40}; do for name in a b c; do echo "$n" > "$L/wide/$n/$name$n"; done; done
+deep=$(printf 'd/%.0s' {1..40})
+mkdir -p "$L/wide"/{1,2}/"$deep" && echo 1 > "$L/wide/1/$deep/file" && ln "$L/wide"/{1,2}/"$deep/file"
+check "32 descriptors: in" "${limited[@]}" 32 "$cairn" cp -r --verify "$L/wide" cairn:/wide
+check "out" "${limited[@]}" 32 "$cairn" cp -r --verify cairn:/wide "$L/wide2"
+check "it is the same" equal "$L/wide" "$L/wide2"
+check "rm -r" "${limited[@]}" 32 "$cairn" rm -r cairn:/wide/{1..30}
+check "sync removes" "${limited[@]}" 32 "$cairn" sync --checksum --max-delete 999 cairn:/wide "$L/wide2"
+check "what is gone" diff -r "$M/wide" "$L/wide2"
+check "more sources than descriptors" "${limited[@]}" 32 "$cairn" cp "$L/wide"/*/[abc]* cairn:/wide
+check "and out" "${limited[@]}" 32 "$cairn" cp "$M/wide"/[abc]* "$L/wide2"
+check "all arrive" diff -r "$M/wide" "$L/wide2"
+"$cairn" rm -r cairn:/wide
+for limit in 5 24; do
+    refuse "$limit descriptors are too few" 1 "limit of $limit open files is too low" "${limited[@]}" $limit "$cairn" cp -r "$L/wide" cairn:/wide
+done
+check "and nothing was made" test ! -e "$M/wide"
+
 # ---- several runs at once, and one that another finishes ----
 "$cairn" mkdir cairn:/race
 for i in {1..8}; do "$cairn" cp -r "$L/two" "cairn:/race/$i" & "$cairn" cp -r "$L/two" "cairn:/race/$i" & done 2> "$work/said"; wait

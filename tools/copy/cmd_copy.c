@@ -107,7 +107,9 @@ static int run_command(const struct arguments *a, bool mirrors)
                      .recursive = mirrors || option_given(a, "recursive"),
                      .run = {.stream_from = -1, .stream_to = -1}};
     bool is_remote = false;
-    int code = take_options(a, mirrors, &p.run);
+    int code = run_check_limit();
+    if (code == EXIT_GOOD)
+        code = take_options(a, mirrors, &p.run);
     if (code == EXIT_GOOD)
         code = places_parse(a, 0, &p.places, cluster);
     for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)

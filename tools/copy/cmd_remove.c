@@ -81,7 +81,7 @@ int command_rm(const struct arguments *a)
     struct place *places = NULL;
     struct run run = {
         .options = {.at_once = COPY_AT_ONCE}, .removes = true, .stream_from = -1, .stream_to = -1};
-    int code = EXIT_GOOD;
+    int code = run_check_limit();
     for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
         code = check_removable(a->words[i]);
     if (code == EXIT_GOOD)

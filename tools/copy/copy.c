@@ -7,20 +7,25 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
-#include "common/base/descriptors.h"
 #include "tools/copy/report.h"
 
 #include "common/base/banned.h"
 
-enum { FINISHED_MAX = 1000 };
+enum { FINISHED_MAX = 1000, FOLDERS_AT_ONCE = 16 };
 
-void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options)
+static unsigned smaller(unsigned a, unsigned b)
 {
-    unsigned descriptors = descriptors_raise();
+    return a < b ? a : b;
+}
+
+void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options,
+               const struct shares *shares)
+{
     *c = (struct bulk_copy){.tasks = tasks, .options = *options, .run = temporary_self()};
-    c->finished_max = descriptors / 4 < FINISHED_MAX ? descriptors / 4 : FINISHED_MAX;
-    if (c->options.at_once > descriptors / 8)
-        c->options.at_once = descriptors / 8;
+    c->finished_max = smaller(FINISHED_MAX, shares->finished);
+    /* Never all tasks: one that lists a directory may wait for those that copy its files. */
+    c->folders_max = smaller(FOLDERS_AT_ONCE, shares->tasks / 2);
+    c->running_max = smaller(options->at_once + c->folders_max, shares->tasks);
     list_init(&c->folders);
     list_init(&c->files);
     list_init(&c->finished);

@@ -9,6 +9,7 @@
 
 #include "common/base/map.h"
 #include "tools/copy/filter.h"
+#include "tools/copy/shares.h"
 #include "tools/copy/side.h"
 #include "tools/temporary.h"
 
@@ -85,7 +86,8 @@ struct bulk_copy {
     /* jobs (jobs.c) */
     struct list folders, files;
     size_t files_waiting;
-    unsigned running, folders_running;
+    unsigned running, running_max;         /* tasks */
+    unsigned folders_running, folders_max; /* those of them that list a directory */
     struct task_line room;
     struct task *main;
 
@@ -120,7 +122,9 @@ struct bulk_copy {
 };
 
 /* ---- copy.c ---- */
-void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options);
+/* The tasks are borrowed. The copy keeps to `shares`, whatever the options ask for. */
+void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options,
+               const struct shares *shares);
 void copy_release(struct bulk_copy *c);
 /* One name to copy; without `from` it is removed. "" for both names: what is in the folder `from`
  * goes into `to`. The mark, or NULL, is put into a folder that has to be made, until all is in it.
@@ -207,7 +211,8 @@ void copy_pace(struct bulk_copy *c, uint64_t bytes);
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
 
 /* ---- settle.c ---- */
-/* A complete file that waits under a temporary name. Takes job and file. */
+/* A complete file that waits under a temporary name. Takes job and file. Waits while there are
+ * finished_max of them. */
 void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made);
 /* Makes them safe when there are many, when they wait long, or when nothing else is to do. */

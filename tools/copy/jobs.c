@@ -8,12 +8,8 @@
 
 #include "common/base/banned.h"
 
-enum {
-    FOLDERS_AT_ONCE = 16,
-    /* Files that wait for their turn: enough for all tasks, and no more of a large tree in memory.
-     */
-    WAITING_MAX = 4096,
-};
+/* Files that wait for their turn: enough for all tasks, and no more of a large tree in memory. */
+enum { WAITING_MAX = 4096 };
 
 struct job *job_new(struct pair *in, const char *name, const char *target, const struct entry *from,
                     const struct entry *to)
@@ -47,7 +43,7 @@ static struct job *take_first(struct list *list)
 
 static struct job *take_folder(struct bulk_copy *c)
 {
-    if (list_empty(&c->folders) || c->folders_running >= FOLDERS_AT_ONCE ||
+    if (list_empty(&c->folders) || c->folders_running >= c->folders_max ||
         (c->files_waiting > WAITING_MAX / 2 && !c->over))
         return NULL;
     return take_first(&c->folders);
@@ -95,7 +91,7 @@ void job_add(struct bulk_copy *c, struct job *take_job)
         list_append(&c->files, &take_job->node);
         c->files_waiting++;
     }
-    if (c->running < c->options.at_once + FOLDERS_AT_ONCE) {
+    if (c->running < c->running_max) {
         c->running++;
         task_start(c->tasks, work, c);
     }

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/base/descriptors.h"
 #include "tools/copy/local_dirs.h"
 
 enum {
@@ -379,14 +378,15 @@ static const struct side_ops ops = {
     .settle_names = local_settle_names,
 };
 
-void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who)
+void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who,
+                     unsigned open_max)
 {
     *side = (struct side){.ops = &ops,
                           .tasks = tasks,
                           .is_root = who->uid == 0,
                           .who = who,
                           .is_settling = true,
-                          .open_max = descriptors_raise() / 4};
+                          .open_max = open_max};
     list_init(&side->open_dirs);
 }
 

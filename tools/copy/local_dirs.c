@@ -1,6 +1,6 @@
 /* Folders that were not used for a while are closed, and found again from one that is open: from
- * the nearest above, or from the one below that the walk comes back from. Their device and inode
- * tell whether it is still the same folder. */
+ * the nearest above, or from the one below that the walk comes back from. A top is found by its
+ * path. Their device and inode tell whether it is still the same folder. */
 #include "tools/copy/local_dirs.h"
 
 #include <errno.h>
@@ -29,20 +29,16 @@ void local_keep(struct dir *d, int take_fd)
     d->fd = take_fd;
     side->open_count++;
     list_append(&side->open_dirs, &d->node);
-    struct list *oldest = side->open_dirs.next;
-    while (side->open_count > side->open_max && oldest != &d->node) {
-        struct dir *other = CONTAINER_OF(oldest, struct dir, node);
-        oldest = oldest->next;
-        if (other->parent) /* the top was opened by a path, which may mean something else now */
-            close_dir(other);
-    }
+    if (side->open_count > side->open_max)
+        close_dir(CONTAINER_OF(side->open_dirs.next, struct dir, node));
 }
 
 /* Opens `d` as `name` seen from `at`, if that is what it was. */
 static int open_again(struct dir *d, int at, const char *name)
 {
     struct stat st;
-    int fd = openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | (d->parent ? O_NOFOLLOW : 0);
+    int fd = openat(at, *name ? name : ".", flags);
     if (fd < 0)
         return err_from_errno(errno);
     if (fstat(fd, &st) != 0 || st.st_ino != d->inode || st.st_dev != d->device) {
@@ -61,16 +57,18 @@ int local_fd(struct dir *d)
         return d->fd;
     }
     size_t count = 0;
-    for (const struct dir *at = d; at->fd < 0; at = at->parent)
+    for (const struct dir *at = d; at && at->fd < 0; at = at->parent)
         count++;
     struct dir **closed = calloc(count, sizeof *closed);
     CHECK(closed);
     size_t i = count;
-    for (struct dir *at = d; at->fd < 0; at = at->parent)
+    for (struct dir *at = d; at && at->fd < 0; at = at->parent)
         closed[--i] = at;
     int status = 0;
-    for (; i < count && status == 0; i++)
-        status = open_again(closed[i], closed[i]->parent->fd, closed[i]->name);
+    for (; i < count && status == 0; i++) {
+        const struct dir *parent = closed[i]->parent;
+        status = open_again(closed[i], parent ? parent->fd : AT_FDCWD, closed[i]->name);
+    }
     free(closed);
     return status == 0 ? d->fd : status;
 }

@@ -59,6 +59,7 @@ struct running {
     uint64_t began_ms, shown_ms;
     bool is_terminal;
     int status;
+    struct err_text why; /* it could not start */
 };
 
 static void show(struct running *r, uint64_t now_ms)
@@ -149,13 +150,19 @@ static void main_task(void *arg)
 static void start(struct blocking_call *call, struct client *c, void *arg)
 {
     struct running *r = arg;
+    struct shares shares;
+    int status = shares_divide(client_target_count(c), &shares, &r->why);
+    if (status != 0) {
+        blocking_done(call, status);
+        return;
+    }
     r->call = call;
     r->client = c;
     r->tasks = tasks_create(client_loop(c), WORKERS);
     r->began_ms = r->shown_ms = loop_now_ms();
-    side_local_init(&r->local, r->tasks, caller_self());
+    side_local_init(&r->local, r->tasks, caller_self(), shares.dirs);
     side_cluster_init(&r->cluster, r->tasks, c, caller_self());
-    copy_init(&r->copy, r->tasks, &r->run->options);
+    copy_init(&r->copy, r->tasks, &r->run->options, &shares);
     loop_timer_init(&r->tick, client_loop(c), on_tick, r);
     loop_timer_start_ms(&r->tick, TICK_MS);
     task_start(r->tasks, main_task, r);
@@ -222,6 +229,14 @@ static int tell(const struct running *r)
     return n->differ > 0 ? EXIT_MISMATCH : n->failed > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
+int run_check_limit(void)
+{
+    struct shares shares;
+    struct err_text why;
+    return shares_divide(0, &shares, &why) == 0 ? EXIT_GOOD
+                                                : complain_text(EXIT_ERROR, "%s", why.text);
+}
+
 int run_copy(struct blocking_client *b, const struct run *run)
 {
     struct running *r = calloc(1, sizeof *r);
@@ -232,8 +247,10 @@ int run_copy(struct blocking_client *b, const struct run *run)
     catch_signal(SIGTERM);
     catch_signal(SIGHUP);
     (void)blocking_run(b, start, r);
-    int code = tell(r);
-    copy_release(&r->copy);
+    bool has_run = r->call != NULL;
+    int code = has_run ? tell(r) : complain_text(EXIT_ERROR, "%s", r->why.text);
+    if (has_run)
+        copy_release(&r->copy);
     free(r);
     return code;
 }

@@ -20,6 +20,9 @@ struct run {
     bool is_json;
 };
 
+/* Call it before connecting, which needs descriptors, too. Says so if their limit is too low for
+ * any copy, and returns the exit code. run_copy checks again when the cluster's size is known. */
+int run_check_limit(void);
 /* Prints what a person has to know, and returns the exit code. A signal ends it early; what was not
  * complete is removed then. */
 int run_copy(struct blocking_client *b, const struct run *run);

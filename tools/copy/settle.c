@@ -74,6 +74,7 @@ static void settle(void *arg)
             files[count++] = f->file;
         }
         c->finished_count = 0;
+        task_line_call(&c->settled);
         CHECK(files[0] != NULL);
         int status = files[0]->side->ops->settle(files, count);
         free(files);
@@ -82,7 +83,6 @@ static void settle(void *arg)
             list_remove(&f->node);
             give_name(c, f, status, count <= FEW);
         }
-        task_line_call(&c->settled);
         if (c->finished_count < c->finished_max && c->running > 0)
             break; /* they may become more */
     }
@@ -109,11 +109,13 @@ void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *tak
     CHECK(f);
     *f = (struct finished){.job = take_job, .file = take_file, .made = *made};
     memcpy(f->temporary, temporary, TEMPORARY_SIZE);
+    while (c->finished_count >= c->finished_max) { /* each has a descriptor */
+        settle_check(c);
+        task_line_wait(c->tasks, &c->settled);
+    }
     if (c->finished_count++ == 0)
         c->finished_since_ms = loop_now_ms();
     list_append(&c->finished, &f->node);
-    while (c->finished_count >= c->finished_max && c->is_settling)
-        task_line_wait(c->tasks, &c->settled); /* each has a descriptor */
 }
 
 int settle_end(struct bulk_copy *c)

@@ -140,7 +140,9 @@ void dir_path(const struct dir *d, const char *name, struct bytes *path);
 bool side_is_in_mount(struct dir *d);
 
 /* ---- the two sides; what they are given is borrowed ---- */
-void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who);
+/* It keeps up to `open_max` directories open. */
+void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who,
+                     unsigned open_max);
 /* The top of what is copied; follows links. "" is the working folder. */
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir);
 void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,

@@ -49,10 +49,10 @@ static struct copy_counts copy_with(const struct copy_options *options, unsigned
     struct bench b = {.loop = loop_create()};
     b.tasks = tasks_create(b.loop, 4);
     const struct client_caller who = {.uid = geteuid(), .gid = getegid()};
-    side_local_init(&b.side, b.tasks, &who);
-    if (open_max)
-        b.side.open_max = open_max;
-    copy_init(&b.copy, b.tasks, options);
+    struct shares shares;
+    CHECK(shares_divide(0, &shares, NULL) == 0);
+    side_local_init(&b.side, b.tasks, &who, open_max ? open_max : shares.dirs);
+    copy_init(&b.copy, b.tasks, options, &shares);
     task_start(b.tasks, run_main, &b);
     loop_run(b.loop);
     loop_adopt(b.loop);
