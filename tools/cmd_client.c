@@ -208,8 +208,10 @@ static int take_away(struct clients *c, const char *name)
         (void)usleep(POLL_US);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s is out, but: %s", name, why.text);
-    (void)printf("%s is out: %u session%s ended, %u of %u chunkservers know (%s)\n", name, sessions,
-                 sessions == 1 ? "" : "s", c->list.targets_told, c->list.targets,
+    (void)printf("%s is out: %u %s ended, %u of %u %s (%s)\n", name, sessions,
+                 text_plural(sessions, "session", "sessions"), c->list.targets_told,
+                 c->list.targets,
+                 text_plural(c->list.targets, "chunkserver knows", "chunkservers know"),
                  text_duration(loop_now_ms() - begun_ms, took));
     return EXIT_GOOD;
 }

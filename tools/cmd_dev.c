@@ -166,9 +166,9 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
     if (code != EXIT_GOOD)
         return code;
     if (!wait_for(c, 0, LEADER_LIMIT_MS, ret_state))
-        return complain_text(EXIT_NO_LEADER,
-                             "no leader among the %u metaservers after %d s; see %s/m1/log",
-                             c->meta_count, LEADER_LIMIT_MS / 1000, c->folder);
+        return complain_text(EXIT_NO_LEADER, "no leader among the %u %s after %d s; see %s/m1/log",
+                             c->meta_count, text_plural(c->meta_count, "metaserver", "metaservers"),
+                             LEADER_LIMIT_MS / 1000, c->folder);
     (void)snprintf(leader, sizeof leader, "leader m%u (term %llu)", ret_state->leader,
                    (unsigned long long)ret_state->term);
     print_line("metadata", "m", c->metas, c->meta_count, 1, leader, now_ms() - begun);
@@ -179,13 +179,16 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
     unsigned targets = c->chunk_count * c->target_count;
     if (!wait_for(c, targets, SERVERS_LIMIT_MS, ret_state))
         return complain_text(
-            EXIT_NO_LEADER, "only %u of %u %s have registered after %d s; see %s/c1/log",
-            ret_state->targets_up, targets, c->target_count > 1 ? "targets" : "chunkservers",
+            EXIT_NO_LEADER, "only %u of %u %s registered after %d s; see %s/c1/log",
+            ret_state->targets_up, targets,
+            c->target_count > 1 ? "targets have"
+                                : text_plural(targets, "chunkserver has", "chunkservers have"),
             SERVERS_LIMIT_MS / 1000, c->folder);
-    (void)snprintf(leader, sizeof leader, "%u replicas of everything", c->copies);
+    const char *replicas = text_plural(c->copies, "replica", "replicas");
+    (void)snprintf(leader, sizeof leader, "%u %s of everything", c->copies, replicas);
     if (c->target_count > 1)
-        (void)snprintf(leader, sizeof leader, "%u replicas of everything, %u targets each",
-                       c->copies, c->target_count);
+        (void)snprintf(leader, sizeof leader, "%u %s of everything, %u targets each", c->copies,
+                       replicas, c->target_count);
     print_line("chunk", "c", c->chunks, c->chunk_count, c->target_count, leader, now_ms() - begun);
     return EXIT_GOOD;
 }

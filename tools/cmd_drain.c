@@ -154,8 +154,9 @@ static void say_running(const struct drain *d, FILE *out, const char *name)
     if (d->running.is_paused)
         (void)fprintf(out, "it is paused: no new moves before: cairn job resume %s\n", name);
     if (later > 0)
-        (void)fprintf(out, "%u disk%s of %s %s not in it: when it is done, drain once more\n",
-                      later, later == 1 ? "" : "s", d->set.text, later == 1 ? "is" : "are");
+        (void)fprintf(out, "%u %s of %s %s not in it: when it is done, drain once more\n", later,
+                      text_plural(later, "disk", "disks"), d->set.text,
+                      text_plural(later, "is", "are"));
 }
 
 static void say_started(const struct drain *d, uint32_t job)

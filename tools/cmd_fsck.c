@@ -33,20 +33,28 @@ static void print_report(const struct msg_fsck_r *r)
     struct rec_fsck_finding f;
     while (rec_fsck_finding_next(&cursor, &f))
         (void)printf("finding    %.*s\n", (int)f.text.size, (const char *)f.text.data);
-    (void)printf("namespace  %s directories   %s files   %s links   %s others   %s names\n",
-                 text_count(r->directories, a), text_count(r->files, b), text_count(r->links, c),
-                 text_count(r->others, d), text_count(r->names, e));
-    (void)printf("data       %s in files   %s chunks   %s deleted   %s orphans\n",
-                 text_bytes(r->file_bytes, a), text_count(r->chunks, b), text_count(r->garbage, c),
-                 text_count(r->orphans, d));
-    (void)printf("cluster    %s sessions   %u targets   %u shards\n", text_count(r->sessions, a),
-                 r->targets, r->shards);
+    (void)printf("namespace  %s %s   %s %s   %s %s   %s %s   %s %s\n",
+                 text_count(r->directories, a),
+                 text_plural(r->directories, "directory", "directories"), text_count(r->files, b),
+                 text_plural(r->files, "file", "files"), text_count(r->links, c),
+                 text_plural(r->links, "link", "links"), text_count(r->others, d),
+                 text_plural(r->others, "other", "others"), text_count(r->names, e),
+                 text_plural(r->names, "name", "names"));
+    (void)printf("data       %s in files   %s %s   %s deleted   %s %s\n",
+                 text_bytes(r->file_bytes, a), text_count(r->chunks, b),
+                 text_plural(r->chunks, "chunk", "chunks"), text_count(r->garbage, c),
+                 text_count(r->orphans, d), text_plural(r->orphans, "orphan", "orphans"));
+    (void)printf("cluster    %s %s   %u %s   %u %s\n", text_count(r->sessions, a),
+                 text_plural(r->sessions, "session", "sessions"), r->targets,
+                 text_plural(r->targets, "target", "targets"), r->shards,
+                 text_plural(r->shards, "shard", "shards"));
     (void)printf("checked    by m%u at index %s in %s: ", r->node, text_count(r->index, a),
                  text_duration(r->ms, b));
     if (r->findings.count == 0)
         (void)printf("nothing is wrong\n");
     else
-        (void)printf("%u findings%s\n", r->findings.count,
+        (void)printf("%u %s%s\n", r->findings.count,
+                     text_plural(r->findings.count, "finding", "findings"),
                      r->is_broken_off ? ", then stopped (--findings)" : "");
 }
 

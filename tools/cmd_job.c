@@ -122,17 +122,21 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     char text[TEXT_SIZE], targets[CANCELLED_TEXT_MAX];
     struct err_text why = {""};
     if (job->kind == JOB_COPIES) {
-        (void)printf("cancelled %s: %s files have %u replicas already and keep them; new files "
+        (void)printf("cancelled %s: %s %s %u %s already; new files "
                      "get what their folder says\n",
-                     name, text_count(job->slots_done, text), job->copies);
+                     name, text_count(job->slots_done, text),
+                     text_plural(job->slots_done, "file has", "files have"), job->copies,
+                     text_plural(job->copies, "replica", "replicas"));
         return;
     }
     bytes_clear(&l->status_bytes);
     if (status_fetch(l->client, &l->status_bytes, &l->status, &why) != 0)
         l->status = (struct msg_status_r){0}; /* it is cancelled all the same */
-    (void)printf("cancelled %s: %s%s chunks were moved and stay where they are (nothing is lost)\n",
-                 name, cancelled_text(&l->status, job->targets, targets),
-                 text_count(job->chunks_done, text));
+    (void)printf("cancelled %s: %s%s %s (nothing is lost)\n", name,
+                 cancelled_text(&l->status, job->targets, targets),
+                 text_count(job->chunks_done, text),
+                 text_plural(job->chunks_done, "chunk was moved and stays where it is",
+                             "chunks were moved and stay where they are"));
 }
 
 static void say_changed(struct listing *l, const struct rec_job_info *job, enum job_action action,

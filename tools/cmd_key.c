@@ -175,16 +175,14 @@ static int wait_for_clients(struct change *c, bool asks)
             "the leader has changed, and clients get their keys from one: " GOES_ON);
     if (now.clients_behind == 0)
         return EXIT_GOOD;
-    (void)snprintf(
-        question, sizeof question,
-        "%u mounts or tools of clients lack their new key, and would have to join again. "
-        "End the old one?",
-        now.clients_behind);
+    const char *lack = text_plural(now.clients_behind, "mount or tool of a client lacks its",
+                                   "mounts or tools of clients lack their");
+    (void)snprintf(question, sizeof question,
+                   "%u %s new key, and would have to join again. End the old one?",
+                   now.clients_behind, lack);
     return asks && confirm_on_terminal(question)
                ? EXIT_GOOD
-               : complain_text(EXIT_REFUSED,
-                               "%u mounts or tools of clients lack their new key: " GOES_ON,
-                               now.clients_behind);
+               : complain_text(EXIT_REFUSED, "%u %s new key: " GOES_ON, now.clients_behind, lack);
 }
 
 /* ---- the command ---- */

@@ -145,9 +145,9 @@ static int judge(const struct members *all)
                           m->node, m->why.text);
     }
     if (!all->leader)
-        return complain_text(EXIT_NO_LEADER,
-                             "nobody leads: %u of %u metaservers answer, more than half must",
-                             all->count - down, all->count);
+        return complain_text(EXIT_NO_LEADER, "nobody leads: %u of %u %s, more than half must",
+                             all->count - down, all->count,
+                             text_plural(all->count, "metaserver answers", "metaservers answer"));
     return EXIT_GOOD;
 }
 

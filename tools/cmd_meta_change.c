@@ -96,8 +96,9 @@ static void say_progress(struct adding *a, const struct members *all, const stru
         return;
     a->said_ms = loop_now_ms() + SAY_MS;
     if (one->is_up)
-        (void)printf("m%u has %s of %s entries\n", a->node, text_count(one->match_index, have),
-                     text_count(all->leader->said.last_index, all_text));
+        (void)printf("m%u has %s of %s %s\n", a->node, text_count(one->match_index, have),
+                     text_count(all->leader->said.last_index, all_text),
+                     text_plural(all->leader->said.last_index, "entry", "entries"));
     else
         (void)printf("m%u does not answer at %s yet; start it there, with join = yes and an empty "
                      "folder\n",
@@ -140,8 +141,9 @@ int meta_add(const char *cluster, uint32_t node, const char *address, unsigned w
         if (status == 0) {
             status = add_step(&a, &all, &why);
             if (a.is_done)
-                (void)printf("m%u votes, after %s; %u metaservers vote now\n", node,
-                             text_duration(loop_now_ms() - begun, took), voters_of(&all));
+                (void)printf("m%u votes, after %s; %u %s now\n", node,
+                             text_duration(loop_now_ms() - begun, took), voters_of(&all),
+                             text_plural(voters_of(&all), "metaserver votes", "metaservers vote"));
             members_release(&all);
         }
         if (a.is_done)
@@ -253,10 +255,10 @@ int meta_remove(const char *cluster, uint32_t node, unsigned wait_s)
                 status = ask_change(all.leader, META_CHANGE_REMOVE, node, "", &why);
             members_release(&all);
             if (!is_there && was_there) {
-                (void)printf(
-                    "m%u is removed; %u metaservers vote now. Stop it; its folder is of no "
-                    "more use\n",
-                    node, voters);
+                (void)printf("m%u is removed; %u %s now. Stop it; its folder is of no "
+                             "more use\n",
+                             node, voters,
+                             text_plural(voters, "metaserver votes", "metaservers vote"));
                 return EXIT_GOOD;
             }
             if (!is_there)

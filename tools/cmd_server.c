@@ -151,9 +151,11 @@ static int warn_of_last_copies(const struct order *o, const struct arguments *a)
     if (o->status.shards_last_copy == 0 || !any_is_up(o))
         return EXIT_GOOD;
     (void)fprintf(stderr,
-                  "%s shards have one good copy only at present, since other servers are away. If "
-                  "it is on %s, their files cannot be read or written meanwhile.\n",
-                  text_count(o->status.shards_last_copy, count), o->set.text);
+                  "%s %s one good copy only at present, since other servers are away. If "
+                  "it is on %s, %s files cannot be read or written meanwhile.\n",
+                  text_count(o->status.shards_last_copy, count),
+                  text_plural(o->status.shards_last_copy, "shard has", "shards have"), o->set.text,
+                  text_plural(o->status.shards_last_copy, "its", "their"));
     return confirm_or_refuse(option_given(a, "yes"), "go on?");
 }
 
@@ -266,8 +268,8 @@ static int remove_refused(const struct order *o, const struct err_text *said)
         return remove_too_early(o, &drain);
     if (slots_of(o) == 0)
         return complain_text(EXIT_REFUSED, "refused: %s", said->text);
-    (void)snprintf(holds, sizeof holds, "%.120s still holds copies of %s shards", o->set.text,
-                   text_count(slots_of(o), count));
+    (void)snprintf(holds, sizeof holds, "%.120s still holds copies of %s %s", o->set.text,
+                   text_count(slots_of(o), count), text_plural(slots_of(o), "shard", "shards"));
     if (!any_is_up(o))
         (void)snprintf(forget, sizeof forget,
                        "     or, if the %s is gone for ever:  cairn %s forget %s --data-loss",
@@ -337,17 +339,19 @@ static int warn_of_loss(const struct order *o)
             "it cannot be told what would be lost: %s\n  try again, or look: cairn "
             "status",
             why.text);
-    (void)fprintf(stderr, "%s has copies of %s shards, of %s the last good one.\n", o->set.text,
-                  text_count(slots_of(o), slots), text_count(shards, last));
+    (void)fprintf(stderr, "%s has copies of %s %s, of %s the last good one.\n", o->set.text,
+                  text_count(slots_of(o), slots), text_plural(slots_of(o), "shard", "shards"),
+                  text_count(shards, last));
     if (shards)
         (void)fprintf(stderr,
                       "WHAT ONLY IT HOLDS IS LOST FOR EVER: older copies take its place where "
                       "there are any, the rest reads as an error.\n");
     if (o->status.shards_unavailable)
         (void)fprintf(stderr,
-                      "%u shards have good copies only on servers that are down: start one of "
+                      "%u %s good copies only on servers that are down: start one of "
                       "these first, or be sure that another one returns.\n",
-                      o->status.shards_unavailable);
+                      o->status.shards_unavailable,
+                      text_plural(o->status.shards_unavailable, "shard has", "shards have"));
     else if (!shards)
         (void)fprintf(stderr, "Other servers have all of it, as far as the cluster knows.\n");
     (void)fprintf(stderr, "Disks that are forgotten must not come back to this cluster.\n");
@@ -443,14 +447,15 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
     if (!option_given(a, "data-loss"))
         return complain_text(EXIT_REFUSED,
                              "refused: %s is an older state of itself, and no other copy of %s "
-                             "shards has been compared with it\n"
+                             "%s has been compared with it\n"
                              "  start the other servers, or put the right disk back\n"
                              "  or, if both are gone for ever:  cairn target accept %s --data-loss",
-                             o->set.text, text_count(shards, count), o->set.text);
+                             o->set.text, text_count(shards, count),
+                             text_plural(shards, "shard", "shards"), o->set.text);
     (void)fprintf(stderr,
-                  "%s shards go on with the newest copies that are up. WHAT WAS WRITTEN SINCE IS "
+                  "%s %s on with the newest copies that are up. WHAT WAS WRITTEN SINCE IS "
                   "LOST: files read with their old contents, or as an error.\n",
-                  text_count(shards, count));
+                  text_count(shards, count), text_plural(shards, "shard goes", "shards go"));
     return confirm_or_refuse(option_given(a, "yes"), "accept that?");
 }
 

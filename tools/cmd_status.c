@@ -100,12 +100,14 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
     checkpoint_text(s, checkpoint);
     (void)printf("meta     %u/%u up   leader m%u (term %llu)   checkpoint %s\n", r->metas_up,
                  r->metas, s->leader, (unsigned long long)s->term, checkpoint);
-    (void)printf("         %s files   %s directories   metadata %s   commit lag %llu\n",
-                 text_count(s->file_count, a), text_count(s->directory_count, b),
-                 text_bytes(s->metadata_bytes, c),
-                 (unsigned long long)(s->commit_index - s->applied_index));
-    (void)printf("data     %u/%u servers up   %u/%u disks up   %s in chunks\n", r->servers_up,
-                 r->servers, r->targets_up, r->targets, text_bytes(ours, a));
+    (void)printf(
+        "         %s %s   %s %s   metadata %s   commit lag %llu\n", text_count(s->file_count, a),
+        text_plural(s->file_count, "file", "files"), text_count(s->directory_count, b),
+        text_plural(s->directory_count, "directory", "directories"),
+        text_bytes(s->metadata_bytes, c), (unsigned long long)(s->commit_index - s->applied_index));
+    (void)printf("data     %u/%u %s up   %u/%u %s up   %s in chunks\n", r->servers_up, r->servers,
+                 text_plural(r->servers, "server", "servers"), r->targets_up, r->targets,
+                 text_plural(r->targets, "disk", "disks"), text_bytes(ours, a));
     (void)printf("         disks: %s free of %s, %s used by others\n",
                  text_bytes(f->bytes_total - f->bytes_used, a), text_bytes(f->bytes_total, b),
                  text_bytes(f->bytes_used > ours ? f->bytes_used - ours : 0, c));
@@ -113,9 +115,10 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
                  "lost chunks %llu\n",
                  s->copies, s->shards_full, s->shards_under, s->shards_last_copy,
                  s->shards_unavailable, (unsigned long long)f->lost_chunks);
-    (void)printf("repair   resynced %s in %s chunks   checksum errors %s   repaired %s\n",
+    (void)printf("repair   resynced %s in %s %s   checksum errors %s   repaired %s\n",
                  text_bytes(f->resync_bytes, a), text_count(f->resync_chunks, b),
-                 text_count(f->crc_errors, c), text_count(f->blocks_repaired, d));
+                 text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
+                 text_count(f->blocks_repaired, d));
     (void)printf("clients  %u   deletes pending %llu\n", s->session_count,
                  (unsigned long long)s->deletes_pending);
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "tools/job_text.h"
+#include "tools/text.h"
 
 const char *health_name(enum health health)
 {
@@ -298,10 +299,10 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
         add(r, HEALTH_ERR,
-            "WENT_BACK  %s is an older state of itself, so %u shards serve nothing; start the "
-            "other "
+            "WENT_BACK  %s is an older state of itself, so %u %s nothing; start the other "
             "servers or put the right disk back; else: cairn target accept %s --data-loss",
-            name, t->slots_went_back, name);
+            name, t->slots_went_back,
+            text_plural(t->slots_went_back, "shard serves", "shards serve"), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, HEALTH_WARN,
                    "WENT_BACK  %s came back as an older state of itself, and is mended from the "
@@ -387,9 +388,10 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
     } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
                said->checkpoint_age_ms > late_ms)
         add(report, HEALTH_WARN,
-            "CHECKPOINT_OLD  m%u: the last is %llu minutes old, its log grows; try: cairn meta "
+            "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
             "checkpoint --node m%u",
-            said->node, (unsigned long long)(said->checkpoint_age_ms / 60000), said->node);
+            said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
+            text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
 }
 
 /* While nothing is copied (D26) nobody shall rely on it that the next failure will wait. */
@@ -409,7 +411,8 @@ static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
         s->vanished     ? HEALTH_ERR
         : is_on_purpose ? HEALTH_OK
                         : HEALTH_WARN,
-        "LAST_COPY  %u shards have one copy left, on %.140s: do not stop them", s->shards_last_copy,
+        "LAST_COPY  %u %s one copy left, on %.140s: do not stop them", s->shards_last_copy,
+        text_plural(s->shards_last_copy, "shard has", "shards have"),
         targets_text(s, bytes_slice(&holders), names));
     bytes_release(&holders);
 }
@@ -426,9 +429,12 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
             put_u32(&awaited, t.target);
     if (awaited.size > 0)
         add(r, HEALTH_ERR,
-            "WAITING  %u shards serve nothing until they have compared their copies; start %.80s, "
+            "WAITING  %u %s copies; start %.80s, "
             "or see return_wait in: cairn config show",
-            s->shards_waiting, targets_text(s, bytes_slice(&awaited), names));
+            s->shards_waiting,
+            text_plural(s->shards_waiting, "shard serves nothing until it has compared its",
+                        "shards serve nothing until they have compared their"),
+            targets_text(s, bytes_slice(&awaited), names));
     bytes_release(&awaited);
 }
 
@@ -442,9 +448,9 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
         unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX;
     if (unheard)
         add(r, HEALTH_WARN,
-            "NEW_LEADER  m%u leads since a moment ago, and does not know yet whether %u disks are "
+            "NEW_LEADER  m%u leads since a moment ago, and does not know yet whether %u %s "
             "there; ask again in a few seconds",
-            s->leader, unheard);
+            s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
 }
 
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
@@ -461,14 +467,15 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "change");
     if (s->vanished)
         add(r, HEALTH_WARN,
-            "STORM  %u disks are away at once, so no copies are made anew: start their servers",
-            s->vanished);
+            "STORM  %u %s away at once, so no copies are made anew: start their servers",
+            s->vanished, text_plural(s->vanished, "disk is", "disks are"));
     judge_last_copies(s, is_on_purpose, r);
     if (r->figures.lost_chunks)
         add(r, HEALTH_ERR,
-            "LOST  %llu chunks have bytes that no server %s: chunk.lost in the servers' logs names "
+            "LOST  %llu %s bytes that no server %s: chunk.lost in the servers' logs names "
             "them",
             (unsigned long long)r->figures.lost_chunks,
+            text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
             s->shards_under + s->shards_unavailable > 0
                 ? "in sync has, reading them is an error; start all servers first, one may have "
                   "them"
@@ -476,26 +483,29 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                   "them");
     judge_waiting(s, r);
     if (s->shards_unavailable > s->shards_waiting)
-        add(r, HEALTH_ERR,
-            "UNAVAILABLE  %u shards have their last good copy on a dead server; start that server",
-            s->shards_unavailable - s->shards_waiting);
+        add(r, HEALTH_ERR, "UNAVAILABLE  %u %s last good copy on a dead server; start that server",
+            s->shards_unavailable - s->shards_waiting,
+            text_plural(s->shards_unavailable - s->shards_waiting, "shard has its",
+                        "shards have their"));
     if (s->copies_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
-            "TOO_FEW_SERVERS  files with %u replicas cannot be written: start or add "
+            "TOO_FEW_SERVERS  files with %u %s cannot be written: start or add "
             "chunkservers, or set fewer: cairn replicas set",
-            s->copies_unformed);
+            s->copies_unformed, text_plural(s->copies_unformed, "replica", "replicas"));
     if (s->shards_under)
         add(r, is_on_purpose ? HEALTH_OK : HEALTH_WARN,
-            "UNDER_REPLICATED  %u shards have fewer than all copies in sync; %s", s->shards_under,
+            "UNDER_REPLICATED  %u %s fewer than all copies in sync; %s", s->shards_under,
+            text_plural(s->shards_under, "shard has", "shards have"),
             s->vanished ? "they wait for the servers that are away"
             : is_homeless(s)
                 ? "no server can take some of them: start or add one, or set fewer replicas"
                 : "they heal by themselves");
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
-            "NO_ROOM  %u copies are missing, and no server that could take them has room; delete "
+            "NO_ROOM  %u %s missing, and no server that could take %s has room; delete "
             "files or add a server",
-            s->slots_no_room);
+            s->slots_no_room, text_plural(s->slots_no_room, "copy is", "copies are"),
+            text_plural(s->slots_no_room, "it", "them"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
     judge_targets(s, r);

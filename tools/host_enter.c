@@ -232,9 +232,10 @@ int enter_chunks(const struct host *h, const struct key *key)
     }
     if (status != 0 || s.up < wanted)
         code = complain_text(EXIT_NO_LEADER,
-                             "%u of %u disks are served after %d s\n  see the log of "
+                             "%u of %u %s served after %d s\n  see the log of "
                              "cairn-chunkserver, then the same command again",
-                             s.up, wanted, ENTER_MS / 1000);
+                             s.up, wanted, text_plural(wanted, "disk is", "disks are"),
+                             ENTER_MS / 1000);
     else
         code = check_targets(key, &s);
     if (code == EXIT_GOOD)

@@ -44,9 +44,8 @@ const char *job_state_name(uint8_t state)
 /* What `slots` counts. */
 static const char *unit_of(uint8_t kind, uint32_t count)
 {
-    if (kind == JOB_COPIES)
-        return count == 1 ? "file" : "files";
-    return count == 1 ? "shard" : "shards";
+    return kind == JOB_COPIES ? text_plural(count, "file", "files")
+                              : text_plural(count, "shard", "shards");
 }
 
 const char *job_what(const struct msg_status_r *s, const struct rec_job_info *job,
@@ -211,8 +210,10 @@ static void numbers_text(const struct progress *p, char *ret_text, size_t size)
         (void)text_count(p->chunks_done + p->chunks_left, b);
         (void)text_bytes(p->bytes_done + p->bytes_left, d);
     }
-    (void)snprintf(ret_text, size, "%s/%s chunks  %s/%s  %s  ETA %s", text_count(p->chunks_done, a),
-                   b, text_bytes(p->bytes_done, c), d, speed_text(p, e), eta_text(p, f));
+    const char *unit =
+        p->is_known ? text_plural(p->chunks_done + p->chunks_left, "chunk", "chunks") : "chunks";
+    (void)snprintf(ret_text, size, "%s/%s %s  %s/%s  %s  ETA %s", text_count(p->chunks_done, a), b,
+                   unit, text_bytes(p->bytes_done, c), d, speed_text(p, e), eta_text(p, f));
 }
 
 /* As many characters as there is room for; the bytes of one stay together. */

@@ -151,27 +151,30 @@ static void show_found(struct shown *shown, const struct job_wait *w)
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
-    (void)printf("%s: %s existing file%s got %u replica%s, %s copied\n", w->path,
-                 text_count(job->slots_done, files), job->slots_done == 1 ? "" : "s", w->copies,
-                 w->copies == 1 ? "" : "s", text_bytes(job->bytes_done, bytes));
+    (void)printf("%s: %s existing %s got %u %s, %s copied\n", w->path,
+                 text_count(job->slots_done, files), text_plural(job->slots_done, "file", "files"),
+                 w->copies, text_plural(w->copies, "replica", "replicas"),
+                 text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
         (void)complain_text(EXIT_PARTIAL,
-                            "%s: %s file%s left as before: no server has all %s bytes\n"
+                            "%s: %s %s left as before: no server has all %s bytes\n"
                             "  what to do: cairn health",
                             w->path, text_count(job->lost, left),
-                            job->lost == 1 ? " was" : "s were", job->lost == 1 ? "its" : "their");
+                            text_plural(job->lost, "file was", "files were"),
+                            text_plural(job->lost, "its", "their"));
     if (job->refused > 0)
-        (void)complain_text(EXIT_PARTIAL,
-                            "%s: %s files and folders of other users were left as they are",
-                            w->path, text_count(job->refused, left));
+        (void)complain_text(
+            EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
+            text_plural(job->refused, "file or directory of another user was left as it is",
+                        "files and directories of other users were left as they are"));
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
 /* It is not waited for any longer; `v` is NULL when the cluster did not tell of it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
-    (void)printf("%s: existing files get %u replica%s by job %s, which goes on by itself\n",
-                 w->path, w->copies, w->copies == 1 ? "" : "s", name);
+    (void)printf("%s: existing files get %u %s by job %s, which goes on by itself\n", w->path,
+                 w->copies, text_plural(w->copies, "replica", "replicas"), name);
     if (v)
         blocked_print(stdout, v);
     (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"
@@ -194,10 +197,10 @@ static json_t *drained_json(const struct job_wait *w, const struct rec_job_info 
 static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
 {
     return complain_text(EXIT_PARTIAL,
-                         "%s is NOT safe to %s: %u disk%s joined or became active since the "
+                         "%s is NOT safe to %s: %u %s joined or became active since the "
                          "drain began\n  go on with: cairn %s drain %s --wait",
                          w->set->text, is_whole ? "power off" : "take out", in_use,
-                         in_use == 1 ? "" : "s", noun(w), w->set->text);
+                         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
 }
 
 /* What was drained holds nothing; whether that is all there is now, `now` says. */
@@ -216,18 +219,19 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
             drained_json(w, job, ms, in_use == 0 && is_whole, report.figures.lost_chunks));
         return in_use ? EXIT_PARTIAL : EXIT_GOOD;
     }
-    (void)printf("done: %s chunks (%s) moved and verified in %s.",
-                 text_count(job->chunks_done, chunks), text_bytes(job->bytes_done, bytes),
-                 text_duration(ms, took));
+    (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
+                 text_plural(job->chunks_done, "chunk", "chunks"),
+                 text_bytes(job->bytes_done, bytes), text_duration(ms, took));
     if (in_use == 0)
-        (void)printf("  %s hold%s no needed data: %s", w->set->text, w->words.count > 1 ? "" : "s",
+        (void)printf("  %s %s no needed data: %s", w->set->text,
+                     w->words.count > 1 ? "hold" : "holds",
                      is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
     (void)printf("\n");
     if (report.figures.lost_chunks > 0)
-        (void)printf(
-            "note: the cluster has %llu lost chunks, of which no server had all bytes; what "
-            "to do: cairn health\n",
-            (unsigned long long)report.figures.lost_chunks);
+        (void)printf("note: the cluster has %llu lost %s, of which no server had all bytes; what "
+                     "to do: cairn health\n",
+                     (unsigned long long)report.figures.lost_chunks,
+                     text_plural(report.figures.lost_chunks, "chunk", "chunks"));
     if (in_use > 0)
         return say_in_use(w, in_use, is_whole);
     (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
@@ -267,16 +271,17 @@ static int say_cancelled(const struct job_wait *w, const struct rec_job_info *jo
         return EXIT_CANCELLED;
     }
     if (w->kind == JOB_COPIES)
-        return complain_text(EXIT_CANCELLED,
-                             "%s was cancelled: %s files have %u replicas already and keep them",
-                             name, text_count(job->slots_done, chunks), w->copies);
+        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s %s %u %s already", name,
+                             text_count(job->slots_done, chunks),
+                             text_plural(job->slots_done, "file has", "files have"), w->copies,
+                             text_plural(w->copies, "replica", "replicas"));
     if (status_fetch(w->client, &bytes, &now, &why) != 0)
         now = (struct msg_status_r){0};
-    (void)complain_text(EXIT_CANCELLED,
-                        "%s was cancelled: %s%s chunks were moved and stay where they are (nothing "
-                        "is lost)",
-                        name, cancelled_text(&now, job->targets, targets),
-                        text_count(job->chunks_done, chunks));
+    (void)complain_text(EXIT_CANCELLED, "%s was cancelled: %s%s %s (nothing is lost)", name,
+                        cancelled_text(&now, job->targets, targets),
+                        text_count(job->chunks_done, chunks),
+                        text_plural(job->chunks_done, "chunk was moved and stays where it is",
+                                    "chunks were moved and stay where they are"));
     bytes_release(&bytes);
     return EXIT_CANCELLED;
 }

@@ -17,21 +17,18 @@ static const char *check_name(uint8_t check)
     return is_known ? check_names[check] : "other";
 }
 
-static const char *plural(uint64_t number)
-{
-    return number == 1 ? "" : "s";
-}
-
 static void print_copies(FILE *out, const struct rec_job_check *c)
 {
     unsigned long long need = c->need, have = c->have;
     const char *whose = c->check == JOB_CHECK_COPIES ? "files with" : "new files have";
     if (c->is_good)
-        (void)fprintf(out, "%s %llu replica%s, %llu server%s stay%s\n", whose, need, plural(need),
-                      have, plural(have), have == 1 ? "s" : "");
+        (void)fprintf(out, "%s %llu %s, %llu %s\n", whose, need,
+                      text_plural(need, "replica", "replicas"), have,
+                      text_plural(have, "server stays", "servers stay"));
     else
-        (void)fprintf(out, "%s %llu replicas: the %llu server%s that stay%s cannot hold them\n",
-                      whose, need, have, plural(have), have == 1 ? "s" : "");
+        (void)fprintf(out, "%s %llu %s: the %llu %s cannot hold them\n", whose, need,
+                      text_plural(need, "replica", "replicas"), have,
+                      text_plural(have, "server that stays", "servers that stay"));
 }
 
 static void print_check(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
@@ -50,8 +47,8 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
         print_copies(out, c);
         return;
     case JOB_CHECK_ZONES:
-        (void)fprintf(out, "copies are in %llu zone%s, afterwards in %llu\n", need, plural(need),
-                      have < need || c->is_good ? have : need);
+        (void)fprintf(out, "copies are in %llu %s, afterwards in %llu\n", need,
+                      text_plural(need, "zone", "zones"), have < need || c->is_good ? have : need);
         return;
     case JOB_CHECK_FULLEST:
         (void)fprintf(out, "%s will be %llu.%llu %% full, at most %llu.%llu %%\n",
@@ -62,8 +59,8 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
         if (need == 0)
             (void)fprintf(out, "every shard has a copy that can be read\n");
         else
-            (void)fprintf(out, "%llu shard%s: the only good copy is there, and it is down\n", need,
-                          plural(need));
+            (void)fprintf(out, "%llu %s: the only good copy is there, and it is down\n", need,
+                          text_plural(need, "shard", "shards"));
         return;
     default:
         (void)fprintf(out, "needs %llu, has %llu\n", need, have);
@@ -86,7 +83,8 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
         return;
     case JOB_CHECK_SERVERS:
     case JOB_CHECK_COPIES:
-        (void)fprintf(out, "add %llu server%s first, or name fewer\n", lacking, plural(lacking));
+        (void)fprintf(out, "add %llu %s first, or name fewer\n", lacking,
+                      text_plural(lacking, "server", "servers"));
         return;
     case JOB_CHECK_ZONES:
         (void)fprintf(out, "add a server in the zone that would be empty, or --accept-degraded: "
@@ -119,8 +117,9 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
     } else if (set->count > 1) {
         (void)fprintf(out, " (%u targets)", set->count);
     }
-    (void)fprintf(out, "   %s in %s chunks, %u shards\n", text_bytes(plan->bytes, bytes),
-                  text_count(plan->chunks, chunks), plan->slots);
+    (void)fprintf(out, "   %s in %s %s, %u %s\n", text_bytes(plan->bytes, bytes),
+                  text_count(plan->chunks, chunks), text_plural(plan->chunks, "chunk", "chunks"),
+                  plan->slots, text_plural(plan->slots, "shard", "shards"));
     while (rec_job_check_next(&cursor, &c)) {
         (void)fprintf(out, " %s %-10s ", c.is_good ? "\xe2\x9c\x93" : "\xe2\x9c\x97",
                       check_name(c.check));

@@ -74,6 +74,11 @@ const char *text_count(uint64_t number, char ret_text[TEXT_SIZE])
     return ret_text;
 }
 
+const char *text_plural(uint64_t count, const char *one, const char *many)
+{
+    return count == 1 ? one : many;
+}
+
 void text_table_init(struct text_table *t, unsigned columns)
 {
     CHECK(columns > 0 && columns <= TABLE_COLUMNS_MAX);

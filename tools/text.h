@@ -15,6 +15,8 @@ const char *text_rate(uint64_t bytes, uint64_t ms, char ret_text[TEXT_SIZE]);
 const char *text_duration(uint64_t ms, char ret_text[TEXT_SIZE]);
 /* "3,412,877" */
 const char *text_count(uint64_t number, char ret_text[TEXT_SIZE]);
+/* The words that go with a count: `one` for 1, else `many`. "file has", "files have". */
+const char *text_plural(uint64_t count, const char *one, const char *many);
 
 /* Columns of the terminal that `fd` is, 80 when it does not say; 0: it is no terminal. */
 unsigned text_terminal_width(int fd);

@@ -45,11 +45,11 @@ lost_is() { [ "$(status_value replicas.lost_chunks)" = "$1" ]; }
 lost_error() { ! timeout 30 cat "$M/c" > /dev/null 2> "$work/step.err" && grep -q "Input/output error" "$work/step.err"; }
 check "a lost chunk is EIO" lost_error
 check "the status counts it" wait_for 60 lost_is 1
-refuse "health says what to do" 2 "LOST  1 chunks .*backup" "$cairn" health
+refuse "health says what to do" 2 "LOST  1 chunk has .*backup" "$cairn" health
 check "its shard has all copies again" wait_for 60 all_copies
 holder=$(chunk_files "$inode" | head -1 | sed "s|^$D/||; s|/.*||")
 check "a server that has the loss is drained" timeout 300 bash -c "'$cairn' server drain $holder --wait > '$work/drain.out' 2> '$work/drain.err'"
-check "it is safe, and the loss is told" bash -c "grep -q 'SAFE TO POWER OFF' '$work/drain.out' && grep -q 'note: the cluster has 1 lost chunks' '$work/drain.out'"
+check "it is safe, and the loss is told" bash -c "grep -q 'SAFE TO POWER OFF' '$work/drain.out' && grep -q 'note: the cluster has 1 lost chunk,' '$work/drain.out'"
 kill -9 "$(cat "$D/$holder/pid")"; rm -rf "${D:?}/$holder/data"
 drop_pages "$M"
 check "still an error without it, never zeros" lost_error

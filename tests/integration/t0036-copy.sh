@@ -143,6 +143,7 @@ check "from a named one" bash -c "seq 10 | '$cairn' cp /dev/stdin cairn:/ten && 
 check "json" bash -c "'$cairn' cp -o json -q '$L/large' '$L/list' cairn:/site | python3 -c 'import json, sys; v = json.load(sys.stdin); assert v[\"copied\"] == 1 and v[\"complete\"]'"
 refuse "json behind a file" 2 'no -o json' "$cairn" cp -o json cairn:/ten -
 refuse "a pipe over a file that shall stay" 2 'no --verify' "$cairn" cp --ignore-existing - cairn:/ten
+check "one file is singular" grep -q '^copied 1 file (' <(said cp "$L/list" cairn:/single)
 head -c 4M /dev/urandom > "$L/4M"
 begun=$(date +%s%N)
 "$cairn" cp --bwlimit 2M "$L/4M" cairn:/ 2> /dev/null

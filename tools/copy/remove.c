@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "tools/copy/copy.h"
+#include "tools/text.h"
 
 #include "common/base/banned.h"
 
@@ -96,9 +97,10 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
     (void)fprintf(stderr,
-                  "cairn: refusing to remove %llu of the %llu names at the target\n"
+                  "cairn: refusing to remove %llu of the %llu %s at the target\n"
                   "  to see them: --dry-run -v; if they shall go: --max-delete %llu\n",
-                  (unsigned long long)count, (unsigned long long)all, (unsigned long long)count);
+                  (unsigned long long)count, (unsigned long long)all,
+                  text_plural(all, "name", "names"), (unsigned long long)count);
     return -ERR_REFUSED;
 }
 

@@ -73,8 +73,8 @@ void report_progress(const struct copy_counts *c, const struct report_rate *rate
                        text_duration(time_left(c, bytes, files, ms), a));
         add(ret_text, width, part);
     }
-    (void)snprintf(part, sizeof part, "%s/%s files", text_count(c->files_done, a),
-                   text_count(c->files_found, b));
+    (void)snprintf(part, sizeof part, "%s/%s %s", text_count(c->files_done, a),
+                   text_count(c->files_found, b), text_plural(c->files_found, "file", "files"));
     add(ret_text, width, part);
     if (c->failed > 0) {
         (void)snprintf(part, sizeof part, "%s failed", text_count(c->failed, a));
@@ -85,8 +85,8 @@ void report_progress(const struct copy_counts *c, const struct report_rate *rate
 void report_removal(const struct copy_counts *c, uint64_t took_ms, char ret_text[REPORT_SIZE])
 {
     char a[TEXT_SIZE], b[TEXT_SIZE];
-    (void)snprintf(ret_text, REPORT_SIZE, "removed %s names in %s", text_count(c->removed, a),
-                   text_duration(took_ms, b));
+    (void)snprintf(ret_text, REPORT_SIZE, "removed %s %s in %s", text_count(c->removed, a),
+                   text_plural(c->removed, "name", "names"), text_duration(took_ms, b));
 }
 
 void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
@@ -100,9 +100,9 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
                   {"unchanged", c->unchanged},
                   {"removed", c->removed},
                   {"failed", c->failed}};
-    (void)snprintf(ret_text, REPORT_SIZE, "%s %s files (%s)",
+    (void)snprintf(ret_text, REPORT_SIZE, "%s %s %s (%s)",
                    dry_run ? "would be done: copied" : "copied", text_count(c->copied, a),
-                   text_bytes(c->copied_bytes, b));
+                   text_plural(c->copied, "file", "files"), text_bytes(c->copied_bytes, b));
     for (unsigned i = 0; i < sizeof others / sizeof *others; i++) {
         size_t size = strlen(ret_text);
         if (others[i].count > 0)

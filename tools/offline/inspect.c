@@ -136,18 +136,25 @@ static void print_counts(const struct fs_check_counts *c, bool json)
     }
     (void)printf("state    index %llu   term %llu\n", (unsigned long long)c->index,
                  (unsigned long long)c->term);
-    (void)printf("tree     %s directories   %s files   %s links   %s others   %llu names\n",
-                 text_count(c->directories, a), text_count(c->files, b), text_count(c->links, d),
-                 text_count(c->others, e), (unsigned long long)c->names);
-    (void)printf("data     %s in files   %s chunks   %llu deleted   %llu orphans\n",
+    (void)printf("tree     %s %s   %s %s   %s %s   %s %s   %llu %s\n",
+                 text_count(c->directories, a),
+                 text_plural(c->directories, "directory", "directories"), text_count(c->files, b),
+                 text_plural(c->files, "file", "files"), text_count(c->links, d),
+                 text_plural(c->links, "link", "links"), text_count(c->others, e),
+                 text_plural(c->others, "other", "others"), (unsigned long long)c->names,
+                 text_plural(c->names, "name", "names"));
+    (void)printf("data     %s in files   %s %s   %llu deleted   %llu %s\n",
                  text_bytes(c->file_bytes, a), text_count(c->chunks, b),
-                 (unsigned long long)c->garbage, (unsigned long long)c->orphans);
-    (void)printf("cluster  %llu sessions   %llu targets   %llu shards\n",
-                 (unsigned long long)c->sessions, (unsigned long long)c->targets,
-                 (unsigned long long)c->shards);
+                 text_plural(c->chunks, "chunk", "chunks"), (unsigned long long)c->garbage,
+                 (unsigned long long)c->orphans, text_plural(c->orphans, "orphan", "orphans"));
+    (void)printf("cluster  %llu %s   %llu %s   %llu %s\n", (unsigned long long)c->sessions,
+                 text_plural(c->sessions, "session", "sessions"), (unsigned long long)c->targets,
+                 text_plural(c->targets, "target", "targets"), (unsigned long long)c->shards,
+                 text_plural(c->shards, "shard", "shards"));
     (void)printf("verdict  %s", c->findings ? "FAULTY" : "clean");
     if (c->findings)
-        (void)printf(": %u findings%s", c->findings, c->is_broken_off ? ", then stopped" : "");
+        (void)printf(": %u %s%s", c->findings, text_plural(c->findings, "finding", "findings"),
+                     c->is_broken_off ? ", then stopped" : "");
     (void)putchar('\n');
 }
 

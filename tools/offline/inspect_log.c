@@ -104,9 +104,10 @@ static void print_batch(const struct log_look *l, const struct log_header *h, ui
             "first_index", json_of_number(h->first_index), "entries", (int)h->count, "bytes",
             (int)h->payload_size, "reset", (h->flags & LOG_BATCH_RESET) != 0, "state", state));
     else
-        (void)printf("  batch %-8llu block %-6u first index %-10llu %u entries  %u B%s  %s\n",
+        (void)printf("  batch %-8llu block %-6u first index %-10llu %u %s  %u B%s  %s\n",
                      (unsigned long long)h->batch, block, (unsigned long long)h->first_index,
-                     h->count, h->payload_size, h->flags & LOG_BATCH_RESET ? "  reset" : "", state);
+                     h->count, text_plural(h->count, "entry", "entries"), h->payload_size,
+                     h->flags & LOG_BATCH_RESET ? "  reset" : "", state);
 }
 
 static void print_entries(const struct log_look *l, const struct log_header *h,
@@ -185,14 +186,16 @@ static void print_segment(const struct log_look *l, const struct log_file_name *
             "first_index", json_of_number(t->first_index), "last_index",
             json_of_number(t->last_index), "damaged_batches", json_of_number(t->bad)));
     else if (t->entries)
-        (void)printf("segment %llu  first batch %llu  %llu batches  entries %llu to %llu%s\n",
+        (void)printf("segment %llu  first batch %llu  %llu %s  entries %llu to %llu%s\n",
                      (unsigned long long)name->number, (unsigned long long)name->first_batch,
-                     (unsigned long long)t->batches, (unsigned long long)t->first_index,
-                     (unsigned long long)t->last_index, t->bad ? "  DAMAGED" : "");
+                     (unsigned long long)t->batches, text_plural(t->batches, "batch", "batches"),
+                     (unsigned long long)t->first_index, (unsigned long long)t->last_index,
+                     t->bad ? "  DAMAGED" : "");
     else
-        (void)printf("segment %llu  first batch %llu  %llu batches  no entries%s\n",
+        (void)printf("segment %llu  first batch %llu  %llu %s  no entries%s\n",
                      (unsigned long long)name->number, (unsigned long long)name->first_batch,
-                     (unsigned long long)t->batches, t->bad ? "  DAMAGED" : "");
+                     (unsigned long long)t->batches, text_plural(t->batches, "batch", "batches"),
+                     t->bad ? "  DAMAGED" : "");
 }
 
 static void look_at_segment(struct log_look *l, const struct log_file_name *name)
@@ -308,9 +311,10 @@ static int print_verdict(const struct log_look *l)
         (void)printf("verdict  clean: entries %llu to %llu\n", (unsigned long long)r->first_index,
                      (unsigned long long)r->last_index);
     if (!l->json && r->repaired_count)
-        (void)printf("         %llu batches have damage in redundant parts, which costs nothing; "
+        (void)printf("         %llu %s damage in redundant parts, which costs nothing; "
                      "look at the disk\n",
-                     (unsigned long long)r->repaired_count);
+                     (unsigned long long)r->repaired_count,
+                     text_plural(r->repaired_count, "batch has", "batches have"));
     return r->verdict == LOG_CLEAN && r->repaired_count == 0 ? EXIT_GOOD : EXIT_ERROR;
 }
 

@@ -46,6 +46,9 @@ static void counts_have_commas(void)
     CU_ASSERT_STRING_EQUAL(text_count(1000, text), "1,000");
     CU_ASSERT_STRING_EQUAL(text_count(3412877, text), "3,412,877");
     CU_ASSERT_STRING_EQUAL(text_count(UINT64_MAX, text), "18,446,744,073,709,551,615");
+    CU_ASSERT_STRING_EQUAL(text_plural(0, "file", "files"), "files");
+    CU_ASSERT_STRING_EQUAL(text_plural(1, "file", "files"), "file");
+    CU_ASSERT_STRING_EQUAL(text_plural(2, "file", "files"), "files");
 }
 
 /* On a narrow terminal what matters least goes first, and it is said; a file gets everything. */
