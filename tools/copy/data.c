@@ -69,6 +69,16 @@ static int copy_piece(struct span *s, uint64_t at, size_t size)
     return status;
 }
 
+/* A hole reaches up to `data`: no task needs to ask again in each stretch of it. */
+static void skip_stretches(struct span *s, uint64_t data)
+{
+    uint64_t next = (data < s->size ? data : s->size) / CHUNK_SIZE * CHUNK_SIZE;
+    if (next <= s->next)
+        return;
+    s->c->counts.bytes_done += next - s->next;
+    s->next = next;
+}
+
 static int copy_range(struct span *s, uint64_t at, uint64_t end)
 {
     int status = 0;
@@ -77,6 +87,8 @@ static int copy_range(struct span *s, uint64_t at, uint64_t end)
         if (s->has_holes)
             status = s->from->side->ops->next_data(s->from, at, s->size, &data, &hole);
         s->from->is_unread |= status != 0;
+        if (status == 0)
+            skip_stretches(s, data);
         data = data < end ? data : end;
         hole = hole < end ? hole : end;
         s->c->counts.bytes_done += data - at;
