@@ -15,7 +15,7 @@ enum {
     RETRY_MS = 30000,       /* a disk that is mounted late */
     CLOSE_MS = 60000,       /* longer than that no flush takes: the disk hangs */
     OPEN_CHUNKS_MAX = 1024, /* what the store takes by default */
-    OPEN_CHUNKS_MIN = 64,
+    OPEN_CHUNKS_MIN = 8,
 };
 
 /* Requests in flight of all targets together; a server with few of them gives each what a single

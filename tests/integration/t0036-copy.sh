@@ -197,3 +197,7 @@ kill -9 $killed; wait $killed 2> /dev/null
 check "sync finishes a killed copy" "$cairn" sync "$L/1000" cairn:/broken
 check "with nothing left over" diff -r "$L/1000" "$M/broken"
 check "cluster stops" cluster_down
+
+check "daemons with 64 descriptors" "${limited[@]}" 64 timeout 60 "$cairn" dev up --dir "$D" --mount "$M"
+check "take many files" timeout 120 "$cairn" cp -r "$L/1000" cairn:/few
+check "cluster stops again" cluster_down
