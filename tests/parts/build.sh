@@ -1,8 +1,8 @@
 # The builds, in the order in which tests wait for them. Only those run that a chosen test needs. Sourced by check.sh.
 build() { job "build/$1" builds 3000 "$2" tests/lib/build.sh "${@:3}"; }
 
-build release "" "$release" all CFLAGS="-O2 -g"
-# -Og -g1 compiles in two thirds of the time of -O1 -g, and reports still name file and line.
+# -g1 and -Og compile faster than -g and -O1, and stack traces still name file and line.
+build release "" "$release" all CFLAGS="-O2 -g1"
 build asan "" "$asan" all --enable-sanitize=address,undefined CFLAGS="-Og -g1"
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
