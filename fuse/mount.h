@@ -48,6 +48,8 @@ struct mount {
     struct map acls;          /* inodes of which the kernel has cached an ACL */
     struct map names;         /* of directories: moved.h */
     struct list drops;        /* struct drop (ops_meta.c): old names that the kernel is to forget */
+    unsigned renames;         /* under way */
+    uint64_t renamed_ms;      /* when the last one ended */
     struct refusals refusals;
     struct found found;
     struct list directories; /* struct directory: those that are open */

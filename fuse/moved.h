@@ -1,7 +1,7 @@
 /* The names by which the kernel knows directories.
  *
  * The kernel gives a directory one name only. When it finds one by another name, because another
- * host has moved it, it moves its own entry. But it cannot do that inside a rename, which holds the
+ * host has moved it, it moves its own entry. But it cannot do that during a rename, which holds the
  * locks that this needs, and says ESTALE. So the mount first has it drop the old name. Pure; on the
  * loop. */
 #ifndef CAIRN_FUSE_MOVED_H

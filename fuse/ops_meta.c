@@ -103,12 +103,20 @@ void ops_end_drops(struct mount *m)
     }
 }
 
-/* True: the look-up goes on later. Of a thread in another pid namespace nothing is known. */
+/* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
+ * series. Of a thread in another pid namespace nothing is known. */
+static bool meets_rename(const struct request *r)
+{
+    pid_t thread = fuse_req_ctx(r->req)->pid;
+    return r->m->renames > 0 || loop_now_ms() < r->m->renamed_ms + DROP_MS || thread == 0 ||
+           found_is_renaming(thread);
+}
+
+/* True: the look-up goes on later. */
 static bool drop_old_name(struct request *r, uint64_t inode)
 {
     const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
-    pid_t thread = fuse_req_ctx(r->req)->pid;
-    if (!old || r->has_dropped || r->m->ended || (thread != 0 && !found_is_renaming(thread)))
+    if (!old || r->has_dropped || r->m->ended || !meets_rename(r))
         return false;
     struct drop *d = calloc(1, sizeof *d);
     CHECK(d);
@@ -364,6 +372,9 @@ void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const ch
 
 static void on_renamed(void *arg, int status, const struct wire_attr *attr)
 {
+    struct mount *m = ((struct request *)arg)->m;
+    m->renames--;
+    m->renamed_ms = loop_now_ms();
     if (status == 0)
         note_name(arg, attr);
     request_end_status(arg, status);
@@ -382,6 +393,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     struct request *r = request_in(req, new_parent, new_name);
     if (flags & RENAME_FLAG_EXCHANGE)
         moved_forget(&r->m->names, moved_find(&r->m->names, new_parent, new_name));
+    r->m->renames++;
     client_rename(r->m->client, &who, parent, slice_str(name), new_parent, slice_str(new_name),
                   flags, on_renamed, r);
 }

@@ -24,6 +24,26 @@ def moved_on():
             assert os.path.isdir(f'{two}/jobs/{goal}/{name}')
 
 
+def moved_while_renaming():
+    """The kernel cannot move its entry while any program renames between directories."""
+    for name in 'old', 'new', 'a/x', 'b':
+        os.makedirs(f'{two}/busy/{name}')
+    for i in range(20):
+        os.makedirs(f'{two}/busy/old/{i}/inner'), os.stat(f'{one}/busy/old/{i}')
+    for i in range(20):
+        os.rename(f'{two}/busy/old/{i}', f'{two}/busy/new/{i}')
+    if (pid := os.fork()) == 0:
+        while True:
+            os.rename(f'{one}/busy/a/x', f'{one}/busy/b/x'), os.rename(f'{one}/busy/b/x', f'{one}/busy/a/x')
+    try:
+        while os.listdir(f'{one}/busy/b') == []:
+            pass
+        for i in range(20):
+            os.stat(f'{one}/busy/new/{i}/inner')
+    finally:
+        os.kill(pid, 9), os.waitpid(pid, 0)
+
+
 def lock(fd, command, kind, start=0, length=0):
     return struct.unpack('hhqqi4x', fcntl.fcntl(fd, command, struct.pack('hhqqi4x', kind, 0, start, length, 0)))
 

@@ -10,6 +10,7 @@ check "a second mount" "$cairn" mount "$D" "$second"
 step() { python3 "$here/calls.py" "$1" "$M" "$second"; }
 
 check "a directory that another host has moved can be moved on, and back" step moved_on
+check "and is found while other programs rename" step moved_while_renaming
 
 mkdir -p "$M/image/etc" "$M/image/var/cache" "$M/upper" "$M/work"
 for name in a b c; do echo $name > "$M/image/etc/$name"; done
