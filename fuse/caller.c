@@ -1,6 +1,7 @@
 /* What /proc says of the thread that waits for a request. */
 #include "fuse/caller.h"
 
+#include <linux/capability.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,4 +42,38 @@ bool caller_is_named(pid_t pid, const char *name)
     char space[LINE_SIZE];
     const char *own = status_of(pid, "Name:\t", space);
     return strncmp(own, name, strlen(name)) == 0 && own[strlen(name)] == '\n';
+}
+
+/* The id of the host as the thread's namespace calls it; -1 = not at all. user_namespaces(7) */
+static int64_t id_inside(pid_t pid, const char *map, uint32_t id)
+{
+    char line[LINE_SIZE];
+    int64_t found = -1;
+    (void)snprintf(line, sizeof line, "/proc/%d/%s", (int)pid, map);
+    FILE *ranges = fopen(line, "re");
+    if (!ranges)
+        return found;
+    while (found < 0 && fgets(line, sizeof line, ranges)) {
+        char *rest = line;
+        int64_t inside = strtoll(rest, &rest, 10), outside = strtoll(rest, &rest, 10);
+        if (id >= outside && id - outside < strtoll(rest, NULL, 10))
+            found = inside + id - outside;
+    }
+    (void)fclose(ranges);
+    return found;
+}
+
+bool caller_maps(pid_t pid, const char *map, uint32_t id)
+{
+    return id_inside(pid, map, id) >= 0;
+}
+
+struct caller_rights caller_rights(pid_t pid, uint32_t uid)
+{
+    char space[LINE_SIZE];
+    uint64_t held = id_inside(pid, "uid_map", uid) == 0
+                        ? UINT64_MAX
+                        : strtoull(status_of(pid, "CapEff:\t", space), NULL, 16);
+    return (struct caller_rights){.over_owners = (held & (1u << CAP_FOWNER | 1u << CAP_CHOWN)) != 0,
+                                  .over_groups = (held & 1u << CAP_FSETID) != 0};
 }

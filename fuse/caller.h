@@ -1,8 +1,9 @@
-/* What /proc says of the thread that waits for a request. Any thread; it reads one small file. */
+/* What /proc says of the thread that waits for a request. Any thread; it reads small files. */
 #ifndef CAIRN_FUSE_CALLER_H
 #define CAIRN_FUSE_CALLER_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* SIGKILL is pending. The kernel turns each signal that ends a process without a core into that.
@@ -10,5 +11,16 @@
 bool caller_is_dying(pid_t pid);
 /* Its program has this name. */
 bool caller_is_named(pid_t pid, const char *name);
+
+/* Its capabilities. They hold for the ids that its user namespace maps. */
+struct caller_rights {
+    bool over_owners; /* CAP_FOWNER or CAP_CHOWN */
+    bool over_groups; /* CAP_FSETID */
+};
+/* `uid`: by which the kernel asks. Root of the thread's namespace has all rights: overlayfs asks by
+ * his uid for any thread. A thread that is not to be seen from here has none. */
+struct caller_rights caller_rights(pid_t pid, uint32_t uid);
+/* Its user namespace maps this id of the host. `map`: "uid_map" or "gid_map". */
+bool caller_maps(pid_t pid, const char *map, uint32_t id);
 
 #endif

@@ -44,6 +44,7 @@ static bool add_dots(struct filling *f, const struct directory *d, uint64_t offs
 
 static void add_entries(struct filling *f, const struct directory *d, unsigned index)
 {
+    struct mount *m = request_mount(f->req);
     char name[NAME_LENGTH_MAX + 1];
     for (; index < d->count; index++) {
         const struct client_dirent *e = &d->entries[index];
@@ -52,14 +53,13 @@ static void add_entries(struct filling *f, const struct directory *d, unsigned i
         memcpy(name, e->name.data, e->name.size);
         name[e->name.size] = 0;
         struct wire_attr attr = e->attr;
-        client_newest_attr(request_mount(f->req)->client, &attr);
-        struct fuse_entry_param entry =
-            convert_entry(&attr, client_valid_name_ms(request_mount(f->req)->client, d->inode,
-                                                      e->name, attr.inode));
+        client_newest_attr(m->client, &attr);
+        unsigned valid_ms = client_valid_name_ms(m->client, d->inode, e->name, attr.inode);
+        struct fuse_entry_param entry = request_entry(m, &attr, valid_ms);
         if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
             return;
         if (f->plus && S_ISDIR(attr.mode))
-            moved_put(&request_mount(f->req)->names, attr.inode, d->inode, name);
+            moved_put(&m->names, attr.inode, d->inode, name);
     }
 }
 

@@ -123,7 +123,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     struct fuse_file_info info = file_info(file);
     found_owner(&r->m->found, r->name, &opened->attr);
     unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
-    struct fuse_entry_param entry = convert_entry(&opened->attr, valid_ms);
+    struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
     fuse_req_t req = request_end(r);
     if (!req || fuse_reply_create(req, &entry, &info) != 0)
         file_free(file);
@@ -132,7 +132,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
 void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                 struct fuse_file_info *fi)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_creator(req, mode);
     uint32_t flags = convert_open_flags(fi->flags);
     struct request *r = request_new(req);
     r->parent = parent;

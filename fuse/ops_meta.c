@@ -41,11 +41,7 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
     if (!req)
         return;
     if (status == 0) {
-        struct fuse_entry_param entry = convert_entry(attr, valid_ms);
-        /* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds
-         * the inode by a new name. */
-        if ((attr->extras & ATTR_HAS_ACL) || map_get(&request_mount(req)->acls, attr->inode))
-            entry.attr_timeout = 0;
+        struct fuse_entry_param entry = request_entry(request_mount(req), attr, valid_ms);
         fuse_reply_entry(req, &entry);
     } else if (valid_ms != 0) {
         fuse_reply_entry(req, &(struct fuse_entry_param){.entry_timeout = valid_ms / 1000.0});
@@ -284,12 +280,18 @@ static struct client_handle *open_without_name(struct mount *m, uint64_t inode)
     return handle && (client_handle_flags(handle) & OPEN_NAMELESS) ? handle : NULL;
 }
 
+/* What only an owner may set. */
+enum {
+    SETATTR_OF_OWNER = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME
+};
+
 void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
                  struct fuse_file_info *fi)
 {
     struct mount *m = request_mount(req);
-    struct client_caller who = request_caller_with_groups(req);
     struct client_setattr set = convert_setattr(st, to_set);
+    struct client_caller who =
+        set.valid & SETATTR_OF_OWNER ? request_owner(req, inode) : request_caller_with_groups(req);
     struct client_handle *handle = fi ? open_file_of(fi)->handle : NULL;
     /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
      * for capabilities, which it removes by themselves.) */
@@ -327,7 +329,7 @@ void ops_readlink(fuse_req_t req, fuse_ino_t inode)
 
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = request_creator(req, mode);
     client_mknod(request_mount(req)->client, &who, parent, slice_str(name), mode, (uint32_t)rdev,
                  on_made, request_in(req, parent, name));
 }

@@ -177,12 +177,17 @@ static uint32_t convert_flags(int flags)
            (flags & RAW_KILL_SGID ? XATTR_KILL_SGID : 0);
 }
 
+static struct client_caller setter(fuse_req_t req, fuse_ino_t inode, const char *name)
+{
+    bool is_acl = strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
+    return is_acl ? request_owner(req, inode) : request_caller(req);
+}
+
 void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char *value,
                   size_t size, int flags)
 {
-    bool is_checked = request_mount(req)->hears_kill_sgid || strcmp(name, XATTR_ACL) != 0;
-    struct client_caller who = is_checked ? request_caller(req) : request_caller_with_groups(req);
-    if (!is_checked)
+    struct client_caller who = setter(req, inode, name);
+    if (!request_mount(req)->hears_kill_sgid && strcmp(name, XATTR_ACL) == 0)
         who.flags = 0;
     if (strcmp(name, replicas_name) != 0)
         client_set_xattr(request_mount(req)->client, &who, inode, slice_str(name),
@@ -199,7 +204,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
 /* Of the replicas: back to the number of the cluster. */
 void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name)
 {
-    struct client_caller who = request_caller(req);
+    struct client_caller who = setter(req, inode, name);
     struct client *c = request_mount(req)->client;
     if (strcmp(name, replicas_name) == 0)
         set_replicas(req, inode, client_copies(c));

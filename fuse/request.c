@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "fuse/caller.h"
+#include "fuse/convert.h"
 #include "fuse/notify.h"
 
 #include "common/base/banned.h"
@@ -104,6 +105,17 @@ void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
     request_end_status(arg, status);
 }
 
+/* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode
+ * by a new name. */
+struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
+                                      unsigned valid_ms)
+{
+    struct fuse_entry_param entry = convert_entry(attr, valid_ms);
+    if ((attr->extras & ATTR_HAS_ACL) || map_get(&m->acls, attr->inode))
+        entry.attr_timeout = 0;
+    return entry;
+}
+
 struct client_caller request_anybody(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -129,4 +141,28 @@ struct client_caller request_caller(fuse_req_t req)
 {
     return client_is_squashed(request_mount(req)->client) ? request_caller_with_groups(req)
                                                           : request_anybody(req);
+}
+
+struct client_caller request_creator(fuse_req_t req, mode_t mode)
+{
+    return mode & S_ISGID ? request_caller_with_groups(req) : request_caller(req);
+}
+
+struct client_caller request_owner(fuse_req_t req, uint64_t inode)
+{
+    struct client_caller who = request_caller_with_groups(req);
+    struct wire_attr last = {.inode = inode, .uid = UINT32_MAX, .gid = UINT32_MAX};
+    pid_t thread = fuse_req_ctx(req)->pid;
+    client_newest_attr(request_mount(req)->client, &last);
+    if (who.uid == 0 || !(who.flags & CALLER_CHECKED) ||
+        (who.uid == last.uid && who.gid == last.gid))
+        return who;
+    struct caller_rights rights = caller_rights(thread, who.uid);
+    if (rights.over_owners && caller_maps(thread, "uid_map", 0))
+        who.uid = 0; /* it is of the host's own namespace */
+    else if (rights.over_owners && caller_maps(thread, "uid_map", last.uid))
+        who.uid = last.uid;
+    if (rights.over_groups && caller_maps(thread, "gid_map", last.gid))
+        who.gid = last.gid;
+    return who;
 }

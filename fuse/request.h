@@ -58,6 +58,10 @@ void request_tell_size(struct request *r, loop_fn *then);
 void request_on_done(void *arg, int status);
 void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);
 
+/* What the kernel is told of a name, for `valid_ms`. */
+struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
+                                      unsigned valid_ms);
+
 static inline struct mount *request_mount(fuse_req_t req)
 {
     return fuse_req_userdata(req);
@@ -69,6 +73,11 @@ struct client_caller request_caller(fuse_req_t req);
 /* The same, always with groups: they decide whether a change of a file takes its set-gid bit. They
  * are read from /proc, in some 10 us. A process in another pid namespace has none. */
 struct client_caller request_caller_with_groups(fuse_req_t req);
+/* Of a new file with this mode. The leader decides whether it keeps a set-gid bit (L33). */
+struct client_caller request_creator(fuse_req_t req, mode_t mode);
+/* For what only an owner may do. The leader checks that itself (L33). So a caller whose
+ * capabilities cover the owner and group that the mount knows of goes by their ids. */
+struct client_caller request_owner(fuse_req_t req, uint64_t inode);
 /* For what the leader allows to everybody: without groups in any case. */
 struct client_caller request_anybody(fuse_req_t req);
 

@@ -350,11 +350,13 @@ static bool may_set(const struct wire_attr *attr, const struct client_caller *wh
         !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
     if ((set->valid & ~(uint32_t)SET_BITS) != 0 || attr->extras != 0 || has_rights)
         return false;
-    if (who->uid == 0 || (who->flags & CALLER_CHECKED))
+    if (who->uid == 0)
         return true;
     uint32_t uid = set->valid & SETATTR_UID ? set->uid : attr->uid;
     uint32_t gid = set->valid & SETATTR_GID ? set->gid : attr->gid;
     bool sets_sgid = (set->valid & SETATTR_MODE) && (set->mode & S_ISGID);
+    if (who->flags & CALLER_CHECKED)
+        return who->uid == attr->uid && (!sets_sgid || gid == who->gid || S_ISDIR(attr->mode));
     return who->uid == attr->uid && uid == attr->uid &&
            (gid == who->gid || (gid == attr->gid && !sets_sgid));
 }

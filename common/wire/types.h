@@ -27,7 +27,7 @@ typedef struct chunk_id wire_chunk;
 /* What the kernel above a mount has found of a caller. It knows capabilities and user namespaces.
  */
 enum caller_flags {
-    CALLER_CHECKED = 1, /* it may do this: the leader does not check again */
+    CALLER_CHECKED = 1, /* the leader does not check modes and ACLs again */
     /* The kernel knew that the name, or the new name of a rename, means another user's file.
      * Without this the leader still applies the rule of sticky directories: the file may be a newer
      * one. */

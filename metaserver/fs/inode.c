@@ -283,7 +283,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
     }
     /* Nobody makes a file that runs with the rights of a group that is not his own. */
     if (!S_ISDIR(mode) && (i.mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) &&
-        !caller_is_allowed(caller) && !caller_in_group(caller, i.gid))
+        !caller_keeps_sgid(caller, &i))
         i.mode &= ~(uint32_t)S_ISGID;
     if (S_ISDIR(mode))
         s->directory_count++;
@@ -383,6 +383,11 @@ bool caller_in_group(const struct wire_caller *c, uint32_t gid)
         if (load_u32(c->groups.data + at) == gid)
             return true;
     return false;
+}
+
+bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i)
+{
+    return c->uid == 0 || caller_in_group(c, i->gid) || (S_ISDIR(i->mode) && caller_is_allowed(c));
 }
 
 uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c)

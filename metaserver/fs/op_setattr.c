@@ -14,7 +14,7 @@ enum {
 static int owner_check(const struct inode *i, const struct msg_meta_setattr *m, bool owner)
 {
     const struct wire_caller *c = &m->caller;
-    if (caller_is_allowed(c))
+    if (owner && caller_is_allowed(c))
         return 0;
     if ((m->valid & SETATTR_UID) && (!owner || m->uid != i->uid))
         return -ERR_PERMISSION;
@@ -53,7 +53,7 @@ static int setattr_check(struct fs_view *v, const struct msg_meta_setattr *m, st
         return -ERR_INVALID;
     if (changes_nothing(i, m))
         return 0;
-    bool owner = caller_is_allowed(&m->caller) || m->caller.uid == i->uid;
+    bool owner = caller_owns(&m->caller, i);
     if ((m->valid & (SETATTR_MODE | TIME_BITS)) && !owner)
         return -ERR_PERMISSION;
     status = owner_check(i, m, owner);
@@ -76,7 +76,7 @@ static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_m
         capability_drop(o, i);
     if (m->valid & SETATTR_MODE) {
         i->mode = (i->mode & S_IFMT) | (m->mode & MODE_BITS);
-        if (!caller_is_allowed(&m->caller) && !caller_in_group(&m->caller, i->gid))
+        if (!caller_keeps_sgid(&m->caller, i))
             i->mode &= ~(uint32_t)S_ISGID;
     }
 }

@@ -75,7 +75,7 @@ static int acl_right_check(const struct inode *i, const struct msg_meta_set_xatt
         return -ERR_NOT_SUPPORTED;
     if (is_called(m->name, XATTR_DEFAULT_ACL) && !S_ISDIR(i->mode) && !(m->flags & XATTR_REMOVE))
         return -ERR_ACCESS;
-    return caller_is_allowed(&m->caller) || m->caller.uid == i->uid ? 0 : -ERR_PERMISSION;
+    return caller_owns(&m->caller, i) ? 0 : -ERR_PERMISSION;
 }
 
 static int right_check(struct fs_view *v, const struct inode *i, const struct msg_meta_set_xattr *m)
@@ -115,8 +115,7 @@ static int take_acl(struct inode *i, const struct msg_meta_set_xattr *m, struct 
         return 0;
     }
     i->mode = (i->mode & ~0777u) | mode;
-    if ((m->flags & XATTR_KILL_SGID) ||
-        (!caller_is_allowed(&m->caller) && !caller_in_group(&m->caller, i->gid)))
+    if ((m->flags & XATTR_KILL_SGID) || !caller_keeps_sgid(&m->caller, i))
         i->mode &= ~(uint32_t)S_ISGID;
     return 0;
 }

@@ -207,12 +207,19 @@ void inode_drop_link(struct op *o, struct inode *i);
 void inode_free(struct op *o, struct inode *i);
 
 enum { MAY_EXECUTE = 1, MAY_WRITE = 2, MAY_READ = 4 };
-/* What only an owner or root may do is no question for it: it is root, or its kernel has checked.
- */
+/* It has the capability that a call needs: it is root, or its kernel has checked. */
 static inline bool caller_is_allowed(const struct wire_caller *c)
 {
     return c->uid == 0 || (c->flags & CALLER_CHECKED);
 }
+/* L33: the kernel's word does not count for these two. It may have seen an earlier owner or group.
+ */
+static inline bool caller_owns(const struct wire_caller *c, const struct inode *i)
+{
+    return c->uid == 0 || c->uid == i->uid;
+}
+/* The caller may give the inode a set-gid bit. That of a directory lends no rights. */
+bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i);
 bool caller_in_group(const struct wire_caller *c, uint32_t gid);
 /* The set-id bits that a write or a change of owner by the caller takes from a file. A set-gid bit
  * without group execution is no right; it stays with who is in the group. */

@@ -1,5 +1,5 @@
 """The steps of t0063 that need more than a shell. usage: permissions.py STEP MOUNT SECOND-MOUNT"""
-import contextlib, ctypes, errno, os, signal, subprocess, sys, time
+import contextlib, ctypes, errno, os, signal, struct, subprocess, sys, time
 
 step, one, two = sys.argv[1:4]
 BASE = 100000
@@ -116,21 +116,55 @@ def races():
     call('renamed', replace)
 
 
+def owners():
+    """L33: for a call on a descriptor the kernel goes by the owner and group that it saw last, however long ago."""
+    acl = struct.pack('<I', 2) + b''.join(struct.pack('<HHi', tag, 7, -1) for tag in (1, 4, 32))  # owner, group, others
+    calls = [lambda fd: os.chmod(fd, 0o6777), lambda fd: os.chown(fd, os.getuid(), os.getgid()), lambda fd: os.utime(fd, (1, 1)),
+             lambda fd: os.setxattr(fd, 'system.posix_acl_access', acl)]
+
+    def late(name, owner, call, has_namespace):
+        def attack():
+            become(1002)
+            fd = os.open(f'{one}/{name}', os.O_PATH)
+            if has_namespace:  # any user has all capabilities there
+                libc = ctypes.CDLL(None)
+                assert libc.prctl(4, 1) == 0 and libc.unshare(0x10000000) == 0  # PR_SET_DUMPABLE, CLONE_NEWUSER
+                for file, text in ('setgroups', 'deny'), ('uid_map', '0 1002 1'), ('gid_map', '0 1002 1'):
+                    os.write(os.open(f'/proc/self/{file}', os.O_WRONLY), text.encode())
+            os.kill(os.getpid(), signal.SIGSTOP)
+            call(f'/proc/self/fd/{fd}')
+
+        put(f'{two}/{name}', 1002, 0o755)
+        pid = start(attack)
+        os.waitpid(pid, os.WUNTRACED)
+        os.chown(f'{two}/{name}', owner, 0)
+        os.kill(pid, signal.SIGCONT)
+        return end(pid), os.stat(f'{two}/{name}')
+
+    for has_namespace in False, True:
+        for number, call in enumerate(calls):
+            code, st = late(f'taken-{number}-{has_namespace}', 0, call, has_namespace)
+            assert (code, st.st_uid, st.st_mode) == (errno.EPERM, 0, 0o100755), (number, code, st)
+        _, st = late(f'regrouped-{has_namespace}', 1002, lambda fd: os.chmod(fd, 0o2755), has_namespace)
+        assert (st.st_gid, st.st_mode) == (0, 0o100755), st
+
+
 def acl():
     """L32: a descriptor keeps the inode in the kernel, which then finds it by another name."""
-    put(f'{two}/shared', 0, 0o640)
-    subprocess.run(['setfacl', '-m', 'u:1002:r', f'{two}/shared'], check=True)
-    os.link(f'{two}/shared', f'{two}/link')
-
     def read(name):
         return end(start(lambda: (become(1002), open(f'{one}/{name}'))))
 
-    pin = os.open(f'{one}/shared', os.O_PATH)
-    assert read('shared') == 0
-    os.removexattr(f'{two}/shared', 'system.posix_acl_access')
+    for way in 'looked-up', 'listed':
+        os.mkdir(f'{two}/{way}')
+        put(f'{two}/{way}/old', 0, 0o640)
+        subprocess.run(['setfacl', '-m', 'u:1002:r', f'{two}/{way}/old'], check=True)
+        os.open(f'{one}/{way}/old', os.O_PATH)
+        assert end(start(lambda: (become(1002), os._exit(not os.access(f'{one}/{way}/old', os.R_OK))))) == 0
+        os.removexattr(f'{two}/{way}/old', 'system.posix_acl_access')
+        os.rename(f'{two}/{way}/old', f'{two}/{way}/new')
     time.sleep(14)  # ATTR_CALM_MS and ATTR_PAUSE_MS: until the kernel may keep attributes again
-    assert read('link') == errno.EACCES
-    os.close(pin)
+    assert read('looked-up/new') == errno.EACCES
+    assert end(start(lambda: (become(1002), os.listdir(f'{one}/listed'), open(f'{one}/listed/new')))) == errno.EACCES
 
 
 globals()[step]()

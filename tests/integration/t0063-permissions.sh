@@ -1,6 +1,6 @@
 #!/bin/bash
 # What Linux allows a program, a mount allows: capabilities, user namespaces, groups that the mount cannot see. And the kernel's
-# word is not taken for a file that it has not seen (L31, L32).
+# word is not taken for a file that it has not seen (L31 to L33).
 . "$(dirname "$0")/lib.sh"
 begin t0063-permissions
 cluster_up --meta 1 --chunk 1 --replicas 1
@@ -46,6 +46,7 @@ hides_trusted() { getfattr -m - "$M/program" | grep trusted && ! as 1002 getfatt
 check "only root sees the names of trusted attributes" hides_trusted
 
 check "a name that another host fills meanwhile is checked anew" python3 "$here/permissions.py" races "$M" "$second"
+check "after a chown on another host the former owner cannot change the file" python3 "$here/permissions.py" owners "$M" "$second"
 check "an ACL that another host has removed grants nothing" python3 "$here/permissions.py" acl "$M" "$second"
 check "the second mount ends" "$cairn" umount "$second"
 check "cluster stops" cluster_down
