@@ -42,6 +42,11 @@ int store_fail(struct store *s, const char *what, int errno_value)
     return -ERR_TARGET_FAILED;
 }
 
+bool store_lacks_descriptor(int errno_value)
+{
+    return errno_value == EMFILE || errno_value == ENFILE;
+}
+
 int store_write_error(struct store *s, const char *what, int errno_value)
 {
     if (errno_value == ENOSPC || errno_value == EDQUOT) {

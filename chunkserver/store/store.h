@@ -17,6 +17,7 @@
  *   - ERR_TARGET_FAILED: a flush or a write failed once; the process must not use this target again
  *     (a second fsync would report success for lost data). Nothing clears it.
  *   - ERR_IO: the disk gives nothing at present; what it holds is as good as before.
+ *   - ERR_LIMIT: no descriptor or no place in the cache is free now; ask again.
  *   - ERR_LOST_CHUNK: this target holds no such chunk. Never answered as zeros (hazard D8).
  *   - ERR_CORRUPT: the chunk's header, or a block that the call needs, fails its check or cannot be
  *     read.

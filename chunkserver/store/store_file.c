@@ -128,7 +128,7 @@ static int open_new(struct store *s, const char *name, int *ret_fd)
     /* A file that the index does not know, whoever put it there, is not this chunk (D14). */
     if (error == EEXIST && store_quarantine(s, name) == 0)
         error = names_open(s, name, flags, ret_fd);
-    if (error == EEXIST || error == EMFILE || error == ENFILE)
+    if (error == EEXIST || store_lacks_descriptor(error))
         return error == EEXIST ? -ERR_CORRUPT : -ERR_LIMIT;
     return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);
 }

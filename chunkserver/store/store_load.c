@@ -48,9 +48,10 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     store_file_name(entry, name);
     int fd, error = names_open(s, name, O_RDWR, &fd);
     if (error != 0)
-        return error == ENOENT                ? -ERR_LOST_CHUNK
-               : names_is_bad_inode(s, error) ? -ERR_CORRUPT
-                                              : err_from_errno(error);
+        return error == ENOENT                 ? -ERR_LOST_CHUNK
+               : store_lacks_descriptor(error) ? -ERR_LIMIT
+               : names_is_bad_inode(s, error)  ? -ERR_CORRUPT
+                                               : err_from_errno(error);
     if (will_read && entry->length <= PREFETCH_MAX)
         (void)posix_fadvise(fd, 0, (off_t)(DATA_AT + entry->length), POSIX_FADV_WILLNEED);
     int status = store_read_place(s, fd, page, HEADER_SIZE, 0, &size);

@@ -216,6 +216,8 @@ static inline void unlock_mutex(pthread_mutex_t *m)
 /* store.c */
 int store_fail(struct store *s, const char *what, int errno_value); /* -ERR_TARGET_FAILED */
 int store_write_error(struct store *s, const char *what, int errno_value);
+/* No descriptor is free now. That is -ERR_LIMIT, upon which clients try again: the disk is good. */
+bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
 /* Makes the folder that a chunk file is to lie in; its name is durable. */

@@ -59,7 +59,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     if (!wanted)
         return 0;
     if (error != 0)
-        return err_from_errno(error);
+        return store_lacks_descriptor(error) ? -ERR_LIMIT : err_from_errno(error);
     if (fdatasync(fd) != 0)
         error = errno;
     (void)close(fd);
@@ -74,6 +74,8 @@ static int sync_folder(struct store *s, const struct flush_goal *goal)
     store_file_name(&e, name);
     name[6] = '\0'; /* "2-03ff" */
     int fd, error = names_open(s, name, O_RDONLY | O_DIRECTORY, &fd);
+    if (store_lacks_descriptor(error))
+        return -ERR_LIMIT;
     if (error == 0) {
         error = fsync(fd) == 0 ? 0 : errno;
         (void)close(fd);

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -167,7 +168,29 @@ static void failed_flush_is_judged_by_the_disk(void)
     CU_ASSERT_EQUAL(get(1, 0, BLOCK_SIZE, back, &r, NULL), 0);
 }
 
+static void no_descriptor_is_no_fault(void)
+{
+    static uint8_t back[BLOCK_SIZE];
+    struct store_read r;
+    struct rlimit limit;
+    CU_ASSERT_EQUAL(put_sync(1, 0, "abc", 3, 1), 0);
+    reopen_clean();
+    CU_ASSERT_EQUAL(put(2, 0, "def", 3, 2), 0);
+    struct chunk_id unsynced = id_of(2);
+    CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    CHECK(setrlimit(RLIMIT_NOFILE, &(struct rlimit){1, limit.rlim_max}) == 0);
+    int of_read = get(1, 0, BLOCK_SIZE, back, &r, NULL), of_sync = store_sync(f.store, &unsynced);
+    int of_create = put(3, 0, "ghi", 3, 3);
+    CHECK(setrlimit(RLIMIT_NOFILE, &limit) == 0);
+    CU_ASSERT_EQUAL(of_read, -ERR_LIMIT);
+    CU_ASSERT_EQUAL(of_sync, -ERR_LIMIT);
+    CU_ASSERT_EQUAL(of_create, -ERR_LIMIT);
+    CU_ASSERT_EQUAL(get(1, 0, BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT_EQUAL(store_sync(f.store, &unsynced), 0);
+}
+
 #define TESTS(T)                           \
+    T(no_descriptor_is_no_fault)           \
     T(marks_are_flushed_by_the_next_start) \
     T(failed_flush_is_judged_by_the_disk)  \
     T(unreadable_folder_is_no_end)         \
