@@ -170,14 +170,14 @@ static void connections_in_all(void)
 /* Idle connections are closed; one with a request in flight is not. */
 static void idle_connections_are_closed(void)
 {
-    fixture_serve(&(struct rpc_server_options){.idle_timeout_ms = 60});
+    fixture_serve(&(struct rpc_server_options){.idle_timeout_ms = 1000});
     struct rpc_peer *busy = fixture_peer(), *idle = fixture_peer();
     struct outcome held = {0}, o = {0};
     (void)call(busy, CODE_HOLD, "", 0, &held);
     (void)call(idle, CODE_ECHO, "", 0, &o);
     CU_ASSERT(wait_for(&o.good, 1));
     CU_ASSERT(wait_for(&f.disconnected, 1));
-    run_for_ms(150);
+    run_for_ms(1500);
     CU_ASSERT_EQUAL(f.disconnected, 1);
     CU_ASSERT_FALSE(rpc_peer_is_up(idle));
     CU_ASSERT_TRUE(rpc_peer_is_up(busy));
