@@ -16,6 +16,7 @@ import fcntl
 import mmap
 import os
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -131,6 +132,7 @@ class File:
     def __init__(self):
         self.data, self.olds, self.by, self.unsynced = b"", [], set(), set()
         self.was_told = False
+        self.last_steps = collections.deque(maxlen=8)
 
     def settled(self):
         self.olds, self.by, self.was_told = [], set(), False
@@ -213,13 +215,18 @@ class Worker(threading.Thread):
                     break
         return file.was_told or any(lives < mount.born for mount, lives in file.by)
 
+    def evidence(self, name, got, reader):
+        """A second read tells whether the reader's page cache, its mount or the cluster is wrong."""
+        file = self.files[name]
+        again = {how: runs(os.pread(self.fd(reader, name, os.O_RDONLY | direct(how)), 2 * MOST, 0)) for how in ("read", "direct")}
+        return "\n".join([f"doubtful {file.is_doubtful()}", f"got    {runs(got)}", f"wanted {runs(file.data)}", f"again  {again}",
+                          *file.last_steps])
+
     def expect(self, name, got, reader):
         file = self.files[name]
         if got != file.data:
             if not file.is_doubtful() or not file.is_mixture(got):
-                at = next((at for at in range(min(len(got), len(file.data))) if got[at] != file.data[at]), "end")
-                raise AssertionError(f"{len(got)} bytes, wanted {len(file.data)}; another one at {at}; {len(file.olds)} older "
-                                     f"ones, doubtful {file.is_doubtful()}")
+                raise AssertionError(self.evidence(name, got, reader))
             if not self.is_told(name):
                 raise AssertionError(f"{len(got)} bytes, wanted {len(file.data)}: something is lost, and no call has said so")
             self.losses["killed" if any(lives < mount.born for mount, lives in file.by) else "told"] += 1
@@ -326,6 +333,8 @@ class Worker(threading.Thread):
         except OSError as error:
             if mount.lives == lives:
                 raise AssertionError(str(error)) from error
+        if name in self.files:
+            self.files[name].last_steps.append(f"{self.since:.3f} {self.step}: {runs(self.files[name].data)}")
         self.steps += 1
         self.since = 0
 
@@ -342,6 +351,11 @@ class Worker(threading.Thread):
             self.since = 0
         except (AssertionError, OSError) as error:
             stop(f"{self.step}, step {self.steps}: {error}")
+
+
+def runs(data):
+    """As "count*byte ..."."""
+    return " ".join(f"{len(run[0])}*{run[1][0]}" for run in re.finditer(rb"(.)\1*", data, re.S))
 
 
 def direct(how):
@@ -450,7 +464,7 @@ def main():
     while any(thread.is_alive() for thread in workers + [faults]):
         for worker in workers:
             libc.tgkill(os.getpid(), worker.native_id, signal.SIGUSR1)
-            if worker.since and time.monotonic() - worker.since > WAIT_MOST:
+            if (since := worker.since) and time.monotonic() - since > WAIT_MOST:
                 stop(f"waits for {WAIT_MOST} s: {worker.step}")
         time.sleep(0.02)
     losses = sum((worker.losses for worker in workers), collections.Counter())
