@@ -307,8 +307,8 @@ uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t
 void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
 /* A client that takes no turns can hear of a change before it knows its chunks. */
 bool file_map_is_old(const struct client_file *f);
-/* It exists, and a truncate may have left bytes in it behind the file's end. A chunk of the file's
- * present generation has only what was written since. */
+/* It exists, and a truncate or a dead writer may have left bytes in it behind the file's end. A
+ * chunk of the file's present generation has only what was written since. */
 bool file_chunk_was_cut(const struct client_file *f, uint32_t index);
 /* The data path made the chunk: reads find it from now on. Its generation is attr.chunk_generation.
  */
@@ -373,6 +373,9 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
  * size and slots behind it are cut. */
 void file_set_size(struct client_file *f, const struct client_caller *who, uint64_t size,
                    bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg);
+/* meta_setattr that only raises the chunk generation. */
+void file_renew(struct client_file *f, const struct client_caller *who, bool by_handle,
+                uint64_t deadline_ms, client_attr_fn *done, void *arg);
 
 /* client_open that is no sign of what programs do. */
 void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,

@@ -188,12 +188,25 @@ static bool must_wait(const struct file_data *fd, enum call_kind kind)
     return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
 }
 
+void gate_refuse(const struct data_call *call, int status)
+{
+    if (call->kind == CALL_READ)
+        call->read_done(call->arg, status, NULL, 0, 0);
+    else if (call->kind == CALL_RESIZE)
+        resize_refuse(call->resize, status);
+    else
+        call->done(call->arg, status);
+    buf_unref(call->buf);
+}
+
 static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
     turns_ran(call);
     if (call->has_waited) /* for others: its own time begins now */
         call->deadline_ms = client_deadline(call->f->c);
+    if (resize_renews(fd, call))
+        return;
     switch (call->kind) {
     case CALL_READ:
         if (turns_is_asked_anew(call))
@@ -321,13 +334,7 @@ void gate_open(struct file_data *fd)
 
 static void end_call(struct data_call *call, int status)
 {
-    if (call->kind == CALL_READ)
-        call->read_done(call->arg, status, NULL, 0, 0);
-    else if (call->kind == CALL_RESIZE)
-        resize_refuse(call->resize, status);
-    else
-        call->done(call->arg, status);
-    buf_unref(call->buf);
+    gate_refuse(call, status);
     file_drop(call->f);
     free(call);
 }

@@ -127,7 +127,7 @@ struct file_data {
 
     /* file_data.c: operations that must not overlap others */
     bool gate_closed;
-    int gap_status;      /* how it went with the zeros in front of the write that is next */
+    int gap_status;      /* of the resize that resize_insert has put in front of the next call */
     struct list waiting; /* struct data_call behind the gate */
     uint64_t abandons;   /* raised by file_data_abandon: callbacks from before it do nothing */
     struct list resizes; /* of file_resize.c */
@@ -243,7 +243,7 @@ struct data_call {
     uint32_t uid, gid;
     uint64_t errors_told; /* of the handle that writes */
     enum flush_kind flush;
-    bool gap_zeroed;
+    bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
     bool is_direct, is_writeback, has_waited;
     uint64_t swept_size; /* of the file when it was given back while this call waited; or 0 */
     struct resize *resize;
@@ -253,6 +253,8 @@ struct data_call {
 };
 /* Runs it when its turn comes: at once, or from a copy. */
 void gate_submit(struct data_call *call);
+/* Answers a call that will not run. */
+void gate_refuse(const struct data_call *call, int status);
 /* One exclusive operation at a time; calls that come meanwhile wait in order. */
 void gate_close(struct file_data *fd);
 void gate_open(struct file_data *fd);
@@ -274,7 +276,8 @@ enum resize_kind {
     RESIZE_TRUNCATE = 1,
     RESIZE_GROW,
     RESIZE_ZERO,
-    RESIZE_GAP, /* a write is about to move the end to `size` */
+    RESIZE_GAP,   /* a write is about to move the end to `size` */
+    RESIZE_RENEW, /* an unclean file is about to change: it gets a new chunk generation */
 };
 
 /* A change of size, or of a range to zeros: flush, zero, tell the leader. */
@@ -308,6 +311,14 @@ struct resize {
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
                           const struct client_caller *who);
+/* `call` was about to run, and needs this resize first. The gate is closed for that. Then a copy of
+ * the call comes next, and finds the outcome in fd->gap_status. */
+void resize_insert(const struct data_call *call, struct resize *take_resize);
+/* D9. True: `call` was about to change an unclean file. It now waits for a new chunk generation, or
+ * has failed for lack of one. */
+bool resize_renews(struct file_data *fd, const struct data_call *call);
+/* The end moves to `size` over a chunk that may have old bytes behind the present end. */
+bool resize_meets_old_bytes(const struct client_file *f, uint64_t size);
 /* Its turn does not come: tells the caller so. */
 void resize_refuse(struct resize *take_resize, int status);
 void resize_abandon(struct file_data *fd, int status);

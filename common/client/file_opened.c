@@ -108,6 +108,18 @@ bool turns_was_lost(const struct client *c, uint64_t inode)
     return t && t->was_lost;
 }
 
+bool turns_is_unclean(const struct client *c, uint64_t inode)
+{
+    const struct file_turn *t = turn_find(c, inode);
+    return t && t->is_unclean;
+}
+
+void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
+{
+    if (c->sweep)
+        turn_get(c, inode)->is_unclean = is_unclean;
+}
+
 /* ---- the kernel ---- */
 
 /* The store locks the last page, as a read does. So the next sweep waits for it, and no other mount

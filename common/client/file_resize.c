@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/client/file_data.h"
+#include "common/client/file_turn.h"
 
 #include "common/base/banned.h"
 
@@ -93,10 +94,22 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
                 state->unsynced = state->made = false;
         }
     }
+    if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
+        turns_set_unclean(r->f->c, r->f->inode, false);
     if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
         (void)map_remove(&r->f->c->untold, r->f->inode);
     if (status != 0 || !trim_begin(r, attr))
         finish(r, status, attr);
+}
+
+static void on_renewed(void *arg, int status, const struct wire_attr *attr)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    if (status == 0)
+        turns_set_unclean(r->f->c, r->f->inode, false);
+    finish(r, status, attr);
 }
 
 static void on_committed(void *arg, int status)
@@ -121,6 +134,9 @@ static void tell_leader(struct resize *r)
         r->at_leader = true;
         r->attr = f->attr;
         file_set_size(f, &r->who, r->size, r->by_handle, r->deadline_ms, on_size_set, r);
+    } else if (r->kind == RESIZE_RENEW) {
+        r->at_leader = true;
+        file_renew(f, &r->who, r->by_handle, r->deadline_ms, on_renewed, r);
     } else if (r->commits) {
         r->at_leader = true;
         f->writer_uid = r->who.uid;
@@ -420,14 +436,13 @@ static void zero_more(struct resize *r)
     }
 }
 
-/* Whether the end moves over bytes that a truncate may have left. */
-static bool has_cut_gap(const struct resize *r)
+bool resize_meets_old_bytes(const struct client_file *f, uint64_t size)
 {
-    uint64_t old = file_size(r->f);
-    if (r->kind == RESIZE_ZERO || r->size <= old)
+    uint64_t old = file_size(f);
+    if (size <= old)
         return false;
-    for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < r->size; index++)
-        if (file_chunk_was_cut(r->f, (uint32_t)index))
+    for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < size; index++)
+        if (file_chunk_was_cut(f, (uint32_t)index))
             return true;
     return false;
 }
@@ -444,7 +459,7 @@ static void zero_begin(struct resize *r)
         file_refresh(r->f, r->deadline_ms, on_map_loaded, r);
         return;
     }
-    if (has_cut_gap(r)) {
+    if (r->kind != RESIZE_ZERO && resize_meets_old_bytes(r->f, r->size)) {
         r->gap_from = old;
         from = end <= from || old < from ? old : from;
         end = r->size;
@@ -510,4 +525,51 @@ void resize_abandon(struct file_data *fd, int status)
         file_drop(r->f);
         resize_free(r);
     }
+}
+
+/* ---- before another call ---- */
+
+/* The call that comes next holds the file. */
+static void on_inserted(void *arg, int status)
+{
+    struct file_data *fd = arg;
+    fd->gap_status = status;
+}
+
+void resize_insert(const struct data_call *call, struct resize *take_resize)
+{
+    struct file_data *fd = take_resize->fd;
+    struct data_call *again = malloc(sizeof *again);
+    CHECK(again);
+    *again = *call;
+    file_hold(again->f);
+    list_prepend(&fd->waiting, &again->node);
+    take_resize->done_plain = on_inserted;
+    take_resize->arg = fd;
+    gate_close(fd);
+    resize_start(take_resize, call->deadline_ms);
+}
+
+/* A truncate that does not grow the file brings a new generation by itself. */
+bool resize_renews(struct file_data *fd, const struct data_call *call)
+{
+    const struct resize *r = call->kind == CALL_RESIZE ? call->resize : NULL;
+    bool is_truncate = r && r->kind == RESIZE_TRUNCATE;
+    struct client_file *f = fd->f;
+    if ((!r && call->kind != CALL_WRITE) || call->gap_zeroed)
+        return false;
+    if (call->has_renewed && fd->gap_status != 0) {
+        gate_refuse(call, fd->gap_status);
+        return true;
+    }
+    if (call->has_renewed || !turns_is_unclean(f->c, f->inode) || turns_was_lost(f->c, f->inode) ||
+        (is_truncate && r->size <= file_size(f)))
+        return false;
+    struct client_caller writer = {.uid = call->uid, .gid = call->gid};
+    struct resize *renewal = resize_new(fd, RESIZE_RENEW, r ? &r->who : &writer);
+    struct data_call again = *call;
+    renewal->by_handle = !is_truncate || r->by_handle;
+    again.has_renewed = true;
+    resize_insert(&again, renewal);
+    return true;
 }

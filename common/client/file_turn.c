@@ -103,7 +103,7 @@ bool turns_may_run(const struct data_call *call)
     const struct file_turn *t = turn_find(c, call->f->inode);
     struct turn_call asked = turn_call_of(call);
     bool is_writeback = asked.kind == TURN_WRITEBACK; /* it is ours until the session ends */
-    if (call->gap_zeroed && t && t->turn.hold == HOLD_WRITE)
+    if ((call->gap_zeroed || call->has_renewed) && t && t->turn.hold == HOLD_WRITE)
         return true; /* it has begun */
     return t && (is_writeback || (!t->was_silent && turns_are_sure(c))) &&
            turn_may_run(&t->turn, &asked);
@@ -256,6 +256,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         return;
     }
     uint8_t hold = reply->hold;
+    t->is_unclean = r.is_unclean != 0;
     t->is_shared = t->is_shared || hold != HOLD_NONE || f;
     /* Nobody will ask for it. */
     t->is_wanted = t->is_wanted || (!f && hold != HOLD_NONE && r.attr.nlink == 0);

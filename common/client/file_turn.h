@@ -50,6 +50,10 @@ bool turns_may_show(const struct client *c, uint64_t inode);
 /* The session in which it was ours has ended. Pages that the kernel still writes back are older
  * than what others write now (L16). */
 bool turns_was_lost(const struct client *c, uint64_t inode);
+/* D9: a client that has died may have left bytes in chunks that the metadata does not know of. The
+ * leader says so with each open and claim. It ends when the file has a new chunk generation. */
+bool turns_is_unclean(const struct client *c, uint64_t inode);
+void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* ---- for the session ---- */
 

@@ -21,6 +21,7 @@ struct file_turn {
     bool is_wanted;       /* asked back meanwhile */
     bool was_silent;      /* others may have had it meanwhile */
     bool was_lost;        /* with the session: what was written may not go out in the next one */
+    bool is_unclean;      /* see turns_is_unclean */
     bool is_busy;         /* in pump */
     bool is_writing;
     bool is_counted;          /* the leader was told that it is open here */

@@ -69,27 +69,17 @@ void client_append(struct client_handle *h, struct client_append *append, struct
     submit_write(h, &call, done, arg);
 }
 
-/* The write comes next; its file is held. */
-static void on_gap_zeroed(void *arg, int status)
-{
-    struct file_data *fd = arg;
-    fd->gap_status = status;
-}
-
 /* The end moves over a gap: what a truncate left of an existing chunk there becomes zeros first.
  * True when that takes an operation of its own, which begins now. */
 static bool zero_gap(struct file_data *fd, const struct data_call *call)
 {
-    struct client_file *f = fd->f;
-    uint64_t end = file_size(f);
-    if (call->append || call->offset <= end || !file_chunk_was_cut(f, (uint32_t)(end / CHUNK_SIZE)))
+    if (call->append || !resize_meets_old_bytes(fd->f, call->offset))
         return false;
     struct resize *resize = resize_new(fd, RESIZE_GAP, &(struct client_caller){0});
+    struct data_call again = *call;
     resize->size = call->offset;
-    resize->done_plain = on_gap_zeroed;
-    resize->arg = fd;
-    gate_close(fd);
-    resize_start(resize, call->deadline_ms);
+    again.gap_zeroed = true;
+    resize_insert(&again, resize);
     return true;
 }
 
@@ -132,16 +122,8 @@ void write_run(struct data_call *call)
     struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid};
     if (!call->gap_zeroed && !call->is_writeback && !turns_was_lost(f->c, f->inode) &&
-        zero_gap(fd, call)) {
-        /* In front of those that came later. */
-        struct data_call *again = malloc(sizeof *again);
-        CHECK(again);
-        *again = *call;
-        again->gap_zeroed = true;
-        file_hold(f);
-        list_prepend(&fd->waiting, &again->node);
+        zero_gap(fd, call))
         return;
-    }
     int status = call->gap_zeroed ? fd->gap_status : 0;
     if (hides_loss(call))
         status = f->error;

@@ -107,6 +107,8 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     file_absorb(o->c, &r->attr, lent_at);
     bool is_whole = r->chunk_total <= r->chunks.count;
     int status = is_whole ? chunk_map_install(o->file, &r->chunks, &r->attr) : 0;
+    if (r->is_unclean)
+        turns_set_unclean(o->c, r->attr.inode, true);
     turns_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : HOLD_NONE, o->is_counted);
     if (is_whole)
         opening_end(o, status);

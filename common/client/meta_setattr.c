@@ -64,6 +64,13 @@ void file_set_size(struct client_file *f, const struct client_caller *who, uint6
     send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
 }
 
+void file_renew(struct client_file *f, const struct client_caller *who, bool by_handle,
+                uint64_t deadline_ms, client_attr_fn *done, void *arg)
+{
+    struct client_setattr set = {.valid = SETATTR_GENERATION};
+    send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
+}
+
 static struct setattr_steps *steps_new(struct client *c, const struct client_caller *who,
                                        struct client_file *take_file, bool by_handle,
                                        const struct client_setattr *set, client_attr_fn *done,

@@ -154,7 +154,8 @@ enum setattr_valid {
     SETATTR_MTIME = 1u << 5,
     SETATTR_ATIME_NOW = 1u << 6,
     SETATTR_MTIME_NOW = 1u << 7,
-    SETATTR_KILL_SUID = 1u << 8, /* clear set-id bits as a write by an unprivileged user does */
+    SETATTR_KILL_SUID = 1u << 8,  /* clear set-id bits as a write by an unprivileged user does */
+    SETATTR_GENERATION = 1u << 9, /* raises the chunk generation, as a truncate does (D9) */
 };
 
 /* What a file has besides its attributes: most questions about it need no message then. */

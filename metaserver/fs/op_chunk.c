@@ -71,13 +71,16 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 
 /* ---- open, chunks ---- */
 
-int reply_open(struct fs_view *v, const struct inode *i, bool created, uint64_t index,
-               struct bytes *out)
+int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,
+               uint64_t index, struct bytes *out)
 {
     struct bytes list = {0};
     bool end;
-    struct msg_meta_open_r reply = {
-        .attr = inode_attr(i), .created = created, .chunk_total = i->chunk_total, .index = index};
+    struct msg_meta_open_r reply = {.attr = inode_attr(i),
+                                    .created = created,
+                                    .chunk_total = i->chunk_total,
+                                    .index = index,
+                                    .is_unclean = s->expired_index > i->data_version};
     int status = chunks_list(v, i, 0, FS_OPEN_CHUNKS_MAX, &list, &reply.chunks.count, &end);
     if (status == 0) {
         reply.chunks.raw = bytes_slice(&list);
@@ -85,6 +88,13 @@ int reply_open(struct fs_view *v, const struct inode *i, bool created, uint64_t 
     }
     bytes_release(&list);
     return status;
+}
+
+static int answer_open(struct query *q, const struct inode *i)
+{
+    struct fs_state s;
+    int status = state_read(q->view, &s);
+    return status ? status : reply_open(q->view, &s, i, false, i->version, q->out);
 }
 
 int query_meta_open(struct query *q, const struct msg_meta_open *m)
@@ -105,7 +115,7 @@ int query_meta_open(struct query *q, const struct msg_meta_open *m)
                     (m->flags & (OPEN_WRITE | OPEN_TRUNCATE) ? MAY_WRITE : 0) |
                     (m->flags & OPEN_EXECUTE ? MAY_EXECUTE : 0);
     status = inode_access(q->view, &i, &m->caller, want);
-    return status ? status : reply_open(q->view, &i, false, i.version, q->out);
+    return status ? status : answer_open(q, &i);
 }
 
 /* The caller had the right to open it. */
@@ -115,7 +125,7 @@ int query_meta_claim(struct query *q, const struct msg_meta_claim *m)
     int status = inode_get(q->view, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
-    return S_ISREG(i.mode) ? reply_open(q->view, &i, false, i.version, q->out) : -ERR_INVALID;
+    return S_ISREG(i.mode) ? answer_open(q, &i) : -ERR_INVALID;
 }
 
 int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)

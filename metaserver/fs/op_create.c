@@ -78,7 +78,7 @@ static int open_existing(struct op *o, const struct msg_meta_create *m, struct i
         i->moving_copies = 0; /* its mover would miss what is written now */
         inode_put(o->fs, i);
     }
-    return reply_open(o->view, i, false, o->index, o->reply);
+    return reply_open(o->view, &o->fs->state, i, false, o->index, o->reply);
 }
 
 /* An orphan from the beginning. The leader counts the open when it sends the answer. */
@@ -97,7 +97,7 @@ static int create_nameless(struct op *o, const struct msg_meta_create *m)
     hold_put(o->fs, o->result->session, i.number, true);
     o->fs->state.orphan_count++;
     inode_put(o->fs, &i);
-    return reply_open(o->view, &i, true, o->index, o->reply);
+    return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);
 }
 
 int op_meta_create(struct op *o, const struct msg_meta_create *m)
@@ -120,7 +120,7 @@ int op_meta_create(struct op *o, const struct msg_meta_create *m)
     struct inode i =
         inode_make(o, &p.parent, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
     place_fill(o, &p, m->name, &i);
-    return reply_open(o->view, &i, true, o->index, o->reply);
+    return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);
 }
 
 /* ---- mknod ---- */

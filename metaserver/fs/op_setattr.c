@@ -8,7 +8,8 @@ enum {
     OWNER_BITS = SETATTR_UID | SETATTR_GID,
     TIME_BITS = SETATTR_ATIME | SETATTR_MTIME,
     NOW_BITS = SETATTR_ATIME_NOW | SETATTR_MTIME_NOW,
-    ALL_BITS = SETATTR_MODE | OWNER_BITS | SETATTR_SIZE | TIME_BITS | NOW_BITS | SETATTR_KILL_SUID,
+    ALL_BITS = SETATTR_MODE | OWNER_BITS | SETATTR_SIZE | TIME_BITS | NOW_BITS | SETATTR_KILL_SUID |
+               SETATTR_GENERATION,
 };
 
 static int owner_check(const struct inode *i, const struct msg_meta_setattr *m, bool owner)
@@ -57,7 +58,7 @@ static int setattr_check(struct fs_view *v, const struct msg_meta_setattr *m, st
     if ((m->valid & (SETATTR_MODE | TIME_BITS)) && !owner)
         return -ERR_PERMISSION;
     status = owner_check(i, m, owner);
-    if (status == 0 && (m->valid & SETATTR_SIZE))
+    if (status == 0 && (m->valid & (SETATTR_SIZE | SETATTR_GENERATION)))
         status = size_check(v, i, m);
     if (status == 0 && (m->valid & (NOW_BITS | SETATTR_KILL_SUID)) && !owner && !m->by_handle)
         status = inode_access(v, i, &m->caller, MAY_WRITE);
@@ -96,6 +97,10 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
         inode_contents_changed(o, &i);
         if (m->caller.uid != 0)
             i.mode &= ~set_id_rights(&i, &m->caller);
+    }
+    if (m->valid & SETATTR_GENERATION) {
+        i.chunk_generation++;
+        i.data_version = o->index;
     }
     if (m->valid & SETATTR_ATIME)
         i.atime_ns = m->atime_ns;

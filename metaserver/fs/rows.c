@@ -170,8 +170,8 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->file_count) && get_u64(in, &s->directory_count) &&
            get_u64(in, &s->file_bytes) && get_u64(in, &s->garbage_count) &&
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
-           get_u64(in, &s->hash) && get_hashes(in, s) && get_u32(in, &s->target_next) &&
-           get_copies(in, s) && in->at == in->end;
+           get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
+           get_u32(in, &s->target_next) && get_copies(in, s) && in->at == in->end;
 }
 
 int state_unpack(struct slice value, struct fs_state *ret)
@@ -220,6 +220,7 @@ void state_write(struct fs *fs)
     put_u64(&out, s->garbage_count);
     put_u64(&out, s->orphan_count);
     put_u32(&out, s->session_count);
+    put_u64(&out, s->expired_index);
     put_u64(&out, s->hash);
     for (unsigned i = 0; i < FS_HASHES_KEPT; i++) {
         put_u64(&out, s->hashes[i].index);

@@ -218,6 +218,7 @@ int op_session_expire(struct op *o, const struct msg_session_expire *m)
 {
     if (!o->check_only) {
         session_end(o, m->session);
+        o->fs->state.expired_index = o->index;
         o->result->session_lost = true;
     }
     return reply_done(o);

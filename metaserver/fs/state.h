@@ -35,7 +35,7 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
 
-enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 8, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
+enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 9, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
 
 struct fs_hash {
     uint64_t index, hash;
@@ -60,6 +60,7 @@ struct fs_state {
     uint64_t session_next, garbage_next;
     uint64_t file_count, directory_count, file_bytes, garbage_count, orphan_count;
     uint32_t session_count;
+    uint64_t expired_index; /* the entry by which a session expired last; 0 = none has */
     uint64_t hash;
     struct fs_hash hashes[FS_HASHES_KEPT]; /* newest at hash_count - 1, modulo FS_HASHES_KEPT */
     uint64_t hash_count;
@@ -441,8 +442,8 @@ int config_unpack(struct slice key, struct slice value, struct config_values *re
 
 int reply_entry(struct op *o, const struct inode *i);
 int reply_done(struct op *o);
-int reply_open(struct fs_view *v, const struct inode *i, bool created, uint64_t index,
-               struct bytes *out);
+int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,
+               uint64_t index, struct bytes *out);
 
 /* ---- the operations, by ops.tbl ---- */
 

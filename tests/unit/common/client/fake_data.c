@@ -229,6 +229,11 @@ void turns_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counte
     (void)c, (void)inode, (void)hold, (void)is_counted;
 }
 
+void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
+{
+    (void)c, (void)inode, (void)is_unclean;
+}
+
 bool turns_has(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
