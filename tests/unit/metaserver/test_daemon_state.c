@@ -132,7 +132,7 @@ static void path_beside(const char *name, char ret_path[96])
 /* What a bad page can do: from here on its hash is another one. */
 static void change_state(unsigned which)
 {
-    enum { HASH_AT = 123 }; /* in the row M */
+    enum { HASH_AT = 131 }; /* in the row M */
     char name[32], folder[96];
     struct kv *kv;
     struct kv_view *writer;
