@@ -266,14 +266,16 @@ def main():
         back_up(number)
     run(*up)
     wait_for('all copies are in sync', is_whole)
-    guilty, is_unaware = set(), False
+    guilty, is_unaware, power_cuts = set(), False, 0
     for number in range(rounds):
         inodes = {name: os.stat(f'{mount}/{name}').st_ino for name in files if not name.startswith('busy')}
         before = dict(files)
         settled.update(inodes if number == 0 else {})
         # A second fault before the first was found would be the loss of all copies.
         kind = 'index' if is_unaware else SPOILS[(seed + number) % len(SPOILS)] if number < len(SPOILS) else rng.choice(SPOILS)
-        may, is_unaware = one_round(number, rng.choice(STOPS) if number >= 3 else STOPS[(seed + number) % 3], kind, number + 1 < rounds)
+        how = rng.choice(STOPS) if number >= 3 else STOPS[(seed + number) % 3]
+        power_cuts += how == 'power'
+        may, is_unaware = one_round(number, how, kind, number + 1 < rounds)
         settled.update({name: inode for name, inode in inodes.items() if files.get(name) is before[name]})
         guilty |= may | spoilt_leftovers
         if named() - guilty:
@@ -281,7 +283,8 @@ def main():
         for server in named():
             run(cairn, 'target', 'accept', server)
         guilty = guilty if is_unaware else set()
-    if status()['replicas']['lost_chunks']:
+    # The one file that was not synced at a power cut may have reached only the disk that was spoilt. All others were read.
+    if status()['replicas']['lost_chunks'] > power_cuts:
         raise RuntimeError('chunks are lost')
 
 
