@@ -26,7 +26,8 @@ check "the synced pages are there" cmp -n 8192 "$work/synced" "$M/log"
 refuse "the next append is refused" 1 "Input/output error" dd if="$work/synced" of="$M/log" oflag=append conv=notrunc
 refuse "cp takes it for no hole" 1 "Input/output error" cp --sparse=always "$M/log" "$work/copy"
 refuse "nor does cairn cp" 6 "chunk is missing" "$cairn" cp --cluster "$D" cairn:/log "$work/copy2"
-refuse "nor does --checksum" 6 "chunk is missing" "$cairn" cp --checksum --cluster "$D" cairn:/thin "$work/holes"
+# A disk that has kept its index knows of the chunk, and marks it as damaged.
+refuse "nor does --checksum" 6 "chunk is missing|checksum mismatch" "$cairn" cp --checksum --cluster "$D" cairn:/thin "$work/holes"
 check "the log gets another replica" timeout 60 "$cairn" replicas set 2 "$M/log" --wait
 refuse "the line is still an error" 1 "chunk is missing" "$cairn" cat --cluster "$D" cairn:/log
 truncate -r "$work/synced" "$M/log"

@@ -90,7 +90,7 @@ void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int
     }
     c->failures[c->failure_count++] = (struct failure){path_text(dir, name), status};
     c->counts.failed++;
-    c->counts.differ += status == -ERR_CORRUPT;
+    c->counts.differ += status == COPY_DIFFERS;
     if (ends_all(status))
         copy_stop(c, status);
 }

@@ -29,6 +29,8 @@ struct copy_options {
 #define COPY_HALF UINT64_MAX
 /* The source was written to while it was read. */
 #define COPY_CHANGED (-ERR_STALE)
+/* The copy has other bytes than its source. */
+#define COPY_DIFFERS (-ERR_CONFIG)
 /* Another source has just been copied to this name. */
 #define COPY_TWICE (-ERR_NOT_EMPTY_STATE)
 
@@ -200,7 +202,7 @@ int new_file_end(struct new_file *n, const char *name, int status);
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
 /* Compares the first `size` bytes. It skips what is a hole in both files; a hole equals zeros.
- * -ERR_CORRUPT when they differ or one is shorter, else the error of a read. */
+ * COPY_DIFFERS when they differ or one is shorter, else the error of a read. */
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other,
                  uint64_t size);
 /* Waits until so many bytes more keep to the limit. */

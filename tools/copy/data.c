@@ -171,9 +171,9 @@ static int compare_piece(struct compared both[2], uint64_t at, size_t size)
         size_t got = 0;
         int status = f->file->side->ops->read(f->file, at, size, f->block, &got);
         if (status != 0 || got != size)
-            return status != 0 ? status : -ERR_CORRUPT;
+            return status != 0 ? status : COPY_DIFFERS;
     }
-    return memcmp(both[0].block->data, both[1].block->data, size) == 0 ? 0 : -ERR_CORRUPT;
+    return memcmp(both[0].block->data, both[1].block->data, size) == 0 ? 0 : COPY_DIFFERS;
 }
 
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other, uint64_t size)

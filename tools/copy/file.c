@@ -75,7 +75,8 @@ static int compare_contents(struct bulk_copy *c, const struct job *j, bool *ret_
     }
     one->side->ops->close(one);
     *ret_equal = status == 0;
-    return status == -ERR_CORRUPT ? 0 : status;
+    /* A damaged target is replaced. A damaged source fails again when it is copied. */
+    return status == COPY_DIFFERS || status == -ERR_CORRUPT ? 0 : status;
 }
 
 /* Whether the name at the target stays, with the attributes of the source. */

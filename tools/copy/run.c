@@ -177,7 +177,7 @@ static const char *reason(int status)
         return "it was changed while it was read";
     case -COPY_TWICE:
         return "will not overwrite what was just copied there from another source";
-    case ERR_CORRUPT:
+    case -COPY_DIFFERS:
         return "the copy differs from its source";
     case ERR_NOT_EMPTY:
         return "not all that is in it could be removed";
