@@ -1,15 +1,22 @@
-# Manual pages, and docs/protocol.md, which is made from the message table.
+# Documents, manual pages, and docs/reference/protocol.md, which is made from the message table.
+dist_man1_MANS = %D%/reference/man/cairn.1
 dist_man8_MANS = \
-    %D%/man/cairn-inspect.8 \
-    %D%/man/cairn-metaserver.8 \
-    %D%/man/cairn-chunkserver.8 \
-    %D%/man/cairn-mount.8 \
-    %D%/man/mount.cairn.8 %D%/man/umount.fuse.cairn.8
-dist_doc_DATA = \
+    %D%/reference/man/cairn-inspect.8 \
+    %D%/reference/man/cairn-metaserver.8 \
+    %D%/reference/man/cairn-chunkserver.8 \
+    %D%/reference/man/cairn-mount.8 \
+    %D%/reference/man/mount.cairn.8 %D%/reference/man/umount.fuse.cairn.8
+
+# Installed with their directories, so that the links between them work.
+nobase_dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md \
-    %D%/authority.md %D%/client.md %D%/data-path.md %D%/decisions.md %D%/deploy.md %D%/disk-formats.md %D%/hazards.md %D%/leases.md \
-    %D%/operations.md %D%/performance.md %D%/placement.md %D%/protocol.md %D%/raft.md %D%/replicas.md %D%/security.md %D%/testing.md
+    %D%/guide/deploy.md %D%/guide/operations.md %D%/guide/performance.md %D%/guide/security.md \
+    %D%/reference/disk-formats.md %D%/reference/protocol.md \
+    %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md \
+    %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
+    %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
+    %D%/internals/testing.md
 
 protocol:
-	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/protocol.md
+	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md
 .PHONY: protocol

@@ -1,4 +1,4 @@
-# Makes docs/protocol.md from common/wire/messages.tbl: `make protocol`. Only POSIX awk.
+# Makes docs/reference/protocol.md from common/wire/messages.tbl: `make protocol`. Only POSIX awk.
 #
 # A section comment `/* ---- title ---- */` becomes a heading, a MSG or RECORD a table of its fields;
 # comments behind a row become its text. Text that runs over several lines stands before the first

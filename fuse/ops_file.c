@@ -31,8 +31,9 @@ static void file_free(struct open_file *file)
 }
 
 /* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
- * kernel puts it where it believes the end to be (docs/leases.md). And when an ordinary write with
- * O_DIRECT fails, the kernel truncates the file to that end, with all that others wrote (L27). */
+ * kernel puts it where it believes the end to be (docs/internals/coherence.md). And when an
+ * ordinary write with O_DIRECT fails, the kernel truncates the file to that end, with all that
+ * others wrote (L27). */
 static bool wants_direct(const struct fuse_file_info *fi)
 {
     return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;

@@ -1,5 +1,5 @@
 /* cairn key change: all hosts get another key while they run. The servers are told from here; each
- * client gets its own with an answer of the leader (docs/security.md). */
+ * client gets its own with an answer of the leader (docs/guide/security.md). */
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>

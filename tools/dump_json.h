@@ -1,4 +1,5 @@
-/* A dump of the namespace as text: one JSON object per line (docs/disk-formats.md). One thread. */
+/* A dump of the namespace as text: one JSON object per line (docs/reference/disk-formats.md). One
+ * thread. */
 #ifndef CAIRN_TOOLS_DUMP_JSON_H
 #define CAIRN_TOOLS_DUMP_JSON_H
 

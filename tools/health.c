@@ -312,7 +312,7 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
         add_single(
             r, HEALTH_WARN,
             "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; have it "
-            "filled anew (docs/operations.md), then: cairn target accept %s",
+            "filled anew (docs/guide/operations.md), then: cairn target accept %s",
             name, name);
 }
 
@@ -417,7 +417,8 @@ static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
     bytes_release(&holders);
 }
 
-/* After a cold start (docs/authority.md). Shards that wait for nobody are told with their disk. */
+/* After a cold start (docs/internals/authority.md). Shards that wait for nobody are told with their
+ * disk. */
 static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;

@@ -275,7 +275,7 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
     return is_used
                ? err_set(ERR_REFUSED, why,
                          "this server has other disks already; they are in %s\n  to add one: see "
-                         "\"a disk shall be added\" in docs/operations.md",
+                         "\"a disk shall be added\" in docs/guide/operations.md",
                          configs[DEV_CHUNK])
                : 0;
 }

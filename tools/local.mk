@@ -69,8 +69,6 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/xattrs.c %D%/copy/xattrs.h
 TOOLS_LIBS = %D%/libtools.a $(CLIENT_LIBS) $(JANSSON_LIBS)
 
-dist_man1_MANS = docs/man/cairn.1
-
 bin_PROGRAMS += %D%/cairn
 %C%_cairn_SOURCES = %D%/main.c
 %C%_cairn_LDADD = $(TOOLS_LIBS)

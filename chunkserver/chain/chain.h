@@ -1,8 +1,9 @@
 /* Replication of chunk operations along a shard's chain, reads and resync: a pure function from
  * (state, event) to a list of work. No sockets, disks, clocks, threads, logging or global state.
  * The chunkserver daemon and the simulator (tests/sim/chain_sim.c) are its only two callers. The
- * protocol in words: docs/data-path.md. Sources: van Renesse & Schneider, "Chain Replication"
- * (OSDI 2004) for the order and for joining at the tail; CRAQ (ATC 2009) for reads at any replica.
+ * protocol in words: docs/internals/data-path.md. Sources: van Renesse & Schneider, "Chain
+ * Replication" (OSDI 2004) for the order and for joining at the tail; CRAQ (ATC 2009) for reads at
+ * any replica.
  *
  * THE LOOP OF A DRIVER. For each event call chain_step, then carry out the work items IN ORDER and
  * empty the list. An item with an `id` is an action: it ends with exactly one CHAIN_EVENT_DONE that
@@ -154,7 +155,8 @@ struct chain_copy {
     bool exists, suspect, damaged, lost; /* as in struct chain_done */
     struct chunk_version version;
 };
-/* The rule of docs/authority.md: whether `theirs` shall take the place of `ours`. Any thread. */
+/* The rule of docs/internals/authority.md: whether `theirs` shall take the place of `ours`. Any
+ * thread. */
 bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_copy *ours);
 /* Whether `theirs`, usable or not, shows that `ours` is not old. Any thread. */
 bool chain_copy_is_vouched(const struct chain_copy *theirs, const struct chain_copy *ours);
@@ -351,7 +353,7 @@ void chain_destroy(struct chain *c);
  *   -ERR_STALE_HANDLE  the chunk was deleted (D12, D14)
  *   -ERR_NO_SESSION    the client's session has ended
  *   -ERR_GAP           chain_op does not follow our version
- *   -ERR_UNAVAILABLE   the shard waits for a witness (docs/authority.md)
+ *   -ERR_UNAVAILABLE   the shard waits for a witness (docs/internals/authority.md)
  *   -ERR_NO_SPACE -ERR_BUSY -ERR_INVALID, and what the store reports */
 void chain_step(struct chain *c, const struct chain_event *event, struct chain_work_list *work);
 

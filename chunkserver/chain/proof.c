@@ -1,7 +1,7 @@
-/* The authority after a cold start (docs/authority.md). Its disk may be old or damaged, so it takes
- * the highest version of each chunk from its witnesses: when a client needs the chunk, and in one
- * walk with each of them. And what keeps a slot complete: nothing is acknowledged without it before
- * the leader has taken that mark away. */
+/* The authority after a cold start (docs/internals/authority.md). Its disk may be old or damaged,
+ * so it takes the highest version of each chunk from its witnesses: when a client needs the chunk,
+ * and in one walk with each of them. And what keeps a slot complete: nothing is acknowledged
+ * without it before the leader has taken that mark away. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"

@@ -1,6 +1,6 @@
 /* One target: a disk folder of chunk files, with block CRCs, versions and an index.
  *
- * Layout on disk, byte by byte: docs/disk-formats.md. What survives what:
+ * Layout on disk, byte by byte: docs/reference/disk-formats.md. What survives what:
  *   - after store_sync (or a write with STORE_WRITE_SYNC) returned 0, the chunk as of that call
  *     survives kill -9 and a power cut, whatever is in flight afterwards to OTHER blocks;
  *   - a block whose overwrite was in flight may hold old bytes, new bytes, or a mixture that fails
@@ -119,9 +119,10 @@ struct store_position store_position(struct store *s); /* NON-BLOCKING: what is 
 /* Makes the number that the cluster has given this target durable in its label. */
 int store_set_number(struct store *s, uint32_t number);
 
-/* How far the label has come, for finding a disk that went back (docs/authority.md). The caller
- * tells the newest log index that it has heard of. The next checkpoint flushes all that was written
- * before, and then puts that index into the label; 0 leaves the label as it is. Both NON-BLOCKING.
+/* How far the label has come, for finding a disk that went back (docs/internals/authority.md). The
+ * caller tells the newest log index that it has heard of. The next checkpoint flushes all that was
+ * written before, and then puts that index into the label; 0 leaves the label as it is. Both
+ * NON-BLOCKING.
  */
 void store_hear_index(struct store *s, uint64_t index);
 uint64_t store_flushed_index(struct store *s);

@@ -1,4 +1,4 @@
-/* Keys and records of the index, byte by byte in docs/disk-formats.md. */
+/* Keys and records of the index, byte by byte in docs/reference/disk-formats.md. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_RECORD_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_RECORD_H
 

@@ -1,6 +1,6 @@
 /* CHAIN_WORK_STORE_ADOPT: the authority asks its witnesses for their copy of one chunk, and fetches
- * the best one if it is better than its own (docs/authority.md). And the sample of such findings
- * that heartbeats take to the leader. */
+ * the best one if it is better than its own (docs/internals/authority.md). And the sample of such
+ * findings that heartbeats take to the leader. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,7 @@
-/* Chunks that the leader wants in the table of another number of copies (docs/replicas.md). This
- * target has one of them in sync: it reads its own copy through the core, and writes it as a client
- * would to the head of the new chain, under the new generation; then it is synced on every copy.
+/* Chunks that the leader wants in the table of another number of copies
+ * (docs/internals/replicas.md). This target has one of them in sync: it reads its own copy through
+ * the core, and writes it as a client would to the head of the new chain, under the new generation;
+ * then it is synced on every copy.
  *
  * The leader's answers name all that is to be done here, until it was told the end. A task is begun
  * once in the life of this process: a file may have been switched to the new chunks, and written,

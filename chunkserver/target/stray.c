@@ -1,7 +1,8 @@
 /* Shards that this target is no member of any more: how much it still holds of them, and their
  * removal into the quarantine, a batch at a time on a worker.
  *
- * A shard's files go only when all of these hold (docs/placement.md, "What is left behind"):
+ * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
+ * behind"):
  *   - a leader that may give leases, with a position not behind the highest this disk has seen
  *     (D4), has said so in a table as new as its own;
  *   - all copies of the shard are in sync and up, and no slot of it moves; or its table is gone;

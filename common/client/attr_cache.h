@@ -1,5 +1,5 @@
-/* Names and attributes that the leader has lent to this client (docs/leases.md). Pure: the time is
- * an argument. One thread.
+/* Names and attributes that the leader has lent to this client (docs/internals/coherence.md). Pure:
+ * the time is an argument. One thread.
  *
  * Who keeps an inode keeps its attributes, and what it knows of names in it. All of it ends when
  * the inode is recalled, when everything is, and at `until_ms`.

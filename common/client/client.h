@@ -14,7 +14,7 @@
  *   - A name or attribute change that was sent and never answered before its session was lost ends
  *     with -ERR_IO: it may or may not have happened (R23). Everything else is exactly once.
  *   - What was answered with success can still be lost with the session, or with this process.
- *     client_fsync and client_sync wait until it cannot (docs/leases.md). */
+ *     client_fsync and client_sync wait until it cannot (docs/internals/coherence.md). */
 #ifndef CAIRN_CLIENT_CLIENT_H
 #define CAIRN_CLIENT_CLIENT_H
 
@@ -110,10 +110,10 @@ uint8_t client_copies(const struct client *c);
 typedef void client_invalidate_fn(void *arg, uint64_t inode);
 void client_on_invalidate(struct client *c, client_invalidate_fn *invalidate, void *arg);
 
-/* Whoever keeps pages above this client takes turns with other mounts (docs/leases.md). Called (on
- * the loop) when another one waits for a file: attributes and cached pages of these ranges must go,
- * and what was changed in them through mappings comes as writes first. client_swept says when it is
- * done. The ranges are borrowed. */
+/* Whoever keeps pages above this client takes turns with other mounts
+ * (docs/internals/coherence.md). Called (on the loop) when another one waits for a file: attributes
+ * and cached pages of these ranges must go, and what was changed in them through mappings comes as
+ * writes first. client_swept says when it is done. The ranges are borrowed. */
 struct turn_range;
 typedef void client_sweep_fn(void *arg, uint64_t inode, const struct turn_range *ranges,
                              unsigned count);
@@ -166,8 +166,8 @@ struct client_caller {
 };
 
 /* attr is NULL unless status is 0. It is good for this moment: who needs it later asks again, which
- * costs no rpc as long as the leader lends it (docs/leases.md). Sizes and times include this
- * client's own unflushed writes. */
+ * costs no rpc as long as the leader lends it (docs/internals/coherence.md). Sizes and times
+ * include this client's own unflushed writes. */
 typedef void client_attr_fn(void *arg, int status, const struct wire_attr *attr);
 
 void client_lookup(struct client *c, const struct client_caller *who, uint64_t parent,
@@ -364,8 +364,8 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
 
 /* close(2): everything written before is acknowledged by all in-sync replicas, and size, mtime and
  * new chunks are committed. Where nobody else knows the file, the answer comes before that
- * (docs/leases.md). Reports an error of the file, and leaves it for client_fsync (D11). A handle
- * that only reads waits for nothing, and reports nothing. */
+ * (docs/internals/coherence.md). Reports an error of the file, and leaves it for client_fsync
+ * (D11). A handle that only reads waits for nothing, and reports nothing. */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2): everything written before is on stable storage everywhere, with all that client_sync
  * waits for (P1). Reports each error of the file once per handle. */
@@ -402,7 +402,7 @@ typedef void client_seek_fn(void *arg, int status, uint64_t offset);
 void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
                  client_seek_fn *done, void *arg);
 
-/* ---- locks (docs/leases.md)
+/* ---- locks (docs/internals/coherence.md)
  * -------------------------------------------------------------------------------------------
  * They hold for all mounts, until they are taken back or the session ends. Then each handle of the
  * file fails with -ERR_IO: nobody goes on without the lock that he had. */
@@ -430,7 +430,7 @@ void client_lock_find(struct client_handle *h, const struct client_lock *lock, c
 void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
                    client_done_fn *done, void *arg);
 
-/* ---- numbers of copies (docs/replicas.md)
+/* ---- numbers of copies (docs/internals/replicas.md)
  * -------------------------------------------------------------------------------------------
  */
 /* attr is NULL unless status is 0; `detail` is a text for a person, "" when there is none. */

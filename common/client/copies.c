@@ -1,5 +1,5 @@
 /* Numbers of copies: set at once, or for a file with data by a job of the service, which copies the
- * data without us (docs/replicas.md). */
+ * data without us (docs/internals/replicas.md). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* What this mount made, and nobody else has asked for since: it is changed here first, and the
- * leader is told behind (docs/leases.md, "What is answered first"). Only the plain cases: each of
- * these functions answers the caller and returns true, or does nothing. Then the leader is asked,
- * as for everything else. */
+ * leader is told behind (docs/internals/coherence.md, "What is answered first"). Only the plain
+ * cases: each of these functions answers the caller and returns true, or does nothing. Then the
+ * leader is asked, as for everything else. */
 #ifndef CAIRN_CLIENT_OWN_H
 #define CAIRN_CLIENT_OWN_H
 

@@ -1,6 +1,6 @@
 /* Changes whose callers have their answer, on their way to the leader: in their order, many in one
- * message, one message at a time (docs/leases.md). All other changes wait until those before them
- * are answered (meta_call.c). */
+ * message, one message at a time (docs/internals/coherence.md). All other changes wait until those
+ * before them are answered (meta_call.c). */
 #ifndef CAIRN_CLIENT_QUEUE_H
 #define CAIRN_CLIENT_QUEUE_H
 

@@ -16,7 +16,8 @@ enum {
     ALIVE_PARTS = 6,   /* keep-alives per session timeout: five may be lost */
     REOPEN_MS = 200,   /* pause before the next try to open */
     GIVE_BACK_MS = 20, /* between keep-alives while something is being given back */
-    LENT_MS = 4000,    /* the leader takes back after 5 s what it has lent (docs/leases.md) */
+    LENT_MS =
+        4000, /* the leader takes back after 5 s what it has lent (docs/internals/coherence.md) */
     SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
     SET_ROW = 12,             /* inode and writers of each */
     FILES_MAX = 1000000,      /* less: creates under way are not counted */

@@ -1,5 +1,6 @@
-/* This mount's turn with the contents of one file (docs/leases.md, "Contents"): when calls may run,
- * when the turn is asked for, and how it is given back. Pure: the time is an argument. One thread.
+/* This mount's turn with the contents of one file (docs/internals/coherence.md, "Contents"): when
+ * calls may run, when the turn is asked for, and how it is given back. Pure: the time is an
+ * argument. One thread.
  *
  * The owner tells what happens, then calls turn_next until it says TURN_NOTHING. The order of
  * giving back is fixed here:

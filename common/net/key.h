@@ -25,8 +25,8 @@ struct key {
     struct uuid mark;   /* of the secret that it is, or is derived from; tells nothing about it */
 };
 
-/* What a host has in its file. `second` is there while the key is changed (docs/security.md): the
- * one before, which opens, too. Else its mark is zero. */
+/* What a host has in its file. `second` is there while the key is changed (docs/guide/security.md):
+ * the one before, which opens, too. Else its mark is zero. */
 struct keys {
     struct key first, second;
 };

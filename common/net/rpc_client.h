@@ -34,10 +34,10 @@ struct rpc_reply {
                             pointer and set it to NULL here */
     uint32_t payload_size;
     uint64_t table_version; /* of the server's shard table, 0 = none or no answer */
-    bool is_lent;           /* names and attributes in it may be kept (docs/leases.md) */
-    uint8_t hold;           /* enum file_hold: what this client has of the file now */
-    const char *detail;     /* text for a person when status != 0, never NULL */
-    const char *leader;     /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */
+    bool is_lent;       /* names and attributes in it may be kept (docs/internals/coherence.md) */
+    uint8_t hold;       /* enum file_hold: what this client has of the file now */
+    const char *detail; /* text for a person when status != 0, never NULL */
+    const char *leader; /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */
 };
 
 /* Called exactly once per call, on the loop, never from inside rpc_call. May make and cancel calls

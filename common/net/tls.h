@@ -25,7 +25,7 @@ struct keys tls_keys(const struct tls *tls);
 /* Also the one before opens. */
 bool tls_has_two(const struct tls *tls);
 
-/* ---- another key, while connections live (docs/security.md) ----
+/* ---- another key, while connections live (docs/guide/security.md) ----
  *
  * First the new one and the one before open, then only the new one. Connections that were made with
  * a key end when it does, with the next byte that comes or goes. Callers try the one before where

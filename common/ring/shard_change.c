@@ -1,4 +1,5 @@
-/* The shard table's changes: one function per row of the rule table in docs/placement.md. */
+/* The shard table's changes: one function per row of the rule table in docs/internals/placement.md.
+ */
 #include <stdlib.h>
 #include <string.h>
 

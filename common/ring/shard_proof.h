@@ -1,5 +1,5 @@
-/* What the marks of a shard's slots add up to (shard_table.h, docs/authority.md). By itself, for
- * the replication core, which sees no table. */
+/* What the marks of a shard's slots add up to (shard_table.h, docs/internals/authority.md). By
+ * itself, for the replication core, which sees no table. */
 #ifndef CAIRN_RING_SHARD_PROOF_H
 #define CAIRN_RING_SHARD_PROOF_H
 

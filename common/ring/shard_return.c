@@ -1,7 +1,7 @@
-/* Which copy counts when all in-sync members of a shard were down (docs/authority.md). The first
- * one to return is the authority, but its disk proves nothing: it compares its chunks with those of
- * the witnesses, and the highest version wins. Sources: Ceph's up_thru, and Kafka's eligible leader
- * replicas (KIP-966), for SLOT_COMPLETE. */
+/* Which copy counts when all in-sync members of a shard were down (docs/internals/authority.md).
+ * The first one to return is the authority, but its disk proves nothing: it compares its chunks
+ * with those of the witnesses, and the highest version wins. Sources: Ceph's up_thru, and Kafka's
+ * eligible leader replicas (KIP-966), for SLOT_COMPLETE. */
 #include "common/base/check.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"

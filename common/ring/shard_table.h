@@ -6,9 +6,9 @@
  * epoch, by one unless a registration brings a higher one, and sets its changed_version.
  *
  * The rules (van Renesse, Schneider 2004 with the membership in the consensus group;
- * docs/placement.md): a formed shard always has an in-sync slot; an in-sync slot has every
- * acknowledged write; a slot leaves INSYNC only while another in-sync slot's target is up, so that
- * the last good copy is never given away; it comes back only through a resync that its source
+ * docs/internals/placement.md): a formed shard always has an in-sync slot; an in-sync slot has
+ * every acknowledged write; a slot leaves INSYNC only while another in-sync slot's target is up, so
+ * that the last good copy is never given away; it comes back only through a resync that its source
  * reports. */
 #ifndef CAIRN_RING_SHARD_TABLE_H
 #define CAIRN_RING_SHARD_TABLE_H
@@ -61,8 +61,8 @@ struct target {
     uint8_t faults;                    /* enum disk_faults, until an operator has seen them */
 };
 
-/* What decides which copy counts after all in-sync members were down (docs/authority.md). The bits
- * share a byte with the state of the slot. */
+/* What decides which copy counts after all in-sync members were down (docs/internals/authority.md).
+ * The bits share a byte with the state of the slot. */
 enum slot_marks {
     /* Of a slot that is not in sync. They speak of the target that was in sync there last, which
      * is `instead_of` if the slot was given away. */

@@ -3,12 +3,9 @@
  *   at size field
  *    0  4   magic "CRN1"
  *    4  1   protocol version of the sender
- *    5  1   of a reply (docs/leases.md): bit 0 = it is lent; the next two = enum file_hold
- *    6  2   message code
- *    8  8   request id; a reply carries the request's; 0 = no reply is wanted
- *   16  4   body size
- *   20  4   payload size
- *   24  2   status of a reply: 0 or a wire error number
+ *    5  1   of a reply (docs/internals/coherence.md): bit 0 = it is lent; the next two = enum
+ * file_hold 6  2   message code 8  8   request id; a reply carries the request's; 0 = no reply is
+ * wanted 16  4   body size 20  4   payload size 24  2   status of a reply: 0 or a wire error number
  *   26  6   zero, checked
  *   32  8   version of the sender's shard table, 0 when it has none
  *   40  4   crc of the body

@@ -1,6 +1,7 @@
 /* Jobs of copies as the leader carries them out: it walks the tree, has the chunks of files copied
- * by the chunkservers that hold them, and proposes what changes the files (docs/replicas.md). All
- * of this belongs to a term: the next leader begins with a new walk.
+ * by the chunkservers that hold them, and proposes what changes the files
+ * (docs/internals/replicas.md). All of this belongs to a term: the next leader begins with a new
+ * walk.
  *
  *   copies.c      walks and jobs              copies_file.c  files whose chunks are copied
  *   copy_tasks.c  which target copies which chunk

@@ -1,5 +1,6 @@
-/* Chunkservers offer what they hold; told is what no file has, nor will (docs/placement.md, "Dead
- * chunks"). Answered like a query: by a leader that is sure to lead, from all that is applied. */
+/* Chunkservers offer what they hold; told is what no file has, nor will
+ * (docs/internals/placement.md, "Dead chunks"). Answered like a query: by a leader that is sure to
+ * lead, from all that is applied. */
 #include <stdlib.h>
 
 #include "common/base/check.h"

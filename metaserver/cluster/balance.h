@@ -1,5 +1,5 @@
 /* Inside the planner: slots move until the load of each target fits its weight
- * (docs/placement.md, "Balance").
+ * (docs/internals/placement.md, "Balance").
  *
  * The state machine marks a target whose load does not fit (struct target, rebalance): it joins, it
  * lost slots while it was away, its weight has changed. While somebody is marked the planner has a

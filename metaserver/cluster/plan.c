@@ -84,7 +84,7 @@ static uint64_t lease_end_ms(const struct planning *p, const struct standing_of 
 }
 
 /* A target that this leader has not heard counts from the moment it took over: the leader before
- * it may have granted a lease until then (docs/placement.md, "Leases"). */
+ * it may have granted a lease until then (docs/internals/placement.md, "Leases"). */
 static void judge(const struct planning *p, const struct target *t, struct standing_of *s)
 {
     const struct target_view *seen = plan_view_of(p->view, t->id);

@@ -41,7 +41,7 @@ static bool is_out_of_time(const struct planning *p, const struct standing_of *s
 
 /* A server that restarts is worth waiting for; a failed disk is not, nor is the last good one of
  * three or more copies a place to wait at. With two copies each missing one leaves one, so there
- * the wait is for all (docs/placement.md). */
+ * the wait is for all (docs/internals/placement.md). */
 static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned copies,
                     unsigned good)
 {

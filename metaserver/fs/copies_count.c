@@ -1,5 +1,5 @@
 /* How much there is of each number of copies, and the end of a table of which there is nothing
- * (docs/replicas.md, "Tables"). */
+ * (docs/internals/replicas.md, "Tables"). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"

@@ -3,9 +3,9 @@
 
 #include "common/base/banned.h"
 
-/* The rule, in docs/placement.md ("Dead chunks"). A commit adds only slots of the file's present
- * generation, which never falls, so what is older and in no slot stays outside for ever. But a file
- * that gets another number of copies is filled under the one before the present. */
+/* The rule, in docs/internals/placement.md ("Dead chunks"). A commit adds only slots of the file's
+ * present generation, which never falls, so what is older and in no slot stays outside for ever.
+ * But a file that gets another number of copies is filled under the one before the present. */
 int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t session, bool *ret_dead)
 {
     struct fs_state s;

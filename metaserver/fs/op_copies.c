@@ -1,5 +1,5 @@
 /* How many copies: which tables are wanted, and setting the number where nothing has to be copied
- * (docs/replicas.md). */
+ * (docs/internals/replicas.md). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"

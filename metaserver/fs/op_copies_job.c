@@ -1,6 +1,6 @@
 /* Another number of copies for a whole tree: what its job changes, one command after the other
- * (docs/replicas.md). The leader proposes what it saw; here stands what must hold when it is
- * applied. */
+ * (docs/internals/replicas.md). The leader proposes what it saw; here stands what must hold when it
+ * is applied. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"

@@ -1,5 +1,5 @@
 /* Clients that answer first: inode numbers in advance, and many changes in one entry
- * (docs/leases.md). */
+ * (docs/internals/coherence.md). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"

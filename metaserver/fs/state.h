@@ -179,7 +179,7 @@ struct inode {
     uint64_t blocks;                        /* the same of all chunks */
     uint32_t moved_generation; /* chunk_generation when it last got other copies; 0 = never */
     /* Of the chunks that a job has begun to make; 0 = none, or something was written since
-     * (docs/replicas.md). */
+     * (docs/internals/replicas.md). */
     uint8_t moving_copies;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
 };

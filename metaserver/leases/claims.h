@@ -1,6 +1,6 @@
-/* Who has which file open, and who may read and write its contents (docs/leases.md). Files take
- * turns: any number of sessions hold a file for reading, or one for writing. Pure; it belongs to
- * one term of one leader.
+/* Who has which file open, and who may read and write its contents (docs/internals/coherence.md).
+ * Files take turns: any number of sessions hold a file for reading, or one for writing. Pure; it
+ * belongs to one term of one leader.
  *
  * A mount keeps what it holds when it closes the file, and opens it again without asking. So who
  * holds a file counts as having it open, until it is asked and says otherwise.

@@ -1,6 +1,6 @@
 /* What the leader has lent to clients, and which changes wait until it is given back
- * (docs/leases.md). Pure: it gets events with their time and says what to do. All of it belongs to
- * one term of one leader.
+ * (docs/internals/coherence.md). Pure: it gets events with their time and says what to do. All of
+ * it belongs to one term of one leader.
  *
  * After any event the owner asks leases_next_ready for changes that may go on now, and
  * leases_next_asked for sessions whose keep-alive is to be answered.

@@ -1,6 +1,6 @@
 /* What clients may keep of the leader's answers, and what they give back before it changes
- * (docs/leases.md). metaserver/leases decides; here it learns which inodes requests and answers are
- * about. Loop, but for lend_told. */
+ * (docs/internals/coherence.md). metaserver/leases decides; here it learns which inodes requests
+ * and answers are about. Loop, but for lend_told. */
 #ifndef CAIRN_METASERVER_NODE_LEND_H
 #define CAIRN_METASERVER_NODE_LEND_H
 

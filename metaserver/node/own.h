@@ -1,6 +1,6 @@
 /* What a client made under numbers of its block is its own: it may change it and tell us later
- * (docs/leases.md). So nobody else is told of it, or changes it, before that client has sent all
- * that it knows and given it up. Here is who waits for that. Leader only; loop. */
+ * (docs/internals/coherence.md). So nobody else is told of it, or changes it, before that client
+ * has sent all that it knows and given it up. Here is who waits for that. Leader only; loop. */
 #ifndef CAIRN_METASERVER_NODE_OWN_H
 #define CAIRN_METASERVER_NODE_OWN_H
 

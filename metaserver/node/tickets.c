@@ -1,4 +1,4 @@
-/* Changes of numbers of copies: what only the leader knows about them (docs/replicas.md).
+/* Changes of numbers of copies: what only the leader knows about them (docs/internals/replicas.md).
  *
  * While a file's chunks are copied nobody may write to it. So the leader itself holds it for
  * reading (claims.h), with a ticket here. A mount that wants to write gets it at once, and what was

@@ -1,6 +1,6 @@
-/* The leader's side of the turns that mounts take with the contents of files (docs/leases.md).
- * metaserver/leases/claims.h decides who is next; here claims are requests, and recalls go with the
- * keep-alives. Loop. */
+/* The leader's side of the turns that mounts take with the contents of files
+ * (docs/internals/coherence.md). metaserver/leases/claims.h decides who is next; here claims are
+ * requests, and recalls go with the keep-alives. Loop. */
 #ifndef CAIRN_METASERVER_NODE_TURNS_H
 #define CAIRN_METASERVER_NODE_TURNS_H
 

@@ -3,7 +3,7 @@
  * No sockets, files, clocks, threads, logging or global state. The driver (metaserver) and the
  * simulator (tests/sim) are its only two callers. Sources: Ongaro's thesis (log replication 3.5,
  * commit rule 3.6.2, transfer 3.10, snapshots 5, linearizable reads 6.4, pre-vote 9.6) and the
- * lessons listed as R1..R28 in docs/hazards.md.
+ * lessons listed as R1..R28 in docs/internals/hazards.md.
  *
  * THE LOOP OF A DRIVER
  *
@@ -236,7 +236,7 @@ struct raft_event {
          * joining: true on a node whose folder is new while the cluster is not, at each start until
          * RAFT_JOINED was recorded. It takes the log, but gives no vote and counts nowhere, until
          * the leader has vouched for it and it finds itself in a committed configuration. What
-         * that protects and what not is in docs/raft.md, "A node without its past". */
+         * that protects and what not is in docs/internals/raft.md, "A node without its past". */
         struct {
             uint64_t term;
             uint32_t voted_for; /* 0 = nobody */

@@ -1,9 +1,9 @@
 /* Checkpoint files of one metaserver: written, verified, listed, sent, received, loaded.
  *
  * A checkpoint is an opaque stream of bytes (the state machine's) as of log entry (index, term).
- * On disk it is compressed in blocks with a checksum each (docs/disk-formats.md); between nodes the
- * file itself travels, so the receiver checks what the sender's disk holds. A file gets its final
- * name only after it was synced, read back and verified.
+ * On disk it is compressed in blocks with a checksum each (docs/reference/disk-formats.md); between
+ * nodes the file itself travels, so the receiver checks what the sender's disk holds. A file gets
+ * its final name only after it was synced, read back and verified.
  *
  * The two newest are kept: when one turns out damaged, load the older (and trim the log only behind
  * the older). Nothing here trusts a byte: any damage is -ERR_CORRUPT with the reason in `why`.

@@ -2,7 +2,8 @@
  *
  * A batch lies in whole 4 KiB blocks. Each block is {stamp, body of 4,080 bytes, stamp}. The bodies
  * of a batch, one after the other, hold: header, payload, zero padding, a copy of the header at the
- * very end (so one bad sector never hides where a batch ends). See docs/disk-formats.md. */
+ * very end (so one bad sector never hides where a batch ends). See docs/reference/disk-formats.md.
+ */
 #ifndef CAIRN_METASERVER_STORE_LOG_FORMAT_H
 #define CAIRN_METASERVER_STORE_LOG_FORMAT_H
 

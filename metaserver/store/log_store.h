@@ -1,9 +1,9 @@
 /* The durable Raft log of one metaserver: entries, term and vote, identity of the folder.
  *
  * A folder belongs to one node of one cluster and to one process at a time (flock on the folder).
- * Layout and bytes: docs/disk-formats.md. In short: the log is a row of segments of fixed size,
- * preallocated and written once before use, so that an append changes no file size and needs one
- * pwrite and one fdatasync per batch, however many entries the batch holds.
+ * Layout and bytes: docs/reference/disk-formats.md. In short: the log is a row of segments of fixed
+ * size, preallocated and written once before use, so that an append changes no file size and needs
+ * one pwrite and one fdatasync per batch, however many entries the batch holds.
  *
  * WHAT IS DURABLE. log_store_append only gathers (it copies, the caller's entries may go at once);
  * log_store_sync writes all that was gathered as ONE batch and returns after its fdatasync. What

@@ -1,8 +1,9 @@
 /* What a data folder may take part in: whether it has promised anything yet, whether it may vote.
  *
- * One small file, `member` (docs/disk-formats.md), replaced whole and synced before anybody is
- * told. It outlives everything else in the folder: a wiped disk has none, so it begins as NEW with
- * another life. Pure except for member_file_load and member_file_store, which block; any thread. */
+ * One small file, `member` (docs/reference/disk-formats.md), replaced whole and synced before
+ * anybody is told. It outlives everything else in the folder: a wiped disk has none, so it begins
+ * as NEW with another life. Pure except for member_file_load and member_file_store, which block;
+ * any thread. */
 #ifndef CAIRN_METASERVER_STORE_MEMBER_FILE_H
 #define CAIRN_METASERVER_STORE_MEMBER_FILE_H
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# How long a cluster takes to serve and to be whole again after everything was killed (docs/authority.md): with all chunkservers,
+# How long a cluster takes to serve and to be whole again after everything was killed (docs/internals/authority.md): with all chunkservers,
 # and with one of four away. Prints; never fails on time.
 # usage: cold-start.sh [BUILD-FOLDER]      FILES=200000
 set -eu

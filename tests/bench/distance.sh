@@ -1,5 +1,5 @@
 #!/bin/bash
-# Names and small files on a mount that is far from its cluster (docs/leases.md, "What it costs").
+# Names and small files on a mount that is far from its cluster (docs/internals/coherence.md, "What it costs").
 #   tests/bench/distance.sh [BUILD]      TRIPS="0 0.5 2 10" (ms)  TREE=/usr/include  FILES=2000  MOUNT_OPTIONS=sync_metadata
 # Each host has a network of its own, and all is encrypted. The cluster is on a new ext4: one with many deleted files is slow to make
 # new ones. Each job ends with an fsync, so its time is that until the leader knows all. Needs root, and some minutes.

@@ -1,4 +1,4 @@
-"""Chunk files of targets, as docs/disk-formats.md says: found, parsed, checked, damaged. For servers that are stopped."""
+"""Chunk files of targets, as docs/reference/disk-formats.md says: found, parsed, checked, damaged. For servers that are stopped."""
 import hashlib, os, struct, zlib
 
 HEADER, BLOCK, SECTOR, CRCS_IN_HEADER, TAIL_AT = 4096, 4096, 512, 889, 67112960

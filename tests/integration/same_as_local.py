@@ -139,7 +139,7 @@ def in_holes(fd, data):
 
 
 def allowed(name, args, answers):
-    """docs/client.md: what is different on purpose."""
+    """docs/internals/client.md: what is different on purpose."""
     a, b = answers
     return name == 'removexattr' and args[1] == 'security.capability' and (a, b) == ('ENODATA', None)
 

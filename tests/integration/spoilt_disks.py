@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Rounds of cold starts with spoilt disks, on a cluster of its own (docs/authority.md).
+"""Rounds of cold starts with spoilt disks, on a cluster of its own (docs/internals/authority.md).
 
 usage: spoilt_disks.py CAIRN DIRECTORY REPLICAS SEED ROUNDS
 

@@ -50,7 +50,7 @@ depend() {
 check "what they need can be installed" depend
 all_files > "$work/before"
 check "install" install "$work/older"
-has_all_documents() { for document in "$here"/../../docs/*.md; do ls "$tree/usr/share/doc/cairn/${document##*/}"* || return; done; }
+has_all_documents() { for document in "$here"/../../docs/*/*.md; do ls "$tree/usr/share/doc/cairn/${document#"$here"/../../}"* || return; done; }
 check "all of docs/ is installed" has_all_documents
 
 refuse "without a configuration a daemon says what to do" 2 "metaserver.conf.sample" "$work/inside" cairn-metaserver --config /etc/cairn/metaserver.conf

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two mounts are one file system (docs/leases.md) while leaders are killed and a mount stands still.
+# Two mounts are one file system (docs/internals/coherence.md) while leaders are killed and a mount stands still.
 . "$(dirname "$0")/lib.sh"
 begin t0049-two-mounts
 SECONDS_EACH=${SECONDS_EACH:-25}

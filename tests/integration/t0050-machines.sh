@@ -1,5 +1,5 @@
 #!/bin/bash
-# P1, P4, P5, P7: what docs/deploy.md says, on seven machines with Debian 12 and its systemd. Packages are installed, five servers and
+# P1, P4, P5, P7: what docs/guide/deploy.md says, on seven machines with Debian 12 and its systemd. Packages are installed, five servers and
 # two clients joined by the commands of that document. Then one client writes all the time, and the other reads and compares,
 # while the leader's machine loses its power, a chunkserver is killed, a server is drained and taken away, and two come back
 # with other addresses. Nothing of it can be read on the wire.
@@ -81,7 +81,7 @@ hosts_connect
 check "seven machines are up" boot_all
 [ $failed_steps -eq 0 ] || exit 1
 
-# ---- docs/deploy.md ----
+# ---- docs/guide/deploy.md ----
 watcher=n5 # any machine whose tools can be asked
 status_of() { on $watcher cairn status -o json | python3 -c "
 import json, sys

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Three mounts of one cluster behave like one file system: random calls, one after the other, while leaders, chunkservers and mounts are
-# killed or stand still (docs/leases.md).    HISTORIES=50 for as many; SEED=n repeats one
+# killed or stand still (docs/internals/coherence.md).    HISTORIES=50 for as many; SEED=n repeats one
 . "$(dirname "$0")/lib.sh"
 begin t0052-one-by-one
 cluster_up --meta 3 --chunk 3

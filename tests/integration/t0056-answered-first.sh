@@ -1,5 +1,5 @@
 #!/bin/bash
-# A mount answers before the leader knows (docs/leases.md, "What is answered first"). The other mount sees all of it all the same.
+# A mount answers before the leader knows (docs/internals/coherence.md, "What is answered first"). The other mount sees all of it all the same.
 # What is left when the mount is killed, or when everything loses its power, is the beginning of its work, with all that was there at
 # the last fsync. With -o sync_metadata that is all that was answered. ROUNDS=50 for the long form, KINDS="leader mount power waits"
 # for some of it.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# docs/authority.md, beyond return_wait: a disk that went back in time serves nothing, however long it stays alone; a server
+# docs/internals/authority.md, beyond return_wait: a disk that went back in time serves nothing, however long it stays alone; a server
 # that is minutes late still mends the first; an operator may accept a loss. D4: disks do not join metadata that was wiped.
 . "$(dirname "$0")/lib.sh"
 begin t0058-went-back

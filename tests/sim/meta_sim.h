@@ -1,5 +1,5 @@
 /* The namespace on the simulated cluster: each node replicates metaserver/fs on its store in
- * memory, and the clients are sessions whose histories are judged (docs/testing.md).
+ * memory, and the clients are sessions whose histories are judged (docs/internals/testing.md).
  *
  * An entry of the log is a number (struct command) that names an envelope of meta.envelopes, so
  * copies of entries cost nothing. Requests and answers travel with the delays, losses and

@@ -60,8 +60,8 @@ void oracle_entries(struct sim *s, struct node *n, const struct raft_entry *entr
 }
 
 /* A node that lost its disk may vote again in a term in which its old life stood for election
- * itself: docs/raft.md, "A node without its past". That no term has two leaders is checked all the
- * same. */
+ * itself: docs/internals/raft.md, "A node without its past". That no term has two leaders is
+ * checked all the same. */
 static uint64_t voter_of(const struct node *n)
 {
     return n->id + (uint64_t)n->wiped * (NODES_MAX + 1);

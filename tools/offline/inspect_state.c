@@ -293,7 +293,7 @@ static int inspect_database(const char *folder, bool json)
     if (status != 0)
         return complain_text(EXIT_ERROR,
                              "%s: cannot be read: %s\n  a metaserver makes it anew from checkpoint "
-                             "and log when it is removed (docs/operations.md)",
+                             "and log when it is removed (docs/guide/operations.md)",
                              folder, err_text(status));
     return findings ? EXIT_ERROR : EXIT_GOOD;
 }

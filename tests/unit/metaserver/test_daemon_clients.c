@@ -287,7 +287,7 @@ static void handing_over(void)
     (void)printf("# handed over and created in %u ms\n", (unsigned)fastest_ms);
 }
 
-/* ---- what is lent (docs/leases.md) ---- */
+/* ---- what is lent (docs/internals/coherence.md) ---- */
 
 static struct client_session keeper;
 static uint64_t lent, contents_asked; /* the last file that it was to give back */

@@ -1,6 +1,6 @@
 /* Changes of numbers of copies as the leader carries them out: enough chunkservers, nobody who
- * writes, chunks given to those that have them, whoever leads (docs/replicas.md). The chunkservers
- * only say what real ones would. */
+ * writes, chunks given to those that have them, whoever leads (docs/internals/replicas.md). The
+ * chunkservers only say what real ones would. */
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
-/* What a mount has as its own, and others want to see (docs/leases.md, "What is answered first").
- * The leader is that of sim-own, in simulated time; the mounts are written here. */
+/* What a mount has as its own, and others want to see (docs/internals/coherence.md, "What is
+ * answered first"). The leader is that of sim-own, in simulated time; the mounts are written here.
+ */
 #include <stdarg.h>
 #include <stdio.h>
 

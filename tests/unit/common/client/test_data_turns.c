@@ -1,5 +1,5 @@
 /* A mount's turn with a file when its leader, its session or the order of messages is against it
- * (docs/leases.md, "Contents of files"). */
+ * (docs/internals/coherence.md, "Contents of files"). */
 #include "common/client/file_turn.h"
 #include "tests/unit/common/client/data_fixture.h"
 

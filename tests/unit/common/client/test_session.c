@@ -304,8 +304,8 @@ static unsigned asked(uint16_t code, int status, int expected)
     return count;
 }
 
-/* docs/leases.md: an inode that is asked back is forgotten with the names in it, and nothing else;
- * a new number ends all leases, and answers that are not lent are good once. */
+/* docs/internals/coherence.md: an inode that is asked back is forgotten with the names in it, and
+ * nothing else; a new number ends all leases, and answers that are not lent are good once. */
 static void gives_back_what_was_lent(void)
 {
     uint64_t folder = fake_meta_make(fx.meta, ROOT_INODE, "d", S_IFDIR | 0755);

@@ -1,4 +1,5 @@
-/* Moves of slots between targets that are well, row by row (docs/placement.md, "Moving a slot"). */
+/* Moves of slots between targets that are well, row by row (docs/internals/placement.md, "Moving a
+ * slot"). */
 #include "tests/unit/common/ring/shard_fixture.h"
 
 static struct fixture f;

@@ -1,4 +1,4 @@
-/* Targets that are removed, row by row (docs/placement.md, "Removing a target"). */
+/* Targets that are removed, row by row (docs/internals/placement.md, "Removing a target"). */
 #include "tests/unit/common/ring/shard_fixture.h"
 
 static struct fixture f;

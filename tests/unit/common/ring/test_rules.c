@@ -1,4 +1,4 @@
-/* The rule table of docs/placement.md, row by row. */
+/* The rule table of docs/internals/placement.md, row by row. */
 #include "tests/unit/common/ring/shard_fixture.h"
 
 static struct fixture f;

@@ -1,5 +1,5 @@
 /* Numbers of copies: who may set them, who inherits them, and moving a file into another table
- * (docs/replicas.md). */
+ * (docs/internals/replicas.md). */
 #include "metaserver/fs/copies_walk.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
