@@ -1,7 +1,6 @@
 # common/base: sees nothing but libraries.
 noinst_LIBRARIES += %D%/libbase.a
 %C%_libbase_a_SOURCES = \
-    %D%/arena.c %D%/arena.h \
     %D%/banned.h \
     %D%/bucket.c %D%/bucket.h \
     %D%/buf.c %D%/buf.h \

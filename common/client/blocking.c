@@ -51,11 +51,6 @@ int blocking_run(struct blocking_client *b, blocking_start_fn *start, void *arg)
     return call.status;
 }
 
-struct client *blocking_client_of(struct blocking_client *b)
-{
-    return b->client;
-}
-
 /* ---- life ---- */
 
 static void *run_thread(void *arg)

@@ -18,8 +18,6 @@ int blocking_start(const struct client_options *options, struct blocking_client 
                    char why[BLOCKING_WHY_SIZE]);
 /* Flushes, closes the session, ends the thread; handles that are open die with it. */
 int blocking_stop(struct blocking_client *b);
-/* For functions of client.h, which are to be called on its loop only (through blocking_run). */
-struct client *blocking_client_of(struct blocking_client *b);
 
 /* Anything else: runs start(call, arg) on the loop and sleeps until somebody there calls
  * blocking_done(call, status), at once or later, exactly once; its status is returned. */
@@ -62,7 +60,6 @@ int blocking_readlink(struct blocking_client *b, const struct client_caller *who
 typedef void blocking_dirent_fn(void *arg, const struct client_dirent *entry);
 int blocking_readdir(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
                      uint64_t *cursor, blocking_dirent_fn *each, void *arg, bool *ret_end);
-int blocking_statfs(struct blocking_client *b, struct client_statfs *ret_statfs);
 
 /* ---- files ---- */
 int blocking_open(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
@@ -77,10 +74,6 @@ int blocking_read(struct blocking_client *b, struct client_handle *h, uint64_t o
 /* Takes the caller's reference of the block, as client_write. */
 int blocking_write(struct blocking_client *b, struct client_handle *h, uint64_t offset,
                    struct buf *take_block, size_t at, size_t size);
-int blocking_flush(struct blocking_client *b, struct client_handle *h);
-int blocking_fsync(struct blocking_client *b, struct client_handle *h);
-int blocking_truncate(struct blocking_client *b, const struct client_caller *who,
-                      struct client_handle *h, uint64_t size, struct wire_attr *ret_attr);
 
 /* As client_set_copies. */
 int blocking_set_copies(struct blocking_client *b, const struct client_caller *who, uint64_t inode,

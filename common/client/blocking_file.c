@@ -24,7 +24,6 @@ struct file_args {
     struct bytes *out;
     struct err_text *why;
     struct client_opened opened;
-    struct client_statfs statfs;
     struct client_dirent *entries; /* names point into `names` */
     struct bytes names;
     unsigned count;
@@ -103,30 +102,6 @@ int blocking_readdir(struct blocking_client *b, const struct client_caller *who,
     }
     free(a.entries);
     bytes_release(&a.names);
-    return status;
-}
-
-static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
-{
-    struct file_args *a = arg;
-    if (status == 0)
-        a->statfs = *statfs;
-    blocking_done(a->call, status);
-}
-
-static void start_statfs(struct blocking_call *call, struct client *c, void *arg)
-{
-    struct file_args *a = arg;
-    a->call = call;
-    client_statfs(c, on_statfs, a);
-}
-
-int blocking_statfs(struct blocking_client *b, struct client_statfs *ret_statfs)
-{
-    struct file_args a = {0};
-    int status = blocking_run(b, start_statfs, &a);
-    if (status == 0)
-        *ret_statfs = a.statfs;
     return status;
 }
 
@@ -234,29 +209,6 @@ int blocking_write(struct blocking_client *b, struct client_handle *h, uint64_t 
     struct file_args a = {
         .handle = h, .offset = offset, .block = take_block, .at = at, .size = size};
     return blocking_run(b, start_write, &a);
-}
-
-static void start_flush(struct blocking_call *call, struct client *c, void *arg)
-{
-    (void)c;
-    struct file_args *a = arg;
-    a->call = call;
-    if (a->flags)
-        client_fsync(a->handle, on_done, a);
-    else
-        client_flush(a->handle, on_done, a);
-}
-
-int blocking_flush(struct blocking_client *b, struct client_handle *h)
-{
-    struct file_args a = {.handle = h};
-    return blocking_run(b, start_flush, &a);
-}
-
-int blocking_fsync(struct blocking_client *b, struct client_handle *h)
-{
-    struct file_args a = {.handle = h, .flags = 1};
-    return blocking_run(b, start_flush, &a);
 }
 
 /* ---- copies ---- */

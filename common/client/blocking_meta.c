@@ -18,14 +18,13 @@ enum attr_kind {
     KIND_UNLINK,
     KIND_RMDIR,
     KIND_RENAME,
-    KIND_TRUNCATE,
 };
 
 /* Arguments of all operations that end with attributes; each kind uses its own. */
 struct attr_args {
     enum attr_kind kind;
     const struct client_caller *who;
-    uint64_t inode, parent, new_parent, size;
+    uint64_t inode, parent, new_parent;
     struct slice name, new_name; /* new_name: also the target of a symbolic link */
     uint32_t mode, rdev, flags;
     struct client_handle *handle;
@@ -77,9 +76,6 @@ static void start_attr(struct blocking_call *call, struct client *c, void *arg)
     case KIND_RENAME:
         client_rename(c, a->who, a->parent, a->name, a->new_parent, a->new_name, a->flags, on_attr,
                       a);
-        return;
-    case KIND_TRUNCATE:
-        client_truncate(a->handle, a->who, a->size, on_attr, a);
         return;
     }
     UNREACHABLE("attr kind %d", (int)a->kind);
@@ -211,12 +207,4 @@ int blocking_rename(struct blocking_client *b, const struct client_caller *who, 
                                           .new_name = new_name,
                                           .flags = flags,
                                           .ret_attr = ret_attr});
-}
-
-int blocking_truncate(struct blocking_client *b, const struct client_caller *who,
-                      struct client_handle *h, uint64_t size, struct wire_attr *ret_attr)
-{
-    return run_attr(
-        b, (struct attr_args){
-               .kind = KIND_TRUNCATE, .who = who, .handle = h, .size = size, .ret_attr = ret_attr});
 }

@@ -468,11 +468,6 @@ const struct rpc_identity *rpc_peer_remote(const struct rpc_peer *peer)
     return &peer->remote;
 }
 
-uint64_t rpc_peer_heard_ms(const struct rpc_peer *peer)
-{
-    return peer->state == PEER_UP ? conn_heard_ms(peer->conn) : 0;
-}
-
 uint64_t rpc_peer_generation(const struct rpc_peer *peer)
 {
     return peer->generation;

@@ -93,8 +93,6 @@ const char *rpc_peer_address(const struct rpc_peer *peer);
 bool rpc_peer_is_up(const struct rpc_peer *peer);
 /* What the server said in its last hello_r; all zero before the first one. */
 const struct rpc_identity *rpc_peer_remote(const struct rpc_peer *peer);
-/* loop_tick_ms at which the last frame came from the server, 0 = never on this connection. */
-uint64_t rpc_peer_heard_ms(const struct rpc_peer *peer);
 /* Counts successful connections: a change means a new connection. */
 uint64_t rpc_peer_generation(const struct rpc_peer *peer);
 unsigned rpc_peer_call_count(const struct rpc_peer *peer);

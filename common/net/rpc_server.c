@@ -317,11 +317,6 @@ const char *rpc_server_address(const struct rpc_server *server)
     return server->address;
 }
 
-unsigned rpc_server_connection_count(const struct rpc_server *server)
-{
-    return server->helloed_count;
-}
-
 unsigned rpc_server_request_count(const struct rpc_server *server)
 {
     return server->request_count;

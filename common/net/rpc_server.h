@@ -111,8 +111,7 @@ void rpc_server_quiesce(struct rpc_server *server);
 void rpc_server_close(struct rpc_server *server);
 /* "127.0.0.1:7001", with the port the kernel chose. Valid as long as the server. */
 const char *rpc_server_address(const struct rpc_server *server);
-/* Connections that said hello; requests not yet answered. */
-unsigned rpc_server_connection_count(const struct rpc_server *server);
+/* Requests that have no reply yet. */
 unsigned rpc_server_request_count(const struct rpc_server *server);
 /* Which hosts go through this server for want of a better way, and to whom: "10.0.0.5 3 10.0.0.7 3
  * " for two that do not reach node 3. As many as fit. */

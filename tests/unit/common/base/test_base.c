@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/arena.h"
 #include "common/base/bucket.h"
 #include "common/base/buf.h"
 #include "common/base/bytes.h"
@@ -114,24 +113,6 @@ static void buffers_are_counted(void)
     CU_ASSERT_EQUAL(small->capacity, 10);
     buf_unref(small);
     buf_unref(NULL);
-}
-
-/* Arena memory is zeroed and aligned, also when it grows and after a reset. */
-static void arena_gives_zeroed_memory(void)
-{
-    struct arena a = {0};
-    for (int round = 0; round < 3; round++) {
-        for (size_t size = 1; size < 9000; size = size * 3 + 1) {
-            uint8_t *p = arena_alloc(&a, size);
-            CU_ASSERT_EQUAL((uintptr_t)p % 16, 0);
-            for (size_t i = 0; i < size; i++)
-                CU_ASSERT_EQUAL_FATAL(p[i], 0);
-            memset(p, 0xff, size);
-        }
-        arena_reset(&a);
-    }
-    CU_ASSERT_EQUAL(memcmp(arena_copy(&a, "abc", 3), "abc", 3), 0);
-    arena_release(&a);
 }
 
 /* Known answers: CRC-32 of "123456789" and SHA-1 of "abc" (FIPS 180). */
@@ -323,7 +304,6 @@ static void buckets_keep_to_their_rate(void)
     T(map_tells_byte_keys_apart)           \
     T(buffers_are_counted)                 \
     T(buckets_keep_to_their_rate)          \
-    T(arena_gives_zeroed_memory)           \
     T(checksums_match_known_answers)       \
     T(uuids_round_trip)                    \
     T(block_crc_depends_on_the_place)      \
