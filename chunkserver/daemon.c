@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -347,12 +348,10 @@ static void on_retry(void *arg)
 
 static struct unit *unit_add(struct daemon *d, const struct daemon_target *target)
 {
-    struct unit *u = calloc(1, sizeof *u);
-    CHECK(u != NULL);
+    struct unit *u = xcalloc(1, sizeof *u);
     u->d = d;
     u->target = *target;
-    u->target.data = strdup(target->data);
-    CHECK(u->target.data != NULL);
+    u->target.data = xstrdup(target->data);
     loop_timer_init(&u->close, d->loop, on_close, u);
     list_append(&d->units, &u->node);
     return u;

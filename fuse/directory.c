@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -27,8 +27,7 @@ void directory_put(struct directory *d, uint64_t after, const struct client_dire
     d->count = count;
     if (count == 0)
         return;
-    d->entries = calloc(count, sizeof *d->entries);
-    CHECK(d->entries);
+    d->entries = xcalloc(count, sizeof *d->entries);
     for (unsigned i = 0; i < count; i++)
         bytes_append(&d->names, entries[i].name.data, entries[i].name.size);
     size_t at = 0;

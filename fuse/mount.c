@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "fuse/moved.h"
 #include "fuse/notify.h"
 #include "fuse/ops.h"
@@ -231,8 +232,7 @@ static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges,
         client_swept(m->client, inode);
         return;
     }
-    struct swept *s = calloc(1, sizeof *s);
-    CHECK(s);
+    struct swept *s = xcalloc(1, sizeof *s);
     s->m = m;
     s->inode = inode;
     list_append(&m->sweeps, &s->node);
@@ -242,8 +242,7 @@ static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges,
 static struct fuse_session *make_session(struct mount *m, const struct mount_options *options)
 {
     char name[] = "cairn-mount", flag[] = "-o", none[] = "";
-    char *flags = strdup(options->mount_flags ? options->mount_flags : none);
-    CHECK(flags);
+    char *flags = xstrdup(options->mount_flags ? options->mount_flags : none);
     char *argv[] = {name, flag, flags, NULL};
     struct fuse_args args = FUSE_ARGS_INIT(flags[0] ? 3 : 1, argv);
     struct fuse_session *session = fuse_session_new(&args, &mount_ops, sizeof mount_ops, m);
@@ -271,8 +270,7 @@ static int attach(struct fuse_session *session, const struct mount_options *opti
 int mount_create(struct client *client, const struct mount_options *options,
                  struct mount **ret_mount, struct err_text *why)
 {
-    struct mount *m = calloc(1, sizeof *m);
-    CHECK(m);
+    struct mount *m = xcalloc(1, sizeof *m);
     list_init(&m->files);
     list_init(&m->directories);
     list_init(&m->sweeps);
@@ -293,8 +291,7 @@ int mount_create(struct client *client, const struct mount_options *options,
         free(m);
         return status;
     }
-    m->groups = malloc(GROUPS_MAX * sizeof *m->groups);
-    CHECK(m->groups);
+    m->groups = xmalloc(GROUPS_MAX * sizeof *m->groups);
     map_init(&m->acls, 0);
     map_init(&m->names, 0);
     list_init(&m->drops);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -18,8 +18,7 @@ void moved_put(struct map *names, uint64_t inode, uint64_t parent, const char *n
     if (is_called(map_get(names, inode), parent, name))
         return;
     size_t size = strlen(name) + 1;
-    struct moved_name *n = malloc(sizeof *n + size);
-    CHECK(n);
+    struct moved_name *n = xmalloc(sizeof *n + size);
     n->parent = parent;
     memcpy(n->name, name, size);
     free(map_put(names, inode, n));

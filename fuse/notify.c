@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/list.h"
+#include "common/base/xalloc.h"
 #include "common/client/turn.h"
 #include "fuse/raw.h"
 
@@ -74,8 +75,7 @@ static void *run(void *arg);
 static void start_worker(struct notify *n)
 {
     pthread_attr_t small;
-    struct worker *w = calloc(1, sizeof *w);
-    CHECK(w);
+    struct worker *w = xcalloc(1, sizeof *w);
     w->n = n;
     list_append(&n->workers, &w->node);
     CHECK(pthread_attr_init(&small) == 0 && pthread_attr_setstacksize(&small, STACK_BYTES) == 0);
@@ -160,8 +160,7 @@ static void *run(void *arg)
 
 struct notify *notify_create(struct loop *loop, struct fuse_session *session)
 {
-    struct notify *n = calloc(1, sizeof *n);
-    CHECK(n);
+    struct notify *n = xcalloc(1, sizeof *n);
     n->loop = loop;
     n->session = session;
     list_init(&n->queue);
@@ -206,8 +205,7 @@ void notify_destroy(struct notify *n, loop_fn *refuse, void *arg)
 
 static void add(struct notify *n, const struct notice *what)
 {
-    struct notice *notice = malloc(sizeof *notice);
-    CHECK(notice);
+    struct notice *notice = xmalloc(sizeof *notice);
     *notice = *what;
     CHECK(pthread_mutex_lock(&n->lock) == 0);
     join_ended(n); /* they wait for nothing but this lock's release */

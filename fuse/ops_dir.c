@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
 #include "fuse/moved.h"
@@ -77,8 +77,7 @@ static void reply(struct request *r, unsigned index)
     fuse_req_t req = request_end(r);
     if (!req)
         return;
-    char *space = malloc(size);
-    CHECK(space);
+    char *space = xmalloc(size);
     struct filling f = {.req = req, .at = space, .left = size, .plus = plus};
     if (add_dots(&f, d, offset))
         add_entries(&f, d, index);
@@ -137,8 +136,7 @@ static void close_directory(struct directory *d)
 
 void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
-    struct directory *d = calloc(1, sizeof *d);
-    CHECK(d);
+    struct directory *d = xcalloc(1, sizeof *d);
     d->inode = inode;
     d->losses_told = client_losses_told(request_mount(req)->client);
     list_append(&request_mount(req)->directories, &d->node);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/client/turn.h"
 #include "fuse/convert.h"
 #include "fuse/notify.h"
@@ -41,8 +42,7 @@ static bool wants_direct(const struct fuse_file_info *fi)
 
 static struct open_file *file_make(struct request *r, const struct client_opened *opened)
 {
-    struct open_file *file = calloc(1, sizeof *file);
-    CHECK(file);
+    struct open_file *file = xcalloc(1, sizeof *file);
     file->handle = opened->handle;
     file->mode = opened->attr.mode;
     file->is_direct = r->is_direct;

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/file.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -69,8 +69,7 @@ static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
                      const struct client_lock *lock, bool waits)
 {
     struct mount *m = request_mount(req);
-    struct lock_request *r = malloc(sizeof *r);
-    CHECK(r);
+    struct lock_request *r = xmalloc(sizeof *r);
     *r = (struct lock_request){.req = req, .client = m->client};
     if (lock->type != LOCK_NONE)
         r->inode = client_handle_inode(open_file_of(fi)->handle);

@@ -7,6 +7,7 @@
 #include <sys/sysmacros.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "fuse/caller.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
@@ -114,8 +115,7 @@ static bool drop_old_name(struct request *r, uint64_t inode)
     const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
     if (!old || r->has_dropped || r->m->ended || !meets_rename(r))
         return false;
-    struct drop *d = calloc(1, sizeof *d);
-    CHECK(d);
+    struct drop *d = xcalloc(1, sizeof *d);
     d->r = r;
     r->has_dropped = true;
     list_append(&r->m->drops, &d->node);
@@ -151,8 +151,7 @@ static struct request *request_in(fuse_req_t req, uint64_t parent, const char *n
     struct request *r = request_new(req);
     r->parent = parent;
     r->name = found_name(parent, name);
-    r->text = strdup(name);
-    CHECK(r->text);
+    r->text = xstrdup(name);
     return r;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "fuse/caller.h"
 #include "fuse/convert.h"
 #include "fuse/notify.h"
@@ -39,8 +40,7 @@ static void on_interrupt(fuse_req_t req, void *arg)
 
 struct request *request_new(fuse_req_t req)
 {
-    struct request *r = calloc(1, sizeof *r);
-    CHECK(r);
+    struct request *r = xcalloc(1, sizeof *r);
     r->m = request_mount(req);
     r->req = req;
     loop_timer_init(&r->timer, r->m->loop, on_interrupt_timer, r);

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 
@@ -145,8 +145,7 @@ static void decide(void *arg)
 
 struct bootstrap *bootstrap_start(struct metaserver *m, void (*decided)(struct metaserver *m))
 {
-    struct bootstrap *f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    struct bootstrap *f = xcalloc(1, sizeof *f);
     f->m = m;
     f->decided = decided;
     f->pause_ms = PAUSE_MS;

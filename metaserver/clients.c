@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/key.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
@@ -177,8 +177,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
     unsigned count = 0;
     for (; fs_next_client(meta_view(m), count ? &row.id : NULL, &row) == 0; count++)
         bytes_append(&rows, &row, sizeof row);
-    struct rec_client_info *items = calloc(count + 1, sizeof *items);
-    CHECK(items != NULL);
+    struct rec_client_info *items = xcalloc(count + 1, sizeof *items);
     for (unsigned i = 0; i < count; i++) {
         const struct fs_client *c = (const struct fs_client *)(const void *)rows.data + i;
         items[i] = (struct rec_client_info){.client = c->id,

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/dump.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
@@ -24,9 +25,7 @@ struct dumper {
 
 struct dumper *dumper_create(void)
 {
-    struct dumper *d = calloc(1, sizeof *d);
-    CHECK(d != NULL);
-    return d;
+    return xcalloc(1, sizeof(struct dumper));
 }
 
 static void close_one(struct dumper *d, unsigned i)

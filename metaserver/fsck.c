@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "metaserver/fs/fs_check.h"
 #include "metaserver/node/metaserver.h"
@@ -122,8 +123,7 @@ static void on_read_ready(void *arg, int status)
 
 struct fsck *fsck_create(struct metaserver *m)
 {
-    struct fsck *f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    struct fsck *f = xcalloc(1, sizeof *f);
     f->m = m;
     f->work = (struct work){.run = run, .done = done};
     return f;

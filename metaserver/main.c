@@ -6,10 +6,10 @@
 #include <unistd.h>
 
 #include "config.h"
-#include "common/base/check.h"
 #include "common/base/descriptors.h"
 #include "common/base/folder.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/service.h"
 #include "common/net/sock.h"
 #include "common/net/tls.h"
@@ -281,8 +281,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->planner = planner_create();
     m->jobs = jobs_create();
     m->copies = copies_create(m);
-    m->plan = calloc(1, sizeof *m->plan);
-    CHECK(m->plan != NULL);
+    m->plan = xcalloc(1, sizeof *m->plan);
     status = start_queries(m, why);
     if (status != 0)
         return status;

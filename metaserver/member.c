@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
@@ -216,8 +217,7 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
         return;
     }
     enum raft_change_kind kind = (enum raft_change_kind)ask.kind;
-    struct waiting_change *w = malloc(sizeof *w);
-    CHECK(w != NULL);
+    struct waiting_change *w = xmalloc(sizeof *w);
     *w = (struct waiting_change){m, take_request};
     log_info("meta.change", "kind=%d id=m%u address=%.*s", ask.kind, ask.node,
              (int)ask.address.size, (const char *)ask.address.data);

@@ -16,6 +16,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/sock.h"
 #include "metaserver/store/log_files.h"
 #include "metaserver/store/log_format.h"
@@ -386,8 +387,7 @@ int meta_open(struct metaserver *m, struct err_text *why)
                        "cluster needs join = yes",
                        (unsigned long long)m->options.id);
     path_of(m, path, "database");
-    m->database = strdup(path);
-    CHECK(m->database != NULL);
+    m->database = xstrdup(path);
     path_of(m, path, "log");
     status = log_store_open(path, &m->cluster, (uint32_t)m->options.id, &log_options, &m->log,
                             &m->recovery, why);

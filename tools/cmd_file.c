@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/commands.h"
 #include "tools/json.h"
 #include "tools/place.h"
@@ -61,16 +61,14 @@ struct names {
 static void take_name(void *arg, const struct client_dirent *d)
 {
     struct names *n = arg;
-    char *name = strndup((const char *)d->name.data, d->name.size);
-    CHECK(name != NULL);
+    char *name = xstrndup((const char *)d->name.data, d->name.size);
     if (temporary_is(name)) { /* a copy that is not complete */
         free(name);
         return;
     }
     if (n->count == n->capacity) {
         n->capacity = n->capacity ? n->capacity * 2 : 64;
-        n->items = realloc(n->items, n->capacity * sizeof *n->items);
-        CHECK(n->items != NULL);
+        n->items = xrealloc(n->items, n->capacity * sizeof *n->items);
     }
     n->items[n->count].name = name;
     n->items[n->count++].attr = d->attr;
@@ -145,8 +143,7 @@ static void print_entry(const struct listing *l, const char *folder, const char 
     char mode[11], when[32];
     if (l->is_json) {
         size_t size = strlen(folder) + strlen(name) + 2;
-        char *path = malloc(size);
-        CHECK(path != NULL);
+        char *path = xmalloc(size);
         bool slash = *folder && folder[strlen(folder) - 1] != '/';
         (void)snprintf(path, size, "%s%s%s", folder, slash ? "/" : "", name);
         json_print_line(attr_json(path, attr));
@@ -173,8 +170,7 @@ struct folder {
 static void add_folder(struct folder **first, const char *above, const char *name, uint64_t inode)
 {
     size_t size = strlen(above), more = strlen(name);
-    struct folder *f = malloc(sizeof *f + size + more + 2);
-    CHECK(f != NULL);
+    struct folder *f = xmalloc(sizeof *f + size + more + 2);
     bool slash = size > 0 && *name && above[size - 1] != '/';
     (void)snprintf(f->path, size + more + 2, "%s%s%s", above, slash ? "/" : "", name);
     f->inode = inode;
@@ -300,8 +296,7 @@ static int cat_one(struct blocking_client *b, const struct arguments *a, const c
                      : blocking_open(b, caller_self(), attr.inode, OPEN_READ, &opened);
     if (status != 0)
         return complain(status, "%s", path);
-    uint8_t *data = malloc(PIECE_SIZE);
-    CHECK(data != NULL);
+    uint8_t *data = xmalloc(PIECE_SIZE);
     size_t size = 1;
     for (uint64_t at = 0; status == 0 && size > 0; at += size) {
         status = blocking_read(b, opened.handle, at, data, PIECE_SIZE, &size);

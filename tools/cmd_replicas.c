@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/admin.h"
 #include "tools/commands.h"
 #include "tools/job_text.h"
@@ -196,8 +196,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     struct view *v = arg;
     struct wire_attr attr;
     char origin[PATH_MAX];
-    struct client_places *p = malloc(sizeof *p);
-    CHECK(p != NULL);
+    struct client_places *p = xmalloc(sizeof *p);
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status == 0)
         status = get_places(b, &attr, p);

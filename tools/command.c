@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/conf.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -222,8 +223,7 @@ static int run_one(const struct command *c, const char *prefix, int argc, char *
     struct arguments a;
     struct err_text why = {""};
     bool help = false;
-    const char **words = calloc((size_t)argc + 1, sizeof *words);
-    CHECK(words != NULL);
+    const char **words = xcalloc((size_t)argc + 1, sizeof *words);
     int code, status = arguments_parse(c, argc, argv, words, &a, &help, &why);
     if (status != 0)
         code = complain_text(EXIT_USAGE, "%s\n  try: %s %s --help", why.text, prefix, c->name);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -36,8 +36,7 @@ static void set(json_t *line, const char *key, uint64_t number)
 
 static json_t *hex_json(struct slice s)
 {
-    char *digits = malloc(2 * s.size + 1);
-    CHECK(digits != NULL);
+    char *digits = xmalloc(2 * s.size + 1);
     for (size_t i = 0; i < s.size; i++)
         snprintf(digits + 2 * i, 3, "%02x", s.data[i]);
     json_t *value = json_stringn(digits, 2 * s.size);

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 int place_join(const char *folder, const char *name, char ret_path[PATH_MAX])
 {
@@ -230,8 +230,7 @@ static int find_cluster(const struct arguments *a, unsigned first, const struct 
 int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
                  char ret_cluster[CLUSTER_TEXT_MAX])
 {
-    struct place *places = calloc(a->word_count, sizeof *places);
-    CHECK(places != NULL);
+    struct place *places = xcalloc(a->word_count, sizeof *places);
     int code = EXIT_GOOD;
     for (unsigned i = first; i < a->word_count && code == EXIT_GOOD; i++) {
         int status = place_parse(a->words[i], &places[i - first]);
@@ -281,8 +280,7 @@ const struct client_caller *caller_self(void)
     static struct client_caller caller;
     if (!caller.groups) {
         int count = getgroups(0, NULL);
-        gid_t *groups = calloc((size_t)(count > 0 ? count : 0) + 1, sizeof *groups);
-        CHECK(groups);
+        gid_t *groups = xcalloc((size_t)(count > 0 ? count : 0) + 1, sizeof *groups);
         count = getgroups(count, groups);
         caller.uid = geteuid();
         caller.gid = getegid();

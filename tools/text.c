@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -95,8 +96,7 @@ void text_table_row(struct text_table *t, const char *const *texts)
 {
     if (t->rows == t->capacity) {
         t->capacity = t->capacity ? 2 * t->capacity : 16;
-        t->cells = realloc(t->cells, (size_t)t->capacity * t->columns * sizeof *t->cells);
-        CHECK(t->cells != NULL);
+        t->cells = xrealloc(t->cells, (size_t)t->capacity * t->columns * sizeof *t->cells);
     }
     for (unsigned i = 0; i < t->columns; i++)
         snprintf(t->cells[(size_t)t->rows * t->columns + i], TABLE_CELL_MAX, "%s", texts[i]);

@@ -1,5 +1,6 @@
 /* The core's front: options, events to their duty, the work list, actions. */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
@@ -33,8 +34,7 @@ struct chain *chain_create(const struct chain_options *options)
 {
     CHECK(options->target != 0 && options->chunks_max > 0);
     CHECK(options->resync_chunks_max > 0 && options->resync_chunks_max <= RESYNC_CHUNKS_MAX);
-    struct chain *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct chain *c = xcalloc(1, sizeof *c);
     c->magic = CHAIN_MAGIC;
     c->options = *options;
     c->next_id = 1;
@@ -95,8 +95,7 @@ struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const st
     struct chain_work_list *list = c->work;
     if (list->count == list->capacity) {
         list->capacity = list->capacity ? 2 * list->capacity : WORK_CAPACITY_FIRST;
-        list->items = realloc(list->items, list->capacity * sizeof *list->items);
-        CHECK(list->items != NULL);
+        list->items = xrealloc(list->items, list->capacity * sizeof *list->items);
     }
     struct chain_work *w = &list->items[list->count++];
     *w = (struct chain_work){.kind = kind};
@@ -136,8 +135,7 @@ void work_refresh(struct chain *c)
 struct chain_action *action_create(struct chain *c, enum action_kind kind, struct shard *s,
                                    struct chunk_state *chunk)
 {
-    struct chain_action *a = calloc(1, sizeof *a);
-    CHECK(a != NULL);
+    struct chain_action *a = xcalloc(1, sizeof *a);
     a->id = chain_next_id(c);
     a->kind = kind;
     a->shard = s;

@@ -1,6 +1,7 @@
 /* Chunks with state in memory: a bounded table, idle ones dropped oldest first; the memory of
  * operation ids; tombstones of deleted chunks. */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
@@ -47,8 +48,7 @@ struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chu
             return NULL;
         chunk_free(c, CONTAINER_OF(c->idle.next, struct chunk_state, lru_node));
     }
-    k = calloc(1, sizeof *k);
-    CHECK(k != NULL);
+    k = xcalloc(1, sizeof *k);
     k->magic = CHUNK_MAGIC;
     k->id = *id;
     k->shard = s;
@@ -80,8 +80,7 @@ const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, u
 void memory_add(struct chunk_state *k, const struct op *op)
 {
     if (!k->memory) {
-        k->memory = calloc(CHAIN_OP_MEMORY, sizeof *k->memory);
-        CHECK(k->memory != NULL);
+        k->memory = xcalloc(CHAIN_OP_MEMORY, sizeof *k->memory);
     }
     k->memory[k->memory_next] = (struct op_id){op->session, op->op, op->version};
     k->memory_next = (k->memory_next + 1) % CHAIN_OP_MEMORY;
@@ -108,8 +107,7 @@ void tombstone_add(struct chain *c, const struct chunk_id *id)
         tombstone_drop(c, t);
     while (c->tombstones.count >= c->options.tombstones_max)
         tombstone_drop(c, CONTAINER_OF(c->dead.next, struct tombstone, node));
-    t = calloc(1, sizeof *t);
-    CHECK(t != NULL);
+    t = xcalloc(1, sizeof *t);
     t->id = *id;
     t->expires_ms = c->now_ms + c->options.tombstone_ms;
     list_append(&c->dead, &t->node);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -22,8 +22,7 @@ void guests_take(struct guests *g, const struct msg_heartbeat_r *m)
     if (m->guests_end == 0 || m->term < g->term || (m->term == g->term && m->index < g->index))
         return;
     guests_release(g);
-    g->rows = calloc((size_t)m->guests.count + 1, sizeof *g->rows);
-    CHECK(g->rows != NULL);
+    g->rows = xcalloc((size_t)m->guests.count + 1, sizeof *g->rows);
     map_init(&g->by_session, m->index);
     while (count < m->guests.count && rec_guest_next(&cursor, &g->rows[count])) {
         (void)map_put(&g->by_session, g->rows[count].session, &g->rows[count]);

@@ -1,5 +1,6 @@
 /* One request on its way: memory, answers, its form as a work item. */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,8 +9,7 @@
 
 struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event)
 {
-    struct op *op = calloc(1, sizeof *op);
-    CHECK(op != NULL);
+    struct op *op = xcalloc(1, sizeof *op);
     list_init(&op->node);
     op->serial = chain_next_id(c);
     op->kind = kind;
@@ -32,8 +32,7 @@ void op_set_crcs(struct op *op, struct slice crcs)
 {
     if (crcs.size == 0)
         return;
-    op->crcs = malloc(crcs.size);
-    CHECK(op->crcs != NULL);
+    op->crcs = xmalloc(crcs.size);
     memcpy(op->crcs, crcs.data, crcs.size);
     op->crcs_size = crcs.size;
 }

@@ -2,6 +2,7 @@
  * stored: a member behind us may have shown it to a reader already. Then its answer waits until
  * every in-sync member has what it shows, and the lease is looked at again (D13). */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
@@ -122,8 +123,7 @@ void read_done(struct chain *c, const struct chain_action *a, const struct chain
         reply(c, a->shard, a->request, a->id, status);
         return;
     }
-    struct read *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
+    struct read *r = xcalloc(1, sizeof *r);
     *r = (struct read){.request = a->request, .result = a->id, .version = done->version};
     list_append(&k->reads, &r->node);
     c->counters.reads_waited++;

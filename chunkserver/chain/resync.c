@@ -2,6 +2,7 @@
  * chunks that differ to resync_copy.c, then seal and report. The same walk compares a witness
  * (proof.c). */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -100,17 +101,15 @@ void resync_start_jobs(struct chain *c, struct shard *s)
     for (unsigned i = s->insync_count; i < s->member_count; i++) {
         if (proof_asks(s) && !s->members[i].is_witness)
             continue;
-        struct resync *job = calloc(1, sizeof *job);
-        CHECK(job != NULL);
+        struct resync *job = xcalloc(1, sizeof *job);
         job->shard = s;
         job->member = i;
         job->compares = proof_asks(s);
         job->retry_at_ms = c->now_ms;
         list_init(&job->redo);
         map_init(&job->redo_map, c->options.incarnation);
-        job->own = calloc(BATCH_MAX, sizeof *job->own);
-        job->peer = calloc(BATCH_MAX, sizeof *job->peer);
-        CHECK(job->own && job->peer);
+        job->own = xcalloc(BATCH_MAX, sizeof *job->own);
+        job->peer = xcalloc(BATCH_MAX, sizeof *job->peer);
         s->members[i].job = job;
         resync_run(c, job);
     }
@@ -133,8 +132,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
         resync_restart(c, job);
         return;
     }
-    struct redo *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
+    struct redo *r = xcalloc(1, sizeof *r);
     r->id = *id;
     r->not_before_ms = c->now_ms + delay_ms;
     list_append(&job->redo, &r->node);

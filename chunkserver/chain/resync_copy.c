@@ -1,6 +1,7 @@
 /* One chunk to one syncing member: compare block CRCs, copy what differs while writes go on, then
  * the rest under the chunk's order, for a bounded time. */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -119,8 +120,7 @@ bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, 
         return false; /* they would destroy what is sent now */
     if (!k)
         return false;
-    struct chunk_copy *copy = calloc(1, sizeof *copy);
-    CHECK(copy != NULL);
+    struct chunk_copy *copy = xcalloc(1, sizeof *copy);
     CHECK(job->copy_count < RESYNC_CHUNKS_MAX);
     copy->job = job;
     copy->chunk = k;

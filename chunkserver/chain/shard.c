@@ -1,5 +1,6 @@
 /* Views: what we are in a shard's chain, and what a new epoch does to work under way. */
 #include "chunkserver/chain/chain_internal.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
@@ -72,8 +73,7 @@ void shard_free(struct chain *c, struct shard *s)
 
 static struct shard *shard_create(struct chain *c, const struct chain_shard_view *view)
 {
-    struct shard *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct shard *s = xcalloc(1, sizeof *s);
     s->copies = view->copies;
     s->number = view->shard;
     s->self = -1;

@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 
 #include "chunkserver/store/store_blocks.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 static uint64_t data_at(uint32_t block)
@@ -115,8 +116,7 @@ int chunk_want_tail(struct store *s, struct chunk *c, struct block_range range)
     if (page < 0)
         return 0;
     if (!c->tail) {
-        c->tail = calloc(1, TAIL_SIZE);
-        CHECK(c->tail != NULL);
+        c->tail = xcalloc(1, TAIL_SIZE);
     }
     int first = header_tail_page(range.first);
     for (int i = first < 0 ? 0 : first; i <= page; i++)

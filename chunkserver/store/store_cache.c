@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 /* Past this multiple of the limit, when nothing can be let go, new chunks are refused. */
@@ -74,8 +75,7 @@ static void settle(struct store *s, struct chunk *c)
 
 static struct chunk *chunk_create(const struct chunk_id *id)
 {
-    struct chunk *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct chunk *c = xcalloc(1, sizeof *c);
     c->magic = CHUNK_MAGIC;
     CHECK(pthread_mutex_init(&c->flushing, NULL) == 0);
     c->id = *id;
@@ -350,8 +350,7 @@ bool cache_peek(struct store *s, const struct chunk_id *id, bool *ret_present,
 struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count)
 {
     lock_mutex(&s->cache.lock);
-    struct chunk **all = calloc(s->cache.chunks.count + 1, sizeof(struct chunk *));
-    CHECK(all != NULL);
+    struct chunk **all = xcalloc(s->cache.chunks.count + 1, sizeof(struct chunk *));
     uint32_t count = 0;
     size_t cursor = 0;
     for (struct map_entry *e; (e = map_next(&s->cache.chunks, &cursor));) {

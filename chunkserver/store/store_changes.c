@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -60,8 +61,7 @@ static void join_shard(struct changes *m, struct change *c)
     uint64_t key = shard_key(c->it.entry.copies, c->it.entry.shard);
     struct shard_changes *of = map_get(&m->by_shard, key);
     if (!of) {
-        of = calloc(1, sizeof *of);
-        CHECK(of != NULL);
+        of = xcalloc(1, sizeof *of);
         list_init(&of->all);
         (void)map_put(&m->by_shard, key, of);
     }
@@ -86,8 +86,7 @@ void changes_note(struct changes *m, const struct store_entry *e, bool present)
     if (c && !stays) {
         leave_shard(m, c);
     } else if (!c) {
-        c = calloc(1, sizeof *c);
-        CHECK(c != NULL);
+        c = xcalloc(1, sizeof *c);
         list_init(&c->of_shard);
         (void)map_put_bytes(&m->by_id, key_of(&e->id), c);
         (void)atomic_fetch_add(&m->count, 1);
@@ -116,8 +115,7 @@ static struct index_change *copy_all(struct store *s, uint32_t *ret_count)
     uint32_t count = 0;
     size_t cursor = 0;
     lock_mutex(&s->cache.lock);
-    struct index_change *all = calloc(s->cache.changes.by_id.count + 1, sizeof *all);
-    CHECK(all != NULL);
+    struct index_change *all = xcalloc(s->cache.changes.by_id.count + 1, sizeof *all);
     for (struct map_entry *e; (e = map_next(&s->cache.changes.by_id, &cursor));)
         all[count++] = ((const struct change *)e->value)->it;
     unlock_mutex(&s->cache.lock);
@@ -182,8 +180,7 @@ static struct index_change *copy_shard(struct store *s, uint8_t copies, uint32_t
     uint32_t count = 0;
     lock_mutex(&s->cache.lock);
     struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(copies, shard));
-    struct index_change *some = calloc((of ? of->count : 0) + 1, sizeof *some);
-    CHECK(some != NULL);
+    struct index_change *some = xcalloc((of ? of->count : 0) + 1, sizeof *some);
     if (of)
         LIST_EACH(node, &of->all)
         {
@@ -229,8 +226,7 @@ static uint32_t merge(struct store_entry *entries, uint32_t count, uint32_t capa
                       const struct index_change *changed, uint32_t changed_count)
 {
     uint32_t total = 0, from = 0, of_changed = 0;
-    struct store_entry *old = calloc(count + 1, sizeof *old);
-    CHECK(old != NULL);
+    struct store_entry *old = xcalloc(count + 1, sizeof *old);
     memcpy(old, entries, count * sizeof *old);
     while (total < capacity && (from < count || of_changed < changed_count)) {
         int order = from == count ? 1

@@ -10,6 +10,7 @@
 
 #include "chunkserver/store/store_blocks.h"
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 struct store_import {
@@ -84,8 +85,7 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
     if (copy->length > CHUNK_SIZE || copy->copies == 0 || copy->copies > STORE_COPIES_MAX ||
         copy->shard > STORE_SHARD_MAX)
         return -ERR_INVALID;
-    struct store_import *im = calloc(1, sizeof *im);
-    CHECK(im != NULL);
+    struct store_import *im = xcalloc(1, sizeof *im);
     struct chunk *c = &im->chunk;
     im->store = s;
     store_file_name(&e, im->name);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -55,8 +56,7 @@ int intent_create(int root)
     int fd = openat(root, "intents", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno;
-    uint8_t *zeros = calloc(1, AREA_SIZE);
-    CHECK(zeros != NULL);
+    uint8_t *zeros = xcalloc(1, AREA_SIZE);
     /* Written, not only allocated: a flush then needs no journal commit (84 against 134 us). */
     int error = io_write(fd, zeros, AREA_SIZE, 0);
     if (error == 0)
@@ -91,9 +91,8 @@ void intent_release(struct intent_log *log)
 int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent **ret_intents,
                 uint32_t *ret_count)
 {
-    uint8_t *raw = malloc(2 * (size_t)AREA_SIZE);
-    struct intent *found = calloc(2 * (size_t)INTENT_CAPACITY, sizeof *found);
-    CHECK(raw != NULL && found != NULL);
+    uint8_t *raw = xmalloc(2 * (size_t)AREA_SIZE);
+    struct intent *found = xcalloc(2 * (size_t)INTENT_CAPACITY, sizeof *found);
     size_t size;
     int error = io_read(log->fd, raw, 2 * (size_t)AREA_SIZE, 0, &size);
     if (error != 0) {

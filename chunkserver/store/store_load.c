@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 /* A short chunk that is not in memory comes with one request to the disk, not with one for its
@@ -18,8 +19,7 @@ static int load_tail(struct store *s, int fd, const struct chunk_header *h, uint
         *ret_tail = NULL;
         return 0;
     }
-    uint8_t *tail = calloc(1, TAIL_SIZE);
-    CHECK(tail != NULL);
+    uint8_t *tail = xcalloc(1, TAIL_SIZE);
     unsigned pages = 32 - (unsigned)__builtin_clz(h->tail_pages);
     size_t size;
     int status = store_read_place(s, fd, tail, (size_t)pages * HEADER_SIZE, TAIL_AT, &size);

@@ -7,6 +7,7 @@
 
 #include "chunkserver/store/store_blocks.h"
 #include "common/base/checksum.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { MARGIN = 4 /* times what is asked for */ };
@@ -31,8 +32,7 @@ void reserved_load(struct chunk *c)
         c->header.has_reserved = false;
         return;
     }
-    c->reserved = malloc(sizeof *c->reserved);
-    CHECK(c->reserved != NULL);
+    c->reserved = xmalloc(sizeof *c->reserved);
     *c->reserved = stored.map;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 static struct shard_size *size_of(const struct store *s, const struct store_entry *e)
@@ -16,8 +17,7 @@ static struct shard_size *size_of(const struct store *s, const struct store_entr
 void sizes_add(struct store *s, const struct store_entry *e)
 {
     if (e->copies <= STORE_COPIES_MAX && !atomic_load(&s->sizes.by_copies[e->copies])) {
-        struct shard_size *table = calloc(STORE_SHARD_MAX + 1, sizeof *table);
-        CHECK(table != NULL);
+        struct shard_size *table = xcalloc(STORE_SHARD_MAX + 1, sizeof *table);
         atomic_store(&s->sizes.by_copies[e->copies], table);
     }
     struct shard_size *size = size_of(s, e);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 /* What a flush that starts now will have made durable when it succeeds. */
@@ -154,8 +155,7 @@ static int flush_these(struct store *s, struct chunk **chunks, uint32_t count)
 {
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
-    struct flush_goal *goals = calloc(count + 1, sizeof *goals);
-    CHECK(goals != NULL);
+    struct flush_goal *goals = xcalloc(count + 1, sizeof *goals);
     int status = is_for_syncfs(s, chunks, count) ? flush_by_syncfs(s, chunks, goals, count)
                                                  : flush_each(s, chunks, goals, count);
     free(goals);

@@ -6,6 +6,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { PIECE_BLOCKS = 256 };
@@ -60,9 +61,8 @@ int adopt_export(struct store_action *a)
     const struct chain_work *w = &a->item;
     struct store_copy copy;
     a->data = buf_create(w->length);
-    a->read_crcs = malloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
-    a->states = malloc(w->length / BLOCK_SIZE + 1);
-    CHECK(a->read_crcs != NULL && a->states != NULL);
+    a->read_crcs = xmalloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
+    a->states = xmalloc(w->length / BLOCK_SIZE + 1);
     struct store_blocks blocks = {w->offset / BLOCK_SIZE, w->length / BLOCK_SIZE, a->data->data,
                                   a->read_crcs, a->states};
     int status = store_export(a->cs->store, &w->chunk, &blocks, &copy);
@@ -71,8 +71,7 @@ int adopt_export(struct store_action *a)
         a->read.size = blocks.count * BLOCK_SIZE;
     }
     if (status == 0 && store_reserved(a->cs->store, &w->chunk, NULL)) {
-        a->reserved = calloc(1, sizeof *a->reserved);
-        CHECK(a->reserved != NULL);
+        a->reserved = xcalloc(1, sizeof *a->reserved);
         (void)store_reserved(a->cs->store, &w->chunk, a->reserved);
     }
     return status == -ERR_LOST_CHUNK ? 0 : status;
@@ -352,8 +351,7 @@ static void look_done(struct work *work)
 
 void adopt_start(struct chunkserver *cs, const struct chain_work *item)
 {
-    struct adoption *a = calloc(1, sizeof *a);
-    CHECK(a != NULL);
+    struct adoption *a = xcalloc(1, sizeof *a);
     list_init(&a->action.node);
     a->action.done.id = item->id;
     a->action.release = adoption_free;

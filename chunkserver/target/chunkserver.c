@@ -11,6 +11,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -226,8 +227,7 @@ static void config_copy(struct chunkserver *cs, const struct chunkserver_config 
 
 static struct chunkserver *allocate(struct loop *loop, const struct chunkserver_config *config)
 {
-    struct chunkserver *cs = calloc(1, sizeof *cs);
-    CHECK(cs != NULL);
+    struct chunkserver *cs = xcalloc(1, sizeof *cs);
     cs->magic = CHUNKSERVER_MAGIC;
     cs->loop = loop;
     cs->data_fd = -1;

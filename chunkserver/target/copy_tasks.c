@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "chunkserver/target/private.h"
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -240,8 +240,7 @@ static void on_read(void *arg, int status, const struct store_action *result)
         c->is_last && c->size > 0 && result->read_crcs[(c->size - 1) / BLOCK_SIZE] == 0;
     c->hole_end = ends_in_hole ? length : 0;
     c->data = result->data ? buf_ref(result->data) : NULL;
-    c->crcs = malloc(got / BLOCK_SIZE * sizeof *c->crcs + 1);
-    CHECK(c->crcs != NULL);
+    c->crcs = xmalloc(got / BLOCK_SIZE * sizeof *c->crcs + 1);
     memcpy(c->crcs, result->read_crcs, got / BLOCK_SIZE * sizeof *c->crcs);
     c->work = (struct work){.run = check_run, .done = check_done};
     if (work_submit(c->cs->pool, &c->work) == 0) {
@@ -452,8 +451,7 @@ static struct taken_task *find(const struct copy_tasks *all, uint64_t task)
 static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
 {
     struct copy_tasks *all = &cs->copy_tasks;
-    struct taken_task *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct taken_task *c = xcalloc(1, sizeof *c);
     c->cs = cs;
     c->ask = *ask;
     c->step = COPY_WAITS;

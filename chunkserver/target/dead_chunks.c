@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -69,8 +69,7 @@ static bool doubt_again(struct chunkserver *cs, const struct rec_chunk_ref *row)
     if (!d && v->doubts.count >= DOUBTS_MAX)
         return false;
     if (!d) {
-        d = calloc(1, sizeof *d);
-        CHECK(d != NULL);
+        d = xcalloc(1, sizeof *d);
         d->id = row->id;
         d->since_ms = loop_now_ms();
         (void)map_put_bytes(&v->doubts, id_key(&row->id), d);
@@ -213,9 +212,8 @@ void dead_chunks_tick(struct chunkserver *cs)
 void dead_chunks_start(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;
-    v->rows = calloc(BATCH_MAX, sizeof *v->rows);
-    v->asked = calloc(BATCH_MAX, sizeof *v->asked);
-    CHECK(v->rows != NULL && v->asked != NULL);
+    v->rows = xcalloc(BATCH_MAX, sizeof *v->rows);
+    v->asked = xcalloc(BATCH_MAX, sizeof *v->asked);
     v->due_ms = loop_now_ms() + random_u64() % every_ms(cs);
 }
 

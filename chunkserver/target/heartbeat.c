@@ -5,6 +5,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/sock.h"
 #include "common/base/banned.h"
 
@@ -315,8 +316,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .carries = slice_str(carries),
                               .flushed_index = store_flushed_index(cs->store),
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
-    struct beat *b = malloc(sizeof *b);
-    CHECK(b != NULL);
+    struct beat *b = xmalloc(sizeof *b);
     bytes_clear(&cs->body);
     encode_heartbeat(&cs->body, &m);
     *b = (struct beat){.cs = cs,

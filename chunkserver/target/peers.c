@@ -5,6 +5,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { INVENTORY_MAX = 1024 };
@@ -106,8 +107,7 @@ static struct peer *peer_get(struct chunkserver *cs, uint32_t target)
     const struct target *t = shard_table_target(&cs->table, target);
     if (peer || !t || t->address[0] == '\0')
         return peer;
-    peer = calloc(1, sizeof *peer);
-    CHECK(peer != NULL);
+    peer = xcalloc(1, sizeof *peer);
     peer->cs = cs;
     peer->target = target;
     memcpy(peer->address, t->address, sizeof peer->address);
@@ -164,8 +164,7 @@ static int take_inventory(struct call *call, const struct rpc_reply *reply)
     int status = decode_resync_inventory_r(reply->body, reply->version, &m);
     if (status != 0 || m.chunks.count > INVENTORY_MAX)
         return -ERR_PROTOCOL;
-    call->entries = calloc(m.chunks.count + 1, sizeof *call->entries);
-    CHECK(call->entries != NULL);
+    call->entries = xcalloc(m.chunks.count + 1, sizeof *call->entries);
     struct slice at = m.chunks.raw;
     uint32_t count = 0;
     while (count < m.chunks.count && rec_chunk_inventory_next(&at, &row))
@@ -186,8 +185,7 @@ static int take_crcs(struct call *call, const struct rpc_reply *reply)
     if (status != 0 || m.crcs.size % sizeof(uint32_t) ||
         m.crcs.size > CHUNK_BLOCK_COUNT * sizeof(uint32_t))
         return -ERR_PROTOCOL;
-    call->crcs = malloc(m.crcs.size + 1);
-    CHECK(call->crcs != NULL);
+    call->crcs = xmalloc(m.crcs.size + 1);
     if (m.crcs.size)
         memcpy(call->crcs, m.crcs.data, m.crcs.size);
     call->action.done.version = (struct chunk_version){m.version_epoch, m.version_seq};
@@ -227,8 +225,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
 static void call_send(struct chunkserver *cs, const struct chain_work *w, uint16_t code,
                       struct buf *payload, uint32_t payload_size)
 {
-    struct call *call = calloc(1, sizeof *call);
-    CHECK(call != NULL);
+    struct call *call = xcalloc(1, sizeof *call);
     list_init(&call->action.node);
     call->action.done.id = w->id;
     call->action.release = call_free;
@@ -319,8 +316,7 @@ static void finish_done(struct work *work)
         finish_send(cs, &f->item, f->length,
                     slice_of(&f->reserved, f->has_reserved ? sizeof f->reserved : 0));
     else if (!cs->closing) {
-        struct call *call = calloc(1, sizeof *call);
-        CHECK(call != NULL);
+        struct call *call = xcalloc(1, sizeof *call);
         call->action.done = (struct chain_done){.id = f->item.id, .status = work->status};
         call->action.release = call_free;
         driver_done(cs, &call->action);
@@ -335,8 +331,7 @@ static void finish(struct chunkserver *cs, const struct chain_work *w)
         finish_send(cs, w, 0, slice_of(NULL, 0));
         return;
     }
-    struct finish_length *f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    struct finish_length *f = xcalloc(1, sizeof *f);
     f->cs = cs;
     f->item = *w;
     f->item.payload = NULL;

@@ -6,6 +6,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
@@ -191,8 +192,7 @@ struct own {
 
 static int own_state(struct repair *r, struct own *ret_own)
 {
-    uint32_t count, *crcs = malloc(CHUNK_BLOCK_COUNT * sizeof *crcs);
-    CHECK(crcs != NULL);
+    uint32_t count, *crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *crcs);
     int status = store_crcs(r->cs->store, &r->id, crcs, &count, &ret_own->version);
     if (status == 0)
         ret_own->crc = r->block < count ? crcs[r->block] : 0;
@@ -407,8 +407,7 @@ static void targets_add(struct repair *r, uint32_t target)
 static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kind,
                                     const struct chunk_id *id, const struct wire_shardref *shard)
 {
-    struct repair *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
+    struct repair *r = xcalloc(1, sizeof *r);
     list_init(&r->action.node);
     r->action.release = repair_free;
     r->cs = cs;

@@ -3,6 +3,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { PENDING_MAGIC = 0x70656e64, CRC_SIZE = 4 };
@@ -30,8 +31,7 @@ void server_event(void *arg, enum rpc_server_event event, const struct rpc_remot
 
 struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_request)
 {
-    struct pending *p = calloc(1, sizeof *p);
-    CHECK(p != NULL);
+    struct pending *p = xcalloc(1, sizeof *p);
     p->magic = PENDING_MAGIC;
     p->cs = cs;
     p->rpc = take_request;
@@ -105,8 +105,7 @@ static void reply_witness(struct pending *p, const struct store_action *a)
 static void reply_inventory(struct pending *p, const struct store_action *a)
 {
     uint32_t count = a->action.done.entry_count;
-    struct rec_chunk_inventory *rows = calloc(count + 1, sizeof *rows);
-    CHECK(rows != NULL);
+    struct rec_chunk_inventory *rows = xcalloc(count + 1, sizeof *rows);
     for (uint32_t i = 0; i < count; i++)
         rows[i] = (struct rec_chunk_inventory){.id = a->entries[i].id,
                                                .version_epoch = a->entries[i].version.epoch,
@@ -278,8 +277,7 @@ static int pending_check(struct pending *p)
     uint32_t count = (uint32_t)(m.crcs.size / CRC_SIZE);
     if (m.crcs.size % CRC_SIZE != 0 || m.length != p->payload_size)
         return -ERR_INVALID;
-    uint32_t *crcs = malloc(m.crcs.size + CRC_SIZE);
-    CHECK(crcs != NULL);
+    uint32_t *crcs = xmalloc(m.crcs.size + CRC_SIZE);
     if (m.crcs.size)
         memcpy(crcs, m.crcs.data, m.crcs.size);
     struct slice data = slice_of(p->payload ? p->payload->data : NULL, p->payload_size);

@@ -4,6 +4,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
@@ -80,8 +81,7 @@ static int run_read(struct store_action *a, unsigned flags)
     const struct chain_work *w = &a->item;
     if (!a->read_crcs) {
         a->data = w->crcs_only ? NULL : buf_create(w->length);
-        a->read_crcs = malloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
-        CHECK(a->read_crcs != NULL);
+        a->read_crcs = xmalloc((w->length / BLOCK_SIZE + 1) * sizeof *a->read_crcs);
     }
     int status = store_read(a->cs->store, &w->chunk, w->offset, w->length, flags,
                             a->data ? a->data->data : NULL, a->read_crcs, &a->read, &a->fault);
@@ -153,9 +153,8 @@ static int run_list(struct store_action *a)
         .last = w->after, .shard = w->shard, .copies = w->copies, .started = true};
     if (w->after.inode == 0 && w->after.index == 0 && w->after.generation == 0)
         cursor = (struct store_cursor){0};
-    struct store_entry *rows = calloc(max + 1, sizeof *rows);
-    a->entries = calloc(max + 1, sizeof *a->entries);
-    CHECK(rows && a->entries);
+    struct store_entry *rows = xcalloc(max + 1, sizeof *rows);
+    a->entries = xcalloc(max + 1, sizeof *a->entries);
     int status = 0;
     while (status == 0 && filled < max && count > 0) {
         status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
@@ -213,8 +212,7 @@ static int run_crcs(struct store_action *a)
     if (status != 0)
         return status;
     uint32_t count = 0;
-    a->read_crcs = malloc(CHUNK_BLOCK_COUNT * sizeof *a->read_crcs);
-    CHECK(a->read_crcs != NULL);
+    a->read_crcs = xmalloc(CHUNK_BLOCK_COUNT * sizeof *a->read_crcs);
     status = store_crcs(a->cs->store, &w->chunk, a->read_crcs, &count, &a->action.done.version);
     if ((status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT) && w->keep) {
         a->was_damaged = true;
@@ -517,8 +515,7 @@ static void on_loop(struct work *work)
 
 static struct store_action *action_create(struct chunkserver *cs, const struct chain_work *item)
 {
-    struct store_action *a = calloc(1, sizeof *a);
-    CHECK(a != NULL);
+    struct store_action *a = xcalloc(1, sizeof *a);
     list_init(&a->action.node);
     a->cs = cs;
     a->item = *item;
@@ -526,8 +523,7 @@ static struct store_action *action_create(struct chunkserver *cs, const struct c
     a->item.crcs = (struct slice){0};
     a->crc_count = (uint32_t)(item->crcs.size / sizeof *a->crcs);
     if (a->crc_count) {
-        a->crcs = malloc(a->crc_count * sizeof *a->crcs);
-        CHECK(a->crcs != NULL);
+        a->crcs = xmalloc(a->crc_count * sizeof *a->crcs);
         memcpy(a->crcs, item->crcs.data, a->crc_count * sizeof *a->crcs);
     }
     a->action.done.id = item->id;

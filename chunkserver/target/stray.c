@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -192,8 +192,7 @@ static void look(struct chunkserver *cs)
         uint64_t key = key_of(at.copies, at.shard);
         if (!is_stray(cs, at.copies, at.shard) || map_get(&l->shards, key))
             continue;
-        struct stray_shard *ls = calloc(1, sizeof *ls);
-        CHECK(ls != NULL);
+        struct stray_shard *ls = xcalloc(1, sizeof *ls);
         *ls = (struct stray_shard){
             .copies = at.copies, .shard = at.shard, .due_ms = now_ms + grace_ms(cs)};
         (void)map_put(&l->shards, key, ls);

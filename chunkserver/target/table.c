@@ -3,7 +3,7 @@
 
 #include "chunkserver/target/private.h"
 #include "chunkserver/chain/views.h"
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { FETCH_DEADLINE_MS = 2000, FETCH_GAP_MS = 20 };
@@ -83,8 +83,7 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m)
     if (m->version < cs->table.version || stray_holds_table(cs, m))
         return 0;
     uint32_t going = count_going(cs, m);
-    struct view_before *before = calloc((size_t)m->shards.count + going + 1, sizeof *before);
-    CHECK(before != NULL);
+    struct view_before *before = xcalloc((size_t)m->shards.count + going + 1, sizeof *before);
     while (count < m->shards.count && rec_shard_slots_next(&at, &row))
         view_remember(&cs->table, row.copies, row.shard, &before[count++]);
     remember_going(cs, m, &before[count]);

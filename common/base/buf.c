@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 enum {
     CLASS_SHIFT_MIN = 12, /* 4 KiB: smaller ones come straight from malloc */
@@ -65,8 +66,7 @@ struct buf *buf_create(size_t capacity)
     uint32_t class = class_of(capacity);
     struct buf *b = class == NOT_POOLED ? NULL : pool_take(class);
     if (!b) {
-        b = malloc(sizeof *b);
-        CHECK(b != NULL);
+        b = xmalloc(sizeof *b);
         b->size_class = class;
         b->capacity = class == NOT_POOLED ? capacity : (size_t)1 << (CLASS_SHIFT_MIN + class);
         size_t rounded = (b->capacity + PAGE - 1) / PAGE * PAGE;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 void bytes_release(struct bytes *b)
 {
@@ -20,8 +21,7 @@ void bytes_reserve(struct bytes *b, size_t more)
     size_t capacity = b->capacity ? b->capacity * 2 : 256;
     while (capacity < b->size + more)
         capacity *= 2;
-    b->data = realloc(b->data, capacity);
-    CHECK(b->data != NULL);
+    b->data = xrealloc(b->data, capacity);
     b->capacity = capacity;
 }
 

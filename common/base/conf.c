@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 enum { KEY_LENGTH_MAX = 64, OPTION_COUNT_MAX = 96, LIST_VALUE_MAX = 4096 };
 
@@ -117,8 +118,7 @@ static int list_add(const struct conf_option *option, char **list, const char *l
         if (list_has(*list, line, name_length))
             return err_set(ERR_CONFIG, why, "%s: %s %.*s is given twice", place, option->key,
                            (int)name_length, line);
-        *list = realloc(*list, before + size + 2);
-        CHECK(*list != NULL);
+        *list = xrealloc(*list, before + size + 2);
         memcpy(*list + before, line, size);
         memcpy(*list + before + size, "\n", 2);
         line += size + (line[size] == '\n');
@@ -135,8 +135,7 @@ static int set_value(const struct conf_option *option, void *values, const char 
     if (option->kind == CONF_LIST && *(char **)field)
         return list_add(option, field, text, place, why);
     if (option->kind == CONF_TEXT || option->kind == CONF_LIST) {
-        char *copy = strdup(text);
-        CHECK(copy != NULL);
+        char *copy = xstrdup(text);
         free(*(char **)field);
         *(char **)field = copy;
         return 0;

@@ -19,4 +19,5 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/metrics.h \
     %D%/prng.c %D%/prng.h \
     %D%/slice.h \
-    %D%/write_out.c %D%/write_out.h
+    %D%/write_out.c %D%/write_out.h \
+    %D%/xalloc.h

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 enum { NEVER_USED = 0, DELETED = 1, CAPACITY_MIN = 16 };
 
@@ -59,8 +60,7 @@ static void rebuild(struct map *m, size_t capacity)
 {
     struct map_entry *old = m->entries;
     size_t old_capacity = m->capacity;
-    m->entries = calloc(capacity, sizeof *m->entries);
-    CHECK(m->entries != NULL);
+    m->entries = xcalloc(capacity, sizeof *m->entries);
     m->capacity = capacity;
     m->used = m->count;
     for (size_t i = 0; i < old_capacity; i++) {
@@ -117,8 +117,7 @@ static void *put(struct map *m, uint64_t hash, uint64_t key, const uint8_t *byte
     m->count++;
     *e = (struct map_entry){.hash = hash, .key = key, .value = value};
     if (bytes) {
-        e->bytes = malloc(key ? key : 1);
-        CHECK(e->bytes != NULL);
+        e->bytes = xmalloc(key ? key : 1);
         memcpy(e->bytes, bytes, key);
     }
     return NULL;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -94,8 +95,7 @@ static struct attr_entry *attr_get(struct attr_cache *cache, uint64_t inode)
         return e;
     if (cache->attrs.count >= cache->entries_max)
         attr_remove(cache, CONTAINER_OF(cache->attrs_used.previous, struct attr_entry, node));
-    e = calloc(1, sizeof *e);
-    CHECK(e);
+    e = xcalloc(1, sizeof *e);
     e->attr.inode = inode;
     list_prepend(&cache->attrs_used, &e->node);
     CHECK(map_put(&cache->attrs, inode, e) == NULL);
@@ -299,8 +299,7 @@ static void name_set(struct attr_cache *cache, struct attr_entry *folder, struct
     if (!e) {
         if (cache->names.count >= cache->entries_max)
             name_evict(cache);
-        e = calloc(1, sizeof *e + key.size);
-        CHECK(e);
+        e = xcalloc(1, sizeof *e + key.size);
         e->key_size = key.size;
         memcpy(e->key, key.data, key.size);
         list_prepend(&cache->names_used, &e->node);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/client/blocking_private.h"
 
 #include "common/base/banned.h"
@@ -96,8 +97,7 @@ static void end_thread(struct blocking_client *b)
 int blocking_start(const struct client_options *options, struct blocking_client **ret_client,
                    char why[BLOCKING_WHY_SIZE])
 {
-    struct blocking_client *b = calloc(1, sizeof *b);
-    CHECK(b);
+    struct blocking_client *b = xcalloc(1, sizeof *b);
     b->loop = loop_create();
     CHECK(pthread_create(&b->thread, NULL, run_thread, b) == 0);
     struct start_args args = {.b = b, .options = options, .why = why};

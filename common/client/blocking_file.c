@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/client/blocking_private.h"
 
 #include "common/base/banned.h"
@@ -65,8 +66,7 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
 {
     struct file_args *a = arg;
     if (status == 0 && count != 0) {
-        a->entries = calloc(count, sizeof *a->entries);
-        CHECK(a->entries);
+        a->entries = xcalloc(count, sizeof *a->entries);
         for (unsigned i = 0; i < count; i++)
             bytes_append(&a->names, entries[i].name.data, entries[i].name.size);
         size_t at = 0;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 #include "common/client/queue.h"
 
@@ -181,8 +182,7 @@ struct kept_chunks *chunk_map_keep(const struct client_file *f)
     if (!f->chunks_loaded || f->chunks_doubtful || count > KEPT_MAX ||
         f->chunks_copies != f->attr.copies)
         return NULL;
-    struct kept_chunks *k = malloc(sizeof *k + count * sizeof k->slots[0]);
-    CHECK(k);
+    struct kept_chunks *k = xmalloc(sizeof *k + count * sizeof k->slots[0]);
     *k = (struct kept_chunks){.data_version = f->attr.data_version,
                               .chunk_generation = f->attr.chunk_generation,
                               .copies = f->chunks_copies,
@@ -293,8 +293,7 @@ static void load_piece(struct map_load *load)
 
 void chunk_map_load(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg)
 {
-    struct map_load *load = calloc(1, sizeof *load);
-    CHECK(load);
+    struct map_load *load = xcalloc(1, sizeof *load);
     load->file = file_hold(f);
     map_init(&load->map, prng_next(&f->c->prng));
     load->as_of.data_version = f->attr.data_version;
@@ -330,8 +329,7 @@ static void finish_refresh(struct meta_op *op, int status, struct rpc_reply *rep
 
 void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg)
 {
-    struct refresh *refresh = calloc(1, sizeof *refresh);
-    CHECK(refresh);
+    struct refresh *refresh = xcalloc(1, sizeof *refresh);
     *refresh = (struct refresh){
         .file = file_hold(f), .deadline_ms = deadline_ms, .done = done, .arg = arg};
     struct meta_op *op =

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/chunk_io.h"
 #include "common/client/file_data.h"
 #include "common/ring/shard_table.h"
@@ -50,8 +51,7 @@ static uint64_t table_version(void *arg)
 
 static void connect_peer(struct chunk_peer *peer, const char *address)
 {
-    peer->address = strdup(address);
-    CHECK(peer->address);
+    peer->address = xstrdup(address);
     peer->rpc = rpc_peer_create(peer->c->loop, &(struct rpc_peer_options){
                                                    .address = peer->address,
                                                    .identity = &peer->c->identity,
@@ -99,8 +99,7 @@ struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
     if (peer && strcmp(peer->address, row->address) == 0)
         return peer;
     if (!peer) {
-        peer = calloc(1, sizeof *peer);
-        CHECK(peer);
+        peer = xcalloc(1, sizeof *peer);
         peer->c = c;
         peer->target = target;
         map_put(&c->data->peers.map, target, peer);

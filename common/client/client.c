@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_turn.h"
 #include "common/client/meta_op.h"
 #include "common/client/open_ahead.h"
@@ -65,19 +66,12 @@ static bool keeps_list(const struct client *c)
            S_ISREG(st.st_mode);
 }
 
-static char *copy_text(const char *text)
-{
-    char *copy = strdup(text);
-    CHECK(copy);
-    return copy;
-}
-
 static char *default_name(void)
 {
     char host[64] = "", name[96];
     (void)gethostname(host, sizeof host - 1);
     snprintf(name, sizeof name, "%s.%ld", host, (long)getpid());
-    return copy_text(name);
+    return xstrdup(name);
 }
 
 static void make_leader(struct client *c)
@@ -114,15 +108,14 @@ static void make_leader(struct client *c)
 static struct client *make(struct loop *loop, const struct client_options *options,
                            const struct client_cluster *cluster)
 {
-    struct client *c = calloc(1, sizeof *c);
-    CHECK(c);
+    struct client *c = xcalloc(1, sizeof *c);
     c->magic = CLIENT_MAGIC;
     c->loop = loop;
     c->cluster = *cluster;
-    c->cluster_text = copy_text(options->cluster);
-    c->name = options->name ? copy_text(options->name) : default_name();
-    c->source = options->source ? copy_text(options->source) : NULL;
-    c->mount = copy_text(options->mount ? options->mount : "");
+    c->cluster_text = xstrdup(options->cluster);
+    c->name = options->name ? xstrdup(options->name) : default_name();
+    c->source = options->source ? xstrdup(options->source) : NULL;
+    c->mount = xstrdup(options->mount ? options->mount : "");
     c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
     c->no_cache = options->no_cache;
     c->waits = options->waits;
@@ -204,8 +197,7 @@ void client_create(struct loop *loop, const struct client_options *options, clie
         return;
     }
     struct client *c = make(loop, options, &cluster);
-    struct client_start *start = calloc(1, sizeof *start);
-    CHECK(start);
+    struct client_start *start = xcalloc(1, sizeof *start);
     *start = (struct client_start){.c = c, .done = done, .arg = arg};
     c->start = start;
     loop_timer_init(&start->timer, loop, on_start_timeout, start);
@@ -231,8 +223,7 @@ struct client_end {
 static void free_files(struct client *c)
 {
     size_t count = 0, cursor = 0;
-    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
-    CHECK(files);
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
         files[count++] = file_hold(e->value);
     for (size_t i = 0; i < count; i++) {
@@ -336,15 +327,13 @@ static void on_last_flush(void *arg, int status)
 void client_close(struct client *c, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(c, CLIENT_MAGIC);
-    struct client_end *closing = calloc(1, sizeof *closing);
-    CHECK(closing);
+    struct client_end *closing = xcalloc(1, sizeof *closing);
     *closing = (struct client_end){.c = c, .waiting = 1, .done = done, .arg = arg};
     loop_timer_init(&closing->timer, c->loop, on_end_timer, closing);
     loop_timer_start_ms(&closing->timer, c->deadline_ms);
     read_times_tell(c);
     size_t count = 0, cursor = 0;
-    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
-    CHECK(files);
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
         files[count++] = file_hold(e->value);
     for (size_t i = 0; i < count; i++) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include "common/base/banned.h"
@@ -179,8 +180,7 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
 static void set(struct client *c, const struct client_caller *who, uint64_t inode, uint8_t copies,
                 bool may_copy, client_copies_fn *done, void *arg)
 {
-    struct client_change *ch = calloc(1, sizeof *ch);
-    CHECK(ch);
+    struct client_change *ch = xcalloc(1, sizeof *ch);
     *ch = (struct client_change){.c = c,
                                  .who = {.uid = who->uid, .gid = who->gid},
                                  .inode = inode,

@@ -1,6 +1,7 @@
 /* The table of files in use and their handles. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/queue.h"
 
 #include "common/base/banned.h"
@@ -24,8 +25,7 @@ struct client_file *file_get(struct client *c, uint64_t inode)
     struct client_file *f = file_find(c, inode);
     if (f)
         return file_hold(f);
-    f = calloc(1, sizeof *f);
-    CHECK(f);
+    f = xcalloc(1, sizeof *f);
     f->magic = CLIENT_FILE_MAGIC;
     f->c = c;
     f->inode = inode;
@@ -188,9 +188,8 @@ static void on_written_out(void *arg, int status)
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
 {
     size_t count = 0, cursor = 0;
-    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
-    struct write_out *w = malloc(sizeof *w);
-    CHECK(files && w);
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
+    struct write_out *w = xmalloc(sizeof *w);
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
         struct client_file *f = e->value;
         if (f->dirty && (with_open || f->is_promised || !file_has_writer(f)))
@@ -210,8 +209,7 @@ void client_write_out(struct client *c, bool with_open, client_done_fn *done, vo
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
                                          uint32_t flags)
 {
-    struct client_handle *h = calloc(1, sizeof *h);
-    CHECK(h);
+    struct client_handle *h = xcalloc(1, sizeof *h);
     h->magic = CLIENT_HANDLE_MAGIC;
     h->file = file_hold(f);
     h->flags = flags;

@@ -1,5 +1,6 @@
 /* The data of one file: its life, the order of its operations. */
 #include "common/client/file_data.h"
+#include "common/base/xalloc.h"
 #include "common/client/file_turn.h"
 #include "common/client/own.h"
 #include "common/client/queue.h"
@@ -15,8 +16,7 @@ enum { OVER_MS = 500 }; /* a claim may end so long before its deadline (op.c) */
 
 void client_data_create(struct client *c)
 {
-    struct client_data *data = calloc(1, sizeof *data);
-    CHECK(data);
+    struct client_data *data = xcalloc(1, sizeof *data);
     data->c = c;
     data->next_op = prng_next(&c->prng) >> 16; /* a session that is taken over starts elsewhere */
     list_init(&data->senders);
@@ -35,8 +35,7 @@ void client_data_destroy(struct client *c)
 {
     struct client_data *data = c->data;
     size_t count = 0, cursor = 0;
-    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
-    CHECK(files);
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
     /* Reads that are still under way hold their files. */
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
         files[count++] = file_hold(e->value);
@@ -93,8 +92,7 @@ struct file_data *file_data_get(struct client_file *f)
 {
     if (f->data)
         return f->data;
-    struct file_data *fd = calloc(1, sizeof *fd);
-    CHECK(fd);
+    struct file_data *fd = xcalloc(1, sizeof *fd);
     fd->f = f;
     fd->fail_floor = UINT64_MAX;
     map_init(&fd->windows, prng_next(&f->c->prng));
@@ -253,8 +251,7 @@ void gate_submit(struct data_call *call)
         file_drop(call->f);
         return;
     }
-    struct data_call *copy = malloc(sizeof *copy);
-    CHECK(copy);
+    struct data_call *copy = xmalloc(sizeof *copy);
     *copy = *call;
     copy->has_waited = !turns_may_run(call);
     file_hold(copy->f);
@@ -469,8 +466,7 @@ static void flush_handle(struct client_handle *h, enum flush_kind kind, client_d
                          void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct handle_flush *hf = malloc(sizeof *hf);
-    CHECK(hf);
+    struct handle_flush *hf = xmalloc(sizeof *hf);
     *hf = (struct handle_flush){.h = h, .sync = kind != FLUSH_CLOSE, .done = done, .arg = arg};
     file_handle_hold(h);
     file_data_flush(h->file, kind, client_deadline(h->file->c), on_handle_flushed, hf);

@@ -5,6 +5,7 @@
  * in DATA wait, so that it ends and knows which size it commits. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 #include "common/client/queue.h"
 
@@ -75,8 +76,7 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
 {
     size_t cursor = 0;
     unsigned count = 0;
-    struct client_slot *slots = calloc(fd->chunks.count + 1, sizeof *slots);
-    CHECK(slots);
+    struct client_slot *slots = xcalloc(fd->chunks.count + 1, sizeof *slots);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
         struct chunk_state *state = e->value;
         bool is_named = state->made && (wanted & SLOTS_MADE);
@@ -220,8 +220,7 @@ static void sync_chunk(struct flush *flush, uint32_t index)
     state->unsynced = false;
     if (!file_chunk(f, index, &generation))
         return;
-    struct chunk_sync *sync = calloc(1, sizeof *sync);
-    CHECK(sync);
+    struct chunk_sync *sync = xcalloc(1, sizeof *sync);
     sync->flush = flush;
     sync->io = (struct chunk_io){
         .c = f->c,
@@ -253,8 +252,7 @@ static void sync_all(struct flush *flush)
     size_t cursor = 0;
     flush->stage = FLUSH_SYNC;
     unsynced_of_others(fd);
-    flush->todo = calloc(fd->chunks.count + 1, sizeof *flush->todo);
-    CHECK(flush->todo);
+    flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
         const struct chunk_state *state = e->value;
         if (state->unsynced)
@@ -340,8 +338,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
                  client_done_fn *done, void *arg)
 {
     struct client_file *f = fd->f;
-    struct flush *flush = calloc(1, sizeof *flush);
-    CHECK(flush);
+    struct flush *flush = xcalloc(1, sizeof *flush);
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),

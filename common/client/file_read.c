@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 #include "common/client/file_turn.h"
 
@@ -83,8 +84,7 @@ static void add_slice(struct pieces *p, const uint8_t *data, size_t size)
     }
     if (p->count == p->capacity) {
         p->capacity = p->capacity ? p->capacity * 2 : 16;
-        struct slice *more = realloc(p->slices, p->capacity * sizeof *more);
-        CHECK(more);
+        struct slice *more = xrealloc(p->slices, p->capacity * sizeof *more);
         p->slices = more;
     }
     p->slices[p->count++] = slice_of(data, size);
@@ -233,8 +233,7 @@ void read_segment_ready(struct segment *s, int status)
 
 static struct segment *segment_new(struct read *r, uint64_t offset, uint64_t size)
 {
-    struct segment *s = calloc(1, sizeof *s);
-    CHECK(s);
+    struct segment *s = xcalloc(1, sizeof *s);
     s->read = r;
     s->offset = offset;
     s->size = (uint32_t)size;
@@ -303,8 +302,7 @@ static void begin(struct read *r)
 
 void read_start(const struct data_call *call)
 {
-    struct read *r = calloc(1, sizeof *r);
-    CHECK(r);
+    struct read *r = xcalloc(1, sizeof *r);
     *r = (struct read){.f = file_hold(call->f),
                        .offset = call->offset,
                        .end = call->offset + call->size,

@@ -2,6 +2,7 @@
  * get their place there, then the leader is told. The gate is closed meanwhile (D9). */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 #include "common/client/file_turn.h"
 
@@ -22,8 +23,7 @@ struct chunk_change {
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
                           const struct client_caller *who)
 {
-    struct resize *r = calloc(1, sizeof *r);
-    CHECK(r);
+    struct resize *r = xcalloc(1, sizeof *r);
     r->fd = fd;
     r->kind = kind;
     r->who = caller_keep(who);
@@ -157,8 +157,7 @@ static void tell_leader(struct resize *r)
 static struct chunk_change *change_new(struct resize *r, uint32_t index, uint32_t generation,
                                        chunk_io_fn *done)
 {
-    struct chunk_change *change = calloc(1, sizeof *change);
-    CHECK(change);
+    struct chunk_change *change = xcalloc(1, sizeof *change);
     change->resize = r;
     change->io = (struct chunk_io){
         .c = r->f->c,
@@ -539,8 +538,7 @@ static void on_inserted(void *arg, int status)
 void resize_insert(const struct data_call *call, struct resize *take_resize)
 {
     struct file_data *fd = take_resize->fd;
-    struct data_call *again = malloc(sizeof *again);
-    CHECK(again);
+    struct data_call *again = xmalloc(sizeof *again);
     *again = *call;
     file_hold(again->f);
     list_prepend(&fd->waiting, &again->node);

@@ -2,6 +2,7 @@
  * a block has a CRC when it was ever written. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 
 #include "common/base/banned.h"
@@ -168,8 +169,7 @@ void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what
                  client_seek_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct seek *seek = calloc(1, sizeof *seek);
-    CHECK(seek);
+    struct seek *seek = xcalloc(1, sizeof *seek);
     *seek = (struct seek){.f = file_hold(h->file),
                           .what = what,
                           .offset = offset,

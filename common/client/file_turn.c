@@ -1,4 +1,5 @@
 /* Turns with files: claims, sweeps, and writing out. */
+#include "common/base/xalloc.h"
 #include "common/client/file_turn_private.h"
 
 #include <stdlib.h>
@@ -33,8 +34,7 @@ struct file_turn *turn_get(struct client *c, uint64_t inode)
         list_prepend(&c->turns.used, &t->node);
         return t;
     }
-    t = calloc(1, sizeof *t);
-    CHECK(t);
+    t = xcalloc(1, sizeof *t);
     t->c = c;
     t->inode = inode;
     list_init(&t->queued);

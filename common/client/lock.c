@@ -3,6 +3,7 @@
  * again. So who waits can always be interrupted, and holds nothing that he does not know of. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include "common/base/banned.h"
@@ -94,8 +95,7 @@ static void note(const struct lock_call *call, uint64_t index)
         return;
     }
     if (!l) {
-        l = calloc(1, sizeof *l);
-        CHECK(l);
+        l = xcalloc(1, sizeof *l);
         l->kind = call->lock.kind;
         l->owner = call->lock.owner;
         list_append(&f->lockers, &l->node);
@@ -173,8 +173,7 @@ static void send_unlock(struct unlocking *u)
 static void unlock(struct client_file *f, const struct client_lock *lock, struct client_handle *h,
                    client_done_fn *done, void *arg)
 {
-    struct unlocking *u = malloc(sizeof *u);
-    CHECK(u);
+    struct unlocking *u = xmalloc(sizeof *u);
     *u = (struct unlocking){.f = file_hold(f), .h = h, .lock = *lock, .done = done, .arg = arg};
     u->lock.type = LOCK_NONE;
     f->unlocks++;
@@ -349,8 +348,7 @@ static void begin(struct lock_call as)
 {
     CHECK_OBJ(as.h, CLIENT_HANDLE_MAGIC);
     struct client *c = as.h->file->c;
-    struct lock_call *call = malloc(sizeof *call);
-    CHECK(call);
+    struct lock_call *call = xmalloc(sizeof *call);
     *call = as;
     loop_timer_init(&call->pause, c->loop, on_pause, call);
     list_append(&c->lock_calls, &call->node);

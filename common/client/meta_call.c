@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/own.h"
 #include "common/client/queue.h"
 #include "common/wire/codec.h"
@@ -312,8 +313,7 @@ struct client_caller caller_keep(const struct client_caller *who)
     size_t size = who->group_count * sizeof *who->groups;
     kept.groups = NULL;
     if (size != 0) {
-        uint32_t *groups = malloc(size);
-        CHECK(groups);
+        uint32_t *groups = xmalloc(size);
         memcpy(groups, who->groups, size);
         kept.groups = groups;
     }

@@ -1,4 +1,5 @@
 /* Files are opened: from memory, or by the leader. */
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include <stdlib.h>
@@ -33,8 +34,7 @@ struct opening {
 static struct opening *opening_new(struct client *c, const struct client_caller *who,
                                    uint32_t flags, client_open_fn *done, void *arg)
 {
-    struct opening *o = calloc(1, sizeof *o);
-    CHECK(o);
+    struct opening *o = xcalloc(1, sizeof *o);
     o->c = c;
     o->who = caller_keep(who);
     o->flags = flags;

@@ -1,4 +1,5 @@
 /* Names and attributes: each operation's request, its answer, what the caches learn from it. */
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include <stdlib.h>
@@ -14,8 +15,7 @@ struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg,
                             struct slice new_name)
 {
     CHECK_OBJ(c, CLIENT_MAGIC);
-    struct meta_op *op = calloc(1, sizeof *op + name.size + new_name.size);
-    CHECK(op);
+    struct meta_op *op = xcalloc(1, sizeof *op + name.size + new_name.size);
     op->c = c;
     op->finish = finish;
     op->arg = arg;

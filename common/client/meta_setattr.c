@@ -1,4 +1,5 @@
 /* Changing attributes: what must be flushed first, and sizes through the data path. */
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include <stdlib.h>
@@ -76,8 +77,7 @@ static struct setattr_steps *steps_new(struct client *c, const struct client_cal
                                        const struct client_setattr *set, client_attr_fn *done,
                                        void *arg)
 {
-    struct setattr_steps *s = calloc(1, sizeof *s);
-    CHECK(s);
+    struct setattr_steps *s = xcalloc(1, sizeof *s);
     s->c = c;
     s->who = caller_keep(who);
     s->file = take_file;

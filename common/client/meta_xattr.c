@@ -1,4 +1,5 @@
 /* Extended attributes. What a file has stands in its attributes, so most questions end here. */
+#include "common/base/xalloc.h"
 #include "common/client/meta_op.h"
 
 #include <stdlib.h>
@@ -20,8 +21,7 @@ static void finish_xattrs(struct meta_op *op, int status, struct rpc_reply *repl
     if (status == 0)
         status = decode_meta_xattrs_r(reply->body, reply->version, &r);
     if (status == 0 && r.xattrs.count != 0) {
-        list = calloc(r.xattrs.count, sizeof *list);
-        CHECK(list);
+        list = xcalloc(r.xattrs.count, sizeof *list);
         while (rec_xattr_next(&r.xattrs.raw, &x))
             list[count++] = (struct client_xattr){.name = x.name, .value = x.value};
     }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 #include "common/client/file_turn.h"
 
@@ -81,8 +82,7 @@ static void hold(struct client *c, struct note *n)
     if (n->tries == TRIES_MAX || c->ahead.held.count == HELD_MAX || file_find(c, n->inode) ||
         map_get(&c->ahead.held, n->inode) || (n->tries == 0 && turns_has(c, n->inode)))
         return;
-    struct held *h = malloc(sizeof *h);
-    CHECK(h);
+    struct held *h = xmalloc(sizeof *h);
     *h = (struct held){.c = c, .inode = n->inode, .is_busy = true};
     loop_timer_init(&h->timer, c->loop, let_go, h);
     (void)map_put(&c->ahead.held, h->inode, h);
@@ -144,8 +144,7 @@ void open_ahead_listed(struct client *c, uint64_t directory, const struct client
             continue; /* a second link */
         if (n || a->notes.count == NOTES_MAX)
             note_drop(c, n ? n : CONTAINER_OF(a->order.next, struct note, node));
-        n = malloc(sizeof *n);
-        CHECK(n);
+        n = xmalloc(sizeof *n);
         *n = (struct note){.inode = attr->inode, .directory = directory};
         list_append(&a->order, &n->node);
         (void)map_put(&a->notes, n->inode, n);

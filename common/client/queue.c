@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_turn.h"
 #include "common/client/meta_op.h"
 
@@ -253,8 +254,7 @@ uint64_t queue_deadline(void)
 
 static struct queued *append(struct client *c)
 {
-    struct queued *item = calloc(1, sizeof *item);
-    CHECK(item);
+    struct queued *item = xcalloc(1, sizeof *item);
     item->moment = c->cache.moment;
     list_append(&c->queue.items, &item->node);
     c->queue.added++;
@@ -310,8 +310,7 @@ void queue_wait(struct client *c, uint64_t deadline_ms, client_done_fn *done, vo
         done(arg, 0);
         return;
     }
-    struct queue_waiter *w = calloc(1, sizeof *w);
-    CHECK(w);
+    struct queue_waiter *w = xcalloc(1, sizeof *w);
     *w = (struct queue_waiter){.after = q->added, .done = done, .arg = arg};
     loop_timer_init(&w->timer, c->loop, on_late, w);
     if (deadline_ms != 0)

@@ -1,6 +1,7 @@
 /* Fetches from chunkservers: what reads need now, and what a sequential reader will need. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 
 #include "common/base/banned.h"
@@ -120,8 +121,7 @@ static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, 
 {
     struct client_file *f = fd->f;
     uint64_t stop = block_up(end);
-    struct fetch *fetch = calloc(1, sizeof *fetch);
-    CHECK(fetch);
+    struct fetch *fetch = xcalloc(1, sizeof *fetch);
     fetch->fd = fd;
     fetch->offset = offset;
     fetch->size = (uint32_t)(stop - offset);

@@ -1,6 +1,7 @@
 /* The session with the metaservers: open, keep alive, reclaim, replace when it is lost. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_turn.h"
 #include "common/client/meta_op.h"
 #include "common/client/own.h"
@@ -138,8 +139,7 @@ bool session_may_open(const struct client *c, uint64_t inode)
  * it drop an orphan that is in use. */
 static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
 {
-    struct rec_inode_ref *set = calloc(c->files.count + 1, sizeof *set);
-    CHECK(set);
+    struct rec_inode_ref *set = xcalloc(c->files.count + 1, sizeof *set);
     uint32_t count = 0;
     size_t cursor = 0;
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
@@ -328,8 +328,7 @@ void session_lost(struct client *c, uint64_t session)
     own_lost(c);
     /* Callbacks close files: hold all of them first. */
     size_t count = 0, cursor = 0;
-    struct client_file **files = calloc(c->files.count + 1, sizeof(struct client_file *));
-    CHECK(files);
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
     for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
         files[count++] = file_hold(e->value);
     for (size_t i = 0; i < count; i++) {

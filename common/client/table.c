@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/chunk_io.h"
 #include "common/client/meta_op.h"
 #include "common/ring/shard_table.h"
@@ -169,8 +170,7 @@ void client_newer_table(struct client *c, uint64_t than_version, uint64_t deadli
         done(arg, 0);
         return;
     }
-    struct table_waiter *w = calloc(1, sizeof *w);
-    CHECK(w);
+    struct table_waiter *w = xcalloc(1, sizeof *w);
     *w = (struct table_waiter){.c = c, .than_version = than_version, .done = done, .arg = arg};
     list_append(&c->table.waiters, &w->node);
     loop_timer_init(&w->timer, c->loop, on_waiter_timeout, w);
@@ -180,8 +180,7 @@ void client_newer_table(struct client *c, uint64_t than_version, uint64_t deadli
 
 void table_init(struct client *c)
 {
-    c->table.table = calloc(1, sizeof *c->table.table);
-    CHECK(c->table.table);
+    c->table.table = xcalloc(1, sizeof *c->table.table);
     shard_table_init(c->table.table, 1); /* the first answer replaces it */
     list_init(&c->table.waiters);
     loop_timer_init(&c->table.timer, c->loop, on_retry, c);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 
 #include "common/base/banned.h"
@@ -15,8 +16,7 @@ static void count_bytes(struct file_data *fd, int64_t more)
 static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t size,
                                struct buf *take_buf, size_t at)
 {
-    struct piece *piece = calloc(1, sizeof *piece);
-    CHECK(piece);
+    struct piece *piece = xcalloc(1, sizeof *piece);
     *piece = (struct piece){.offset = offset, .size = size, .buf = take_buf, .at = at};
     list_init(&piece->node);
     fd->piece_count++;
@@ -47,8 +47,7 @@ static struct window *window_get(struct file_data *fd, uint64_t index)
     struct window *w = map_get(&fd->windows, index);
     if (w)
         return w;
-    w = calloc(1, sizeof *w);
-    CHECK(w);
+    w = xcalloc(1, sizeof *w);
     w->fd = fd;
     w->index = index;
     list_init(&w->pieces);

@@ -1,6 +1,7 @@
 /* Sends buffered data: pieces become requests, within the limits in flight. */
 #include <stdlib.h>
 
+#include "common/base/xalloc.h"
 #include "common/client/file_data.h"
 #include "common/client/queue.h"
 
@@ -11,8 +12,7 @@ struct chunk_state *chunk_state_get(struct file_data *fd, uint32_t index)
     struct chunk_state *state = map_get(&fd->chunks, index);
     if (state)
         return state;
-    state = calloc(1, sizeof *state);
-    CHECK(state);
+    state = xcalloc(1, sizeof *state);
     state->index = index;
     map_put(&fd->chunks, index, state);
     return state;
@@ -81,8 +81,7 @@ void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
         done(arg, 0);
         return;
     }
-    struct room_waiter *waiter = calloc(1, sizeof *waiter);
-    CHECK(waiter);
+    struct room_waiter *waiter = xcalloc(1, sizeof *waiter);
     *waiter = (struct room_waiter){.fd = fd, .done = done, .arg = arg};
     file_hold(fd->f);
     list_append(&data->room_waiters, &waiter->node);
@@ -256,8 +255,7 @@ static void send_window(struct window *w)
     struct file_data *fd = w->fd;
     struct list pieces;
     while (has_room(fd) && write_buf_take_run(w, fd->push, &pieces)) {
-        struct write_request *r = calloc(1, sizeof *r);
-        CHECK(r);
+        struct write_request *r = xcalloc(1, sizeof *r);
         r->window = w;
         list_init(&r->pieces);
         while (!list_empty(&pieces)) {

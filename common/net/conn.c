@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/conn_internal.h"
 #include "common/net/sock.h"
 #include "common/base/banned.h"
@@ -269,8 +270,7 @@ struct conn *conn_create(struct loop *loop, struct transport take_transport,
 {
     CHECK(loop_is_here(loop) && options->owner && options->owner->message &&
           options->owner->closed);
-    struct conn *conn = calloc(1, sizeof *conn);
-    CHECK(conn != NULL);
+    struct conn *conn = xcalloc(1, sizeof *conn);
     conn->magic = CONN_MAGIC;
     conn->loop = loop;
     conn->transport = take_transport;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/conn_internal.h"
 #include "common/base/banned.h"
 
@@ -157,8 +158,7 @@ static void keep(struct conn *conn, struct slice data)
     if (!conn->is_open)
         return;
     if (data.size > 0 && !conn->carry) {
-        conn->carry = malloc(LOOP_SCRATCH_SIZE);
-        CHECK(conn->carry != NULL);
+        conn->carry = xmalloc(LOOP_SCRATCH_SIZE);
     }
     if (data.size > 0)
         memmove(conn->carry, data.data, data.size);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_leader_internal.h"
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
@@ -116,11 +117,9 @@ struct leader_server *leader_server_add(struct rpc_leader *leader, const char *a
 {
     if (leader->server_count == RPC_LEADER_ADDRESSES_MAX)
         return NULL;
-    struct leader_server *server = calloc(1, sizeof *server);
-    CHECK(server != NULL);
+    struct leader_server *server = xcalloc(1, sizeof *server);
     server->leader = leader;
-    server->address = strdup(address);
-    CHECK(server->address != NULL);
+    server->address = xstrdup(address);
     struct rpc_peer_options options = {.address = address,
                                        .source = leader->options.source,
                                        .identity = leader->options.identity,

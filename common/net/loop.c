@@ -12,6 +12,7 @@
 #include <event2/event.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/loop_internal.h"
 #include "common/base/banned.h"
 
@@ -58,8 +59,7 @@ static struct event_base *make_base(void)
 
 struct loop *loop_create(void)
 {
-    struct loop *loop = calloc(1, sizeof *loop);
-    CHECK(loop != NULL);
+    struct loop *loop = xcalloc(1, sizeof *loop);
     loop->magic = LOOP_MAGIC;
     atomic_init(&loop->owner, (uintptr_t)&this_thread);
     atomic_init(&loop->stopping, false);
@@ -139,8 +139,7 @@ void loop_post(struct loop *loop, loop_fn *fn, void *arg)
     if (queue->count == queue->capacity) {
         CHECK(queue->count < POSTS_MAX);
         queue->capacity = queue->capacity ? queue->capacity * 2 : 64;
-        queue->items = realloc(queue->items, queue->capacity * sizeof queue->items[0]);
-        CHECK(queue->items != NULL);
+        queue->items = xrealloc(queue->items, queue->capacity * sizeof queue->items[0]);
     }
     bool first = queue->count == 0;
     queue->items[queue->count++] = (struct post){fn, arg};

@@ -6,6 +6,7 @@
 #include <event2/event.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/loop_internal.h"
 #include "common/base/banned.h"
 
@@ -68,8 +69,7 @@ static void heap_add(struct loop *loop, struct loop_timer *timer)
 {
     if (loop->timer_count + 1 >= loop->timer_capacity) {
         loop->timer_capacity = loop->timer_capacity ? loop->timer_capacity * 2 : 64;
-        loop->timers = realloc(loop->timers, loop->timer_capacity * sizeof loop->timers[0]);
-        CHECK(loop->timers != NULL);
+        loop->timers = xrealloc(loop->timers, loop->timer_capacity * sizeof loop->timers[0]);
     }
     loop->timer_count++;
     sift_up(loop, timer, loop->timer_count);

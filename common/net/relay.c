@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/resolve.h"
 #include "common/net/rpc_server_internal.h"
 #include "common/wire/codec.h"
@@ -196,8 +197,7 @@ static void on_resolved(void *arg, int status, const struct sock_address *addres
 static struct relay *create(struct rpc_session *session, uint64_t request_id, uint32_t to)
 {
     struct rpc_server *server = session->server;
-    struct relay *relay = calloc(1, sizeof *relay);
-    CHECK(relay != NULL);
+    struct relay *relay = xcalloc(1, sizeof *relay);
     relay->server = server;
     relay->session = session;
     relay->caller = session->remote.identity;

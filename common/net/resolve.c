@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { RESOLVE_RUNNING, RESOLVE_DONE, RESOLVE_CANCELLED };
@@ -50,13 +51,11 @@ static void *look_up(void *arg)
 
 struct resolve *resolve_start(struct loop *loop, const char *text, resolve_fn *fn, void *arg)
 {
-    struct resolve *resolve = calloc(1, sizeof *resolve);
-    CHECK(resolve != NULL);
+    struct resolve *resolve = xcalloc(1, sizeof *resolve);
     resolve->loop = loop;
     resolve->fn = fn;
     resolve->arg = arg;
-    resolve->text = strdup(text);
-    CHECK(resolve->text != NULL);
+    resolve->text = xstrdup(text);
     if (pthread_create(&resolve->thread, NULL, look_up, resolve) == 0)
         return resolve;
     release(resolve);

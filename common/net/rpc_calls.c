@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_client_internal.h"
 #include "common/net/send_queue.h"
 #include "common/wire/codec.h"
@@ -46,8 +47,7 @@ static void queue_remove(struct rpc_peer *peer, struct call_queue *queue, uint32
 static void grow(struct rpc_peer *peer)
 {
     uint32_t count = peer->slot_count ? peer->slot_count * 2 : SLOTS_FIRST;
-    peer->slots = realloc(peer->slots, count * sizeof peer->slots[0]);
-    CHECK(peer->slots != NULL);
+    peer->slots = xrealloc(peer->slots, count * sizeof peer->slots[0]);
     for (uint32_t i = count; i-- > peer->slot_count;) {
         peer->slots[i] = (struct call_slot){.generation = 1, .next = peer->free_slot};
         peer->free_slot = i;
@@ -88,8 +88,7 @@ static struct call_queue *queue_of(struct rpc_peer *peer, enum call_state state)
 
 static struct waiting_frame *frame_keep(struct rpc_peer *peer, const struct rpc_call_options *o)
 {
-    struct waiting_frame *frame = calloc(1, sizeof *frame);
-    CHECK(frame != NULL);
+    struct waiting_frame *frame = xcalloc(1, sizeof *frame);
     frame->code = o->code;
     frame->body_size = (uint32_t)o->body.size;
     frame->body = buf_create(o->body.size);
@@ -97,8 +96,7 @@ static struct waiting_frame *frame_keep(struct rpc_peer *peer, const struct rpc_
         memcpy(frame->body->data, o->body.data, o->body.size);
     frame->payload_count = o->payload_count;
     if (o->payload_count) {
-        frame->payload = calloc(o->payload_count, sizeof frame->payload[0]);
-        CHECK(frame->payload != NULL);
+        frame->payload = xcalloc(o->payload_count, sizeof frame->payload[0]);
         for (unsigned i = 0; i < o->payload_count; i++) {
             frame->payload[i] = o->payload[i];
             (void)buf_ref(o->payload[i].buf);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/resolve.h"
 #include "common/net/rpc_client_internal.h"
 #include "common/net/tls.h"
@@ -394,8 +395,7 @@ void peer_connect_soon(struct rpc_peer *peer)
 struct rpc_peer *rpc_peer_create(struct loop *loop, const struct rpc_peer_options *options)
 {
     CHECK(loop_is_here(loop) && options->identity && options->address);
-    struct rpc_peer *peer = calloc(1, sizeof *peer);
-    CHECK(peer != NULL);
+    struct rpc_peer *peer = xcalloc(1, sizeof *peer);
     peer->magic = RPC_PEER_MAGIC;
     peer->loop = loop;
     peer->options = *options;
@@ -403,8 +403,7 @@ struct rpc_peer *rpc_peer_create(struct loop *loop, const struct rpc_peer_option
     peer->options.source = NULL;
     if (options->source) /* a name, or no address: the kernel chooses */
         (void)sock_parse_numeric(options->source, &peer->source, NULL);
-    peer->address = strdup(options->address);
-    CHECK(peer->address != NULL);
+    peer->address = xstrdup(options->address);
     if (!peer->options.queued_bytes_max)
         peer->options.queued_bytes_max = 64 << 20;
     if (!peer->options.calls_max)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_leader_internal.h"
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
@@ -205,8 +206,7 @@ static void start_check(struct rpc_leader *leader, uint64_t deadline_ms)
 static struct leader_call *make_call(struct rpc_leader *leader)
 {
     if (list_empty(&leader->free_calls)) {
-        struct leader_call *call = calloc(1, sizeof *call);
-        CHECK(call != NULL);
+        struct leader_call *call = xcalloc(1, sizeof *call);
         list_init(&call->node);
         return call;
     }
@@ -297,8 +297,7 @@ struct rpc_leader *rpc_leader_create(struct loop *loop, const struct rpc_leader_
 {
     CHECK(loop_is_here(loop) && options->identity);
     CHECK(options->address_count >= 1 && options->address_count <= RPC_LEADER_ADDRESSES_MAX);
-    struct rpc_leader *leader = calloc(1, sizeof *leader);
-    CHECK(leader != NULL);
+    struct rpc_leader *leader = xcalloc(1, sizeof *leader);
     leader->magic = LEADER_MAGIC;
     leader->loop = loop;
     leader->options = *options;

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/key.h"
 #include "common/net/relay.h"
 #include "common/net/rpc_server_internal.h"
@@ -96,8 +97,7 @@ static bool take_budget(struct rpc_session *session)
             own = budget;
     }
     if (!own) {
-        own = calloc(1, sizeof *own);
-        CHECK(own != NULL);
+        own = xcalloc(1, sizeof *own);
         *own =
             (struct rpc_budget){.bytes_max = server->others.bytes_max / CLIENT_PART,
                                 .requests_per_connection = server->others.requests_per_connection,
@@ -287,8 +287,7 @@ static struct rpc_request_memory *take_memory(struct rpc_server *server)
         server->free_count--;
         return request;
     }
-    request = malloc(sizeof *request);
-    CHECK(request != NULL);
+    request = xmalloc(sizeof *request);
     request->space = NULL;
     request->space_size = 0;
     return request;
@@ -323,8 +322,7 @@ static struct slice keep_body(struct rpc_request_memory *request, struct conn_me
     if (request->space_size < body.size) {
         free(request->space);
         request->space_size = body.size < BODY_SPACE_MIN ? BODY_SPACE_MIN : (uint32_t)body.size;
-        request->space = malloc(request->space_size);
-        CHECK(request->space != NULL);
+        request->space = xmalloc(request->space_size);
     }
     memcpy(request->space, body.data, body.size);
     return slice_of(request->space, body.size);

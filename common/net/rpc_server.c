@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/relay.h"
 #include "common/net/rpc_server_internal.h"
 #include "common/net/tls.h"
@@ -130,8 +131,7 @@ static void start_session(struct rpc_server *server, int take_fd, const struct s
 {
     char address[SOCK_TEXT_SIZE];
     sock_format(from, address);
-    struct rpc_session *session = calloc(1, sizeof *session);
-    CHECK(session != NULL);
+    struct rpc_session *session = xcalloc(1, sizeof *session);
     session->magic = RPC_SESSION_MAGIC;
     session->server = server;
     session->budget = &server->others;
@@ -241,8 +241,7 @@ int rpc_server_create(struct loop *loop, const struct rpc_server_options *option
         status = sock_listen(&address, &fd, why);
     if (status)
         return status;
-    struct rpc_server *server = calloc(1, sizeof *server);
-    CHECK(server != NULL);
+    struct rpc_server *server = xcalloc(1, sizeof *server);
     server->magic = RPC_SERVER_MAGIC;
     server->loop = loop;
     server->options = *options;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/types.h"
 #include "common/base/banned.h"
 
@@ -37,8 +38,7 @@ void send_queue_release(struct send_queue *queue)
 static void grow(struct send_queue *queue)
 {
     uint32_t capacity = queue->capacity ? queue->capacity * 2 : 16;
-    struct net_slice *slices = malloc(capacity * sizeof slices[0]);
-    CHECK(slices != NULL);
+    struct net_slice *slices = xmalloc(capacity * sizeof slices[0]);
     for (uint32_t i = 0; i < queue->count; i++)
         slices[i] = *slice_at(queue, i);
     free(queue->slices);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/tls_internal.h"
 #include "common/base/banned.h"
 
@@ -130,8 +131,7 @@ void tls_set_keys(struct tls *tls, const struct keys *keys)
 
 struct tls *tls_create(const struct key *key)
 {
-    struct tls *tls = calloc(1, sizeof *tls);
-    CHECK(tls != NULL);
+    struct tls *tls = xcalloc(1, sizeof *tls);
     tls_set_keys(tls, &(struct keys){.first = *key});
     tls->records_per_key = records_per_key;
     SSL_CTX *context = tls->context = SSL_CTX_new(TLS_method());

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_client_internal.h"
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
@@ -207,8 +208,7 @@ static void race_begin(struct way *way, bool only_direct)
     const struct rpc_peer_options *o = &way->peer->options;
     char helpers[WAY_HELPERS_MAX][SOCK_TEXT_SIZE];
     unsigned count = only_direct ? 0 : o->helpers(o->arg, way->peer, helpers);
-    struct race *race = calloc(1, sizeof *race);
-    CHECK(race != NULL);
+    struct race *race = xcalloc(1, sizeof *race);
     race->way = way;
     race->began_ms = way->raced_ms = loop_now_ms();
     way->race = race;

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -139,8 +140,7 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
                                 bool is_behind)
 {
     CHECK(loop_is_here(loop) && thread_count > 0 && queue_limit > 0);
-    struct work_pool *pool = calloc(1, sizeof *pool);
-    CHECK(pool != NULL);
+    struct work_pool *pool = xcalloc(1, sizeof *pool);
     *pool = (struct work_pool){.magic = WORK_POOL_MAGIC,
                                .loop = loop,
                                .thread_count = thread_count,
@@ -153,8 +153,7 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
     for (unsigned i = 0; i < STRAND_COUNT; i++)
         list_init(&pool->strands[i].waiting);
 
-    pool->threads = calloc(thread_count, sizeof pool->threads[0]);
-    CHECK(pool->threads != NULL);
+    pool->threads = xcalloc(thread_count, sizeof pool->threads[0]);
     start_thread(pool);
     return pool;
 }

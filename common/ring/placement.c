@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/xalloc.h"
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
 
@@ -43,10 +43,9 @@ static void read_slots(struct plan_state *s, const uint32_t *ids)
 static void init(struct plan_state *s, const uint32_t *ids)
 {
     const struct ring *r = s->ring;
-    uint64_t *shares = calloc(r->member_count + 1, sizeof *shares);
-    s->slots = calloc(s->slot_count + 1, sizeof *s->slots);
-    s->standing = calloc(r->member_count + 1, sizeof *s->standing);
-    CHECK(shares != NULL && s->slots != NULL && s->standing != NULL);
+    uint64_t *shares = xcalloc(r->member_count + 1, sizeof *shares);
+    s->slots = xcalloc(s->slot_count + 1, sizeof *s->slots);
+    s->standing = xcalloc(r->member_count + 1, sizeof *s->standing);
     ring_shares(r, s->in->shard_count, s->copies, shares);
     for (uint32_t i = 0; i < r->member_count; i++) {
         s->standing[i].share = shares[i];

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring_private.h"
 #include "common/base/banned.h"
 
@@ -71,8 +72,7 @@ static void build_buckets(struct ring *r)
     while ((1u << bits) < r->point_count * BUCKETS_PER_POINT && bits < 24)
         bits++;
     r->bucket_shift = 64 - bits;
-    r->buckets = malloc(sizeof *r->buckets << bits);
-    CHECK(r->buckets != NULL);
+    r->buckets = xmalloc(sizeof *r->buckets << bits);
     uint32_t point = 0;
     for (uint64_t bucket = 0; bucket < 1ull << bits; bucket++) {
         while (point < r->point_count && r->points[point].at < bucket << r->bucket_shift)
@@ -103,8 +103,7 @@ static uint32_t number_of(struct domain *domains, unsigned *count, uint32_t abov
 
 static void number_domains(struct ring *r, const struct ring_target *const *sorted)
 {
-    struct domain *domains = calloc((size_t)3 * r->member_count + 1, sizeof *domains);
-    CHECK(domains != NULL);
+    struct domain *domains = xcalloc((size_t)3 * r->member_count + 1, sizeof *domains);
     struct domain *racks = domains + r->member_count, *hosts = racks + r->member_count;
     for (uint32_t i = 0; i < r->member_count; i++) {
         struct member *m = &r->members[i];
@@ -123,8 +122,7 @@ static int compare_ids(const void *a, const void *b)
 
 static void order_by_id(struct ring *r)
 {
-    r->by_id = calloc(r->member_count + 1, sizeof *r->by_id);
-    CHECK(r->by_id != NULL);
+    r->by_id = xcalloc(r->member_count + 1, sizeof *r->by_id);
     for (uint32_t i = 0; i < r->member_count; i++)
         r->by_id[i] = (struct id_member){r->members[i].id, i};
     qsort(r->by_id, r->member_count, sizeof *r->by_id, compare_ids);
@@ -149,9 +147,8 @@ struct ring *ring_create(const struct ring_target *targets, unsigned target_coun
         points += points_of(targets[i].weight);
     }
     qsort(sorted, target_count, sizeof *sorted, compare_targets);
-    r->members = calloc(target_count + 1, sizeof *r->members);
-    r->points = calloc(points + 1, sizeof *r->points);
-    CHECK(r->members != NULL && r->points != NULL);
+    r->members = xcalloc(target_count + 1, sizeof *r->members);
+    r->points = xcalloc(points + 1, sizeof *r->points);
     r->member_count = target_count;
     for (uint32_t i = 0; i < target_count; i++) {
         uint32_t weight = sorted[i]->weight;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
 
@@ -239,8 +240,7 @@ static struct target *add_target(struct shard_table *t)
         return NULL;
     if (t->target_count == t->target_capacity) {
         t->target_capacity = t->target_capacity ? t->target_capacity * 2 : 16;
-        t->targets = realloc(t->targets, t->target_capacity * sizeof *t->targets);
-        CHECK(t->targets != NULL);
+        t->targets = xrealloc(t->targets, t->target_capacity * sizeof *t->targets);
     }
     struct target *target = &t->targets[t->target_count];
     memset(target, 0, sizeof *target);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/shard_table.h"
 #include "common/wire/frame.h"
 #include "common/wire/prim.h"
@@ -201,8 +202,7 @@ int shard_table_put_target(struct shard_table *t, const struct target *target)
         return -ERR_LIMIT;
     if (t->target_count == t->target_capacity) {
         t->target_capacity = t->target_capacity ? t->target_capacity * 2 : 16;
-        t->targets = realloc(t->targets, t->target_capacity * sizeof *t->targets);
-        CHECK(t->targets != NULL);
+        t->targets = xrealloc(t->targets, t->target_capacity * sizeof *t->targets);
     }
     memmove(&t->targets[at + 1], &t->targets[at], (t->target_count - at) * sizeof *t->targets);
     t->targets[at] = *target;
@@ -216,8 +216,7 @@ int shard_table_put_shard(struct shard_table *t, unsigned copies, uint32_t shard
     if (copies < 1 || copies > COPIES_MAX || shard >= t->shard_count)
         return -ERR_PROTOCOL;
     if (!t->shards[copies]) {
-        t->shards[copies] = calloc(t->shard_count, sizeof **t->shards);
-        CHECK(t->shards[copies] != NULL);
+        t->shards[copies] = xcalloc(t->shard_count, sizeof **t->shards);
     }
     t->shards[copies][shard] = *s;
     return 0;

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
@@ -21,9 +21,8 @@ static struct placement_domain domain_of(const char *text)
 
 struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weights)
 {
-    struct ring_target *targets = calloc(t->target_count + 1, sizeof *targets);
-    struct placement_domain *domains = calloc(t->target_count + 1, sizeof *domains);
-    CHECK(targets != NULL && domains != NULL);
+    struct ring_target *targets = xcalloc(t->target_count + 1, sizeof *targets);
+    struct placement_domain *domains = xcalloc(t->target_count + 1, sizeof *domains);
     for (unsigned i = 0; i < t->target_count; i++) {
         domains[i] = domain_of(t->targets[i].host);
         targets[i] = (struct ring_target){.id = t->targets[i].id,
@@ -45,8 +44,7 @@ struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weigh
  * (test-common-ring, plan_form_never_changes). */
 static int assign(const struct shard_table *t, unsigned copies, uint32_t *ids)
 {
-    uint32_t *weights = calloc(t->target_count + 1, sizeof *weights);
-    CHECK(weights != NULL);
+    uint32_t *weights = xcalloc(t->target_count + 1, sizeof *weights);
     for (unsigned i = 0; i < t->target_count; i++)
         if (target_is_up(t, t->targets[i].id))
             weights[i] = target_ring_weight(&t->targets[i]);
@@ -77,12 +75,10 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies)
         return -ERR_INVALID;
     if (t->shards[copies])
         return -ERR_EXISTS;
-    uint32_t *ids = calloc((size_t)t->shard_count * copies, sizeof *ids);
-    CHECK(ids != NULL);
+    uint32_t *ids = xcalloc((size_t)t->shard_count * copies, sizeof *ids);
     int status = assign(t, copies, ids);
     if (status == 0) {
-        t->shards[copies] = calloc(t->shard_count, sizeof **t->shards);
-        CHECK(t->shards[copies] != NULL);
+        t->shards[copies] = xcalloc(t->shard_count, sizeof **t->shards);
         for (uint32_t i = 0; i < t->shard_count; i++) {
             for (unsigned slot = 0; slot < copies; slot++)
                 t->shards[copies][i].slot[slot] =

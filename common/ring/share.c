@@ -3,6 +3,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "common/ring/ring_private.h"
 #include "common/base/banned.h"
@@ -33,8 +34,7 @@ static void build(struct tree *t, const struct ring *r, uint32_t shard_count)
     t->members = t->hosts + r->host_count;
     t->end = t->members + r->member_count;
     t->shard_scaled = (uint64_t)shard_count << SHARE_BITS;
-    t->nodes = calloc(t->end, sizeof *t->nodes);
-    CHECK(t->nodes != NULL);
+    t->nodes = xcalloc(t->end, sizeof *t->nodes);
     for (uint32_t i = 0; i < r->member_count; i++) {
         const struct member *m = &r->members[i];
         t->nodes[t->zones + m->zone].above = 0;
@@ -183,8 +183,7 @@ int placement_shares(const struct ring *r, uint32_t shard_count, unsigned copies
 {
     if (copies < 1 || copies > COPIES_LIMIT)
         return -ERR_INVALID;
-    uint64_t *shares = calloc(r->member_count + 1, sizeof *shares);
-    CHECK(shares != NULL);
+    uint64_t *shares = xcalloc(r->member_count + 1, sizeof *shares);
     ring_shares(r, shard_count, copies, shares);
     for (uint32_t i = 0; i < r->member_count; i++)
         ret_shares[i] = (struct placement_share){

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "common/ring/ring_private.h"
 #include "common/base/banned.h"
@@ -58,8 +59,7 @@ uint64_t ring_least_nearness(const struct ring *r, unsigned copies)
 /* Domains of each kind in which somebody has weight. */
 static void count_domains(const struct ring *r, struct placement_spread *spread)
 {
-    bool *seen = calloc((size_t)3 * r->member_count + 1, sizeof *seen);
-    CHECK(seen != NULL);
+    bool *seen = xcalloc((size_t)3 * r->member_count + 1, sizeof *seen);
     bool *racks = seen + r->member_count, *hosts = racks + r->member_count;
     for (uint32_t i = 0; i < r->member_count; i++) {
         const struct member *m = &r->members[i];

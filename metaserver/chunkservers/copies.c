@@ -5,6 +5,7 @@
  * entry. Whatever goes wrong on the way, the file is as it was and waits for its next turn. Folders
  * and files without chunks change many in one entry. When a whole walk has found nothing, the job
  * is over. */
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
 
 enum {
@@ -20,8 +21,7 @@ static void on_soon(void *arg);
 
 struct copies *copies_create(struct metaserver *m)
 {
-    struct copies *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct copies *c = xcalloc(1, sizeof *c);
     map_init(&c->by_inode, random_u64());
     map_init(&c->tasks.copiers, random_u64());
     for (unsigned i = 0; i < MOVING_LISTS; i++)

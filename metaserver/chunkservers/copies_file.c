@@ -1,4 +1,5 @@
 /* Files whose chunks are copied for a job of copies, from the begin to the switch. */
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
 
 enum {
@@ -26,8 +27,7 @@ static void set_state(struct copies *c, struct moving *f, enum moving_state stat
 
 struct moving *moving_add(struct copies *c, struct run *run, uint64_t inode)
 {
-    struct moving *f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    struct moving *f = xcalloc(1, sizeof *f);
     f->run = (unsigned)(run - c->runs);
     f->inode = inode;
     f->state = MOVING_WAITING;

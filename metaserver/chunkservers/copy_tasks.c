@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 
 void copy_tasks_begin(struct copy_tasks *t, uint64_t term)
@@ -88,8 +88,7 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
         return status;
     struct copier *c = map_get(&t->copiers, target->id);
     if (!c) {
-        c = calloc(1, sizeof *c);
-        CHECK(c != NULL);
+        c = xcalloc(1, sizeof *c);
         c->target = target->id;
         c->incarnation = target->incarnation;
         (void)map_put(&t->copiers, target->id, c);

@@ -3,8 +3,8 @@
  * lead, from all that is applied. */
 #include <stdlib.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/own.h"
 #include "metaserver/chunkservers/garbage.h"
 
@@ -55,8 +55,7 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     if (status == 0)
         status = asker_check(m, &ask);
     if (status == 0) {
-        dead = calloc(ask.chunks.count + 1, sizeof *dead);
-        CHECK(dead != NULL);
+        dead = xcalloc(ask.chunks.count + 1, sizeof *dead);
         status = find_dead(m, &ask, dead, &r.dead.count);
         r.dead.items = dead;
     }
@@ -88,8 +87,7 @@ void dead_chunks_on_check(struct metaserver *m, struct rpc_request *take_request
         answer(m, take_request, false);
         return;
     }
-    struct waiting_check *w = malloc(sizeof *w);
-    CHECK(w != NULL);
+    struct waiting_check *w = xmalloc(sizeof *w);
     *w = (struct waiting_check){m, take_request};
     raft_driver_read(m->driver, on_read_ready, w);
 }

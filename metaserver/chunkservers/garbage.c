@@ -11,7 +11,7 @@
  * changed meanwhile is void: its chunks are handed out again, by the new table. */
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/garbage.h"
@@ -46,8 +46,7 @@ struct garbage {
 
 struct garbage *garbage_create(void)
 {
-    struct garbage *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct garbage *c = xcalloc(1, sizeof *c);
     map_init(&c->parts, 0xc011ec7);
     return c;
 }
@@ -76,15 +75,13 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
 {
     struct part *p = map_get(&c->parts, target);
     if (!p) {
-        p = calloc(1, sizeof *p);
-        CHECK(p != NULL);
+        p = xcalloc(1, sizeof *p);
         p->target = target;
         (void)map_put(&c->parts, target, p);
     }
     if (p->count == p->capacity) {
         p->capacity = p->capacity ? p->capacity * 2 : 64;
-        p->chunks = realloc(p->chunks, p->capacity * sizeof *p->chunks);
-        CHECK(p->chunks != NULL);
+        p->chunks = xrealloc(p->chunks, p->capacity * sizeof *p->chunks);
     }
     p->chunks[p->count++] = *chunk;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/jobs.h"
 
 void pace_release(struct pace *p)
@@ -90,8 +91,7 @@ static struct pace_source *source_of(const struct pace *p, uint32_t target)
 /* Those that send nothing now keep what they sent for last: a heartbeat may tell of it later. */
 static void make_sources(struct pace *p, const struct shard_table *t)
 {
-    struct pace_source *sources = calloc(t->target_count + 1, sizeof *sources);
-    CHECK(sources != NULL);
+    struct pace_source *sources = xcalloc(t->target_count + 1, sizeof *sources);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct pace_source *old = source_of(p, t->targets[i].id);
         if (old)

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/targets.h"
 
 enum {
@@ -33,9 +34,7 @@ struct jobs {
 
 struct jobs *jobs_create(void)
 {
-    struct jobs *j = calloc(1, sizeof *j);
-    CHECK(j != NULL);
-    return j;
+    return xcalloc(1, sizeof(struct jobs));
 }
 
 static void forget(struct jobs *j)
@@ -472,8 +471,7 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
     }
     const struct job *jobs = fs_jobs(m->fs, &count);
     struct rec_job_blocked *rows =
-        calloc(PLAN_BLOCKED_MAX + JOBS_RUNNING_MAX * JOB_REASONS_END, sizeof *rows);
-    CHECK(rows != NULL);
+        xcalloc(PLAN_BLOCKED_MAX + JOBS_RUNNING_MAX * JOB_REASONS_END, sizeof *rows);
     targets_look(m, &look);
     bytes_reserve(&targets, (size_t)JOBS_MAX * JOB_TARGETS_MAX * sizeof(uint32_t));
     for (unsigned i = 0; i < count; i++) {

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/rpc_client.h"
 #include "metaserver/chunkservers/targets.h"
 #include "common/base/banned.h"
@@ -212,8 +213,7 @@ static void add(struct trial *trial, const struct target *t)
 static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned count)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    struct trial *trial = calloc(1, sizeof *trial);
-    CHECK(trial != NULL);
+    struct trial *trial = xcalloc(1, sizeof *trial);
     m->trial = trial;
     trial->m = m;
     trial->began_ms = m->tried_ms = loop_now_ms();

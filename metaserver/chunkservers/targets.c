@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
@@ -34,8 +35,7 @@ static struct target_heard *heard_of(struct metaserver *m, uint32_t target)
 {
     struct target_heard *h = map_get(&m->heard, target);
     if (!h) {
-        h = calloc(1, sizeof *h);
-        CHECK(h != NULL);
+        h = xcalloc(1, sizeof *h);
         h->target = target;
         (void)map_put(&m->heard, target, h);
     }
@@ -390,8 +390,7 @@ static struct target_view view_of(const struct target_heard *h)
 static void look_at_drains(const struct metaserver *m, struct leader_view *look)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    look->drains = calloc(t->target_count + 1, sizeof *look->drains);
-    CHECK(look->drains != NULL);
+    look->drains = xcalloc(t->target_count + 1, sizeof *look->drains);
     look->view.drains = look->drains;
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct job *j = fs_job_draining(m->fs, t->targets[i].id);

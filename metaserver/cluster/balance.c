@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "common/base/banned.h"
 
@@ -187,8 +188,7 @@ static void read_slots(const struct shard_table *table, unsigned copies, uint32_
 static void make(const struct planning *p, const struct inputs *in, struct balance *b)
 {
     const struct shard_table *table = p->view->table;
-    uint32_t *changed = calloc((size_t)2 * table->target_count + 1, sizeof *changed);
-    CHECK(changed != NULL);
+    uint32_t *changed = xcalloc((size_t)2 * table->target_count + 1, sizeof *changed);
     uint32_t *closed = changed + table->target_count;
     struct placement placement = {
         .shard_count = table->shard_count, .changed = changed, .closed = closed};
@@ -209,9 +209,8 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
         size_t count = (size_t)table->shard_count * copies;
         if (!table->shards[copies])
             continue;
-        b->from[copies] = calloc(count + 1, sizeof **b->from);
-        b->to[copies] = calloc(count + 1, sizeof **b->to);
-        CHECK(b->from[copies] != NULL && b->to[copies] != NULL);
+        b->from[copies] = xcalloc(count + 1, sizeof **b->from);
+        b->to[copies] = xcalloc(count + 1, sizeof **b->to);
         read_slots(table, copies, b->from[copies]);
         memcpy(b->to[copies], b->from[copies], count * sizeof **b->to);
         placement.copies = copies;
@@ -264,8 +263,7 @@ void plan_balance(struct planning *p)
         return;
     }
     if (!p->planner->balance) {
-        p->planner->balance = calloc(1, sizeof *p->planner->balance);
-        CHECK(p->planner->balance != NULL);
+        p->planner->balance = xcalloc(1, sizeof *p->planner->balance);
     }
     struct balance *b = p->planner->balance;
     b->is_usable = is_every_slot_well(p);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/placement.h"
 #include "metaserver/cluster/cluster_ring.h"
 #include "metaserver/cluster/plan_private.h"
@@ -116,8 +117,7 @@ static void drain_init(struct drain *d, const struct cluster_view *view, const u
 {
     *d = (struct drain){.view = view, .table = view->table};
     *load = (struct drain_load){0};
-    d->places = calloc(view->table->target_count + 1, sizeof *d->places);
-    CHECK(d->places != NULL);
+    d->places = xcalloc(view->table->target_count + 1, sizeof *d->places);
     for (unsigned i = 0; i < view->table->target_count; i++)
         describe(d, &view->table->targets[i], targets, target_count, &d->places[i]);
     count_slots(d, load);

@@ -7,6 +7,7 @@
 #include "metaserver/cluster/balance.h"
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 struct plan_options plan_options_default(void)
@@ -31,9 +32,7 @@ struct plan_options plan_options_default(void)
 
 struct planner *planner_create(void)
 {
-    struct planner *p = calloc(1, sizeof *p);
-    CHECK(p != NULL);
-    return p;
+    return xcalloc(1, sizeof(struct planner));
 }
 
 void planner_destroy(struct planner *p)
@@ -160,8 +159,7 @@ static void count_transfers(const struct planning *p, unsigned copies, uint32_t 
 static void judge_all(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
-    uint32_t *syncing = calloc(table->target_count + 1, sizeof *syncing);
-    CHECK(syncing != NULL);
+    uint32_t *syncing = xcalloc(table->target_count + 1, sizeof *syncing);
     for (unsigned i = 0; i < table->target_count; i++)
         judge(p, &table->targets[i], &p->standings[i]);
     assign_drains(p);

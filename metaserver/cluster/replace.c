@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/cluster/balance.h"
 #include "metaserver/cluster/cluster_ring.h"
 #include "common/base/banned.h"
@@ -71,8 +71,7 @@ static void add(struct lost_slots *lost, struct lost_slot slot)
 {
     if (lost->count == lost->capacity) {
         lost->capacity = lost->capacity ? lost->capacity * 2 : 256;
-        lost->slots = realloc(lost->slots, lost->capacity * sizeof *lost->slots);
-        CHECK(lost->slots != NULL);
+        lost->slots = xrealloc(lost->slots, lost->capacity * sizeof *lost->slots);
     }
     lost->slots[lost->count++] = slot;
 }

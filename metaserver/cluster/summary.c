@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 static bool is_good(enum slot_state state)
@@ -81,8 +82,7 @@ static void count_slots(const struct shard_table *table, unsigned copies, const 
 
 struct slot_counts *cluster_count_slots(const struct shard_table *table, unsigned unused)
 {
-    struct slot_counts *counts = calloc(table->target_count + 1, sizeof *counts);
-    CHECK(counts != NULL);
+    struct slot_counts *counts = xcalloc(table->target_count + 1, sizeof *counts);
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; table->shards[copies] && i < table->shard_count; i++)
             if (table->shards[copies][i].epoch != 0)

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/driver/raft_driver_private.h"
 
 static uint64_t boot_ms(void)
@@ -63,8 +64,7 @@ static void refuse_excess(struct raft_driver *d)
 void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct slice payload,
                          raft_proposal_fn *done, void *arg)
 {
-    struct proposal *p = calloc(1, sizeof *p);
-    CHECK(p != NULL);
+    struct proposal *p = xcalloc(1, sizeof *p);
     *p = (struct proposal){.buf = take_buf, .payload = payload, .done = done, .arg = arg};
     if (d->proposal_count >= PROPOSALS_MAX)
         p->refusal = -ERR_BUSY;
@@ -125,8 +125,7 @@ int raft_driver_change(struct raft_driver *d, enum raft_change_kind kind, uint32
     if (!list_empty(&d->new_proposals))
         on_defer(d); /* they come first, as always */
     raft_status_get(d->raft, &before);
-    struct proposal *p = calloc(1, sizeof *p);
-    CHECK(p != NULL);
+    struct proposal *p = xcalloc(1, sizeof *p);
     *p = (struct proposal){
         .index = before.last_index + 1, .term = before.term, .done = done, .arg = arg};
     d->proposal_count++;
@@ -254,8 +253,7 @@ bool raft_driver_may_read(struct raft_driver *d)
 void raft_driver_read(struct raft_driver *d, raft_read_fn *done, void *arg)
 {
     struct raft_event event = raft_driver_event(RAFT_EV_READ);
-    struct waiting_read *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
+    struct waiting_read *r = xcalloc(1, sizeof *r);
     *r = (struct waiting_read){.id = ++d->next_read_id, .done = done, .arg = arg};
     list_append(&d->reads, &r->node);
     event.read_id = r->id;
@@ -380,8 +378,7 @@ static int start(struct raft_driver *d, struct err_text *why)
 int raft_driver_create(const struct raft_driver_options *options, struct raft_driver **ret_driver,
                        struct err_text *why)
 {
-    struct raft_driver *d = calloc(1, sizeof *d);
-    CHECK(d != NULL);
+    struct raft_driver *d = xcalloc(1, sizeof *d);
     d->options = *options;
     d->election_ms = options->raft->election_ms_max;
     int status = raft_create(options->raft, options->self, random_u64(), &d->raft);

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/driver/raft_driver_private.h"
 
@@ -213,8 +214,7 @@ void raft_fetch_start(struct raft_driver *d, uint32_t from, uint64_t index, uint
     CHECK(d->fetch == NULL);
     const struct raft_driver_options *o = &d->options;
     const char *address = raft_driver_peer_address(d, from);
-    struct snapshot_fetch_state *f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    struct snapshot_fetch_state *f = xcalloc(1, sizeof *f);
     f->driver = d;
     f->from = from;
     f->id = (struct checkpoint_id){index, term};

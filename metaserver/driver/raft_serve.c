@@ -4,8 +4,8 @@
  * push it out meanwhile, and a receiver that had to begin anew each time would never end (R24). */
 #include <stdlib.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/driver/raft_driver_private.h"
 
@@ -136,8 +136,7 @@ void raft_driver_on_snapshot_fetch(struct raft_driver *d, struct rpc_request *ta
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct serving *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct serving *s = xcalloc(1, sizeof *s);
     *s = (struct serving){.driver = d,
                           .request = take_request,
                           .ask = ask,

@@ -5,13 +5,13 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/driver/raft_driver_private.h"
 
 static void encode_message(const struct raft_message *m, const char *address, struct bytes *out)
 {
-    struct rec_log_entry *entries = calloc(m->entry_count + 1, sizeof *entries);
-    CHECK(entries != NULL);
+    struct rec_log_entry *entries = xcalloc(m->entry_count + 1, sizeof *entries);
     for (unsigned i = 0; i < m->entry_count; i++)
         entries[i] = (struct rec_log_entry){.term = m->entries[i].term,
                                             .kind = (uint8_t)m->entries[i].kind,

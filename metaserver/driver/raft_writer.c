@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/driver/raft_driver_private.h"
 
 void raft_driver_die(const struct raft_driver *d, const char *what, int status)
@@ -27,8 +28,7 @@ static void batch_add(struct persist_batch *b, const struct raft_update *u)
 {
     if (b->count == b->capacity) {
         b->capacity = b->capacity ? b->capacity * 2 : 16;
-        b->items = realloc(b->items, b->capacity * sizeof *b->items);
-        CHECK(b->items != NULL);
+        b->items = xrealloc(b->items, b->capacity * sizeof *b->items);
     }
     struct persist_item *item = &b->items[b->count++];
     *item = (struct persist_item){.term = u->persist.term,
@@ -37,8 +37,7 @@ static void batch_add(struct persist_batch *b, const struct raft_update *u)
                                   .entry_count = u->persist.entry_count};
     if (item->entry_count == 0)
         return;
-    item->entries = malloc(item->entry_count * sizeof *item->entries);
-    CHECK(item->entries != NULL);
+    item->entries = xmalloc(item->entry_count * sizeof *item->entries);
     memcpy(item->entries, u->persist.entries, item->entry_count * sizeof *item->entries);
     item->index_first = item->entries[0].index;
     for (unsigned i = 0; i < item->entry_count; i++)
@@ -55,8 +54,7 @@ static void batch_clear(struct persist_batch *b)
 
 static int append_item(struct log_store *log, const struct persist_item *item)
 {
-    struct log_entry *entries = calloc(item->entry_count + 1, sizeof *entries);
-    CHECK(entries != NULL);
+    struct log_entry *entries = xcalloc(item->entry_count + 1, sizeof *entries);
     for (unsigned i = 0; i < item->entry_count; i++)
         entries[i] = (struct log_entry){.index = item->entries[i].index,
                                         .term = item->entries[i].term,

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -25,8 +25,7 @@ static void push(struct copies_walk *w, uint64_t directory)
 {
     if (w->depth == w->capacity) {
         w->capacity = w->capacity ? 2 * w->capacity : 16;
-        w->levels = realloc(w->levels, w->capacity * sizeof *w->levels);
-        CHECK(w->levels != NULL);
+        w->levels = xrealloc(w->levels, w->capacity * sizeof *w->levels);
     }
     w->levels[w->depth++] = (struct copies_level){.inode = directory};
 }

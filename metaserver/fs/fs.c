@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -199,8 +200,7 @@ static int load_committed(struct fs *fs)
 
 int fs_open(struct kv *take_kv, struct fs **ret_fs)
 {
-    struct fs *fs = calloc(1, sizeof *fs);
-    CHECK(fs != NULL);
+    struct fs *fs = xcalloc(1, sizeof *fs);
     fs->magic = FS_MAGIC;
     fs->kv = take_kv;
     int status = load_committed(fs);
@@ -431,8 +431,7 @@ int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct 
 
 int fs_view_begin(struct fs *fs, struct fs_view **ret_view)
 {
-    struct fs_view *v = calloc(1, sizeof *v);
-    CHECK(v != NULL);
+    struct fs_view *v = xcalloc(1, sizeof *v);
     int status = fs->kv->ops->read_begin(fs->kv, &v->kv);
     if (status) {
         free(v);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -199,8 +200,7 @@ static int compare_mirror(const struct shard_table *rows, const struct shard_tab
 static int compare_jobs(const struct fs *fs, struct fs_view *view, struct err_text *why)
 {
     struct config_values config;
-    struct job_list *jobs = calloc(1, sizeof *jobs);
-    CHECK(jobs != NULL);
+    struct job_list *jobs = xcalloc(1, sizeof *jobs);
     int status = jobs_load(jobs, view);
     if (status == 0)
         status = config_load(&config, view);

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -186,8 +186,7 @@ static int see_removed(struct walk *w, struct slice key, struct slice value)
 int walk_jobs(struct walk *w)
 {
     struct config_values config;
-    struct job_list *jobs = calloc(1, sizeof *jobs);
-    CHECK(jobs != NULL);
+    struct job_list *jobs = xcalloc(1, sizeof *jobs);
     int status = jobs_load(jobs, w->view);
     if (status == -ERR_CORRUPT)
         status = WRONG(w, "jobs: a row is unreadable");

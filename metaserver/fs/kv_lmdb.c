@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/lmdb_lock.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/kv.h"
 
 #include "common/base/banned.h"
@@ -115,8 +116,7 @@ static uint64_t lmdb_bytes_used(struct kv *kv)
 
 static int view_create(struct lmdb *s, unsigned flags, struct lmdb_view **ret)
 {
-    struct lmdb_view *v = calloc(1, sizeof *v);
-    CHECK(v != NULL);
+    struct lmdb_view *v = xcalloc(1, sizeof *v);
     *v = (struct lmdb_view){.view = {s->kv.ops}, .store = s};
     int status = error_of(mdb_txn_begin(s->env, NULL, flags, &v->txn));
     if (status) {
@@ -289,8 +289,7 @@ static int lmdb_get(struct kv_view *view, struct slice key, struct slice *ret_va
 
 static int lmdb_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
 {
-    struct lmdb_cursor *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct lmdb_cursor *c = xcalloc(1, sizeof *c);
     c->cursor.ops = view->ops;
     int status = error_of(mdb_cursor_open(view_of(view)->txn, view_of(view)->store->tree, &c->at));
     if (status) {
@@ -401,8 +400,7 @@ static void on_assertion(MDB_env *env, const char *text)
 
 static int open_store(const char *folder, uint64_t map_bytes, unsigned flags, struct kv **ret_kv)
 {
-    struct lmdb *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct lmdb *s = xcalloc(1, sizeof *s);
     s->kv.ops = &lmdb_ops;
     int status = error_of(mdb_env_create(&s->env));
     if (status) {

@@ -8,6 +8,7 @@
 #include "common/base/checksum.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/kv.h"
 
 #include "common/base/banned.h"
@@ -85,8 +86,7 @@ static void node_unref(struct node *n)
 
 static struct node *node_create(struct slice key, struct slice value)
 {
-    struct node *n = malloc(sizeof *n + key.size + value.size);
-    CHECK(n != NULL);
+    struct node *n = xmalloc(sizeof *n + key.size + value.size);
     *n = (struct node){.references = 1, .key_size = key.size, .value_size = value.size};
     n->priority = checksum_crc32(0x9e3779b9u, key.data, key.size) * 2654435761u;
     memcpy(n->bytes, key.data, key.size);
@@ -268,8 +268,7 @@ static struct node *committed_root(struct mem *m)
 static int mem_read_begin(struct kv *kv, struct kv_view **ret_view)
 {
     struct mem *m = store_of(kv);
-    struct mem_view *v = calloc(1, sizeof *v);
-    CHECK(v != NULL);
+    struct mem_view *v = xcalloc(1, sizeof *v);
     *v = (struct mem_view){.view = {kv->ops}, .store = m, .root = committed_root(m)};
     m->snapshots_open++;
     *ret_view = &v->view;
@@ -310,8 +309,7 @@ static int mem_get(struct kv_view *view, struct slice key, struct slice *ret_val
 
 static int mem_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
 {
-    struct mem_cursor *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct mem_cursor *c = xcalloc(1, sizeof *c);
     c->cursor.ops = view->ops;
     c->view = view_of(view);
     *ret_cursor = &c->cursor;
@@ -411,8 +409,7 @@ static const struct kv_ops mem_ops = {
 
 struct kv *kv_mem_create(void)
 {
-    struct mem *m = calloc(1, sizeof *m);
-    CHECK(m != NULL);
+    struct mem *m = xcalloc(1, sizeof *m);
     m->kv.ops = &mem_ops;
     m->writer = (struct mem_view){.view = {&mem_ops}, .store = m, .is_writer = true};
     return &m->kv;

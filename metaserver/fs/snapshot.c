@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -59,8 +59,7 @@ int fs_snapshot_begin(struct fs_view *view, struct slice config, struct fs_snaps
     int status = state_read(view, &state);
     if (status)
         return status;
-    struct fs_snapshot *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct fs_snapshot *s = xcalloc(1, sizeof *s);
     s->view = view;
     s->index = state.applied_index;
     s->term = state.applied_term;
@@ -168,8 +167,7 @@ int fs_load_begin(struct kv *kv, struct fs_load **ret)
     kv->ops->read_end(view);
     if (status != -ERR_NO_ENTRY)
         return status ? status : -ERR_NOT_EMPTY_STATE;
-    struct fs_load *l = calloc(1, sizeof *l);
-    CHECK(l != NULL);
+    struct fs_load *l = xcalloc(1, sizeof *l);
     l->kv = kv;
     *ret = l;
     return 0;

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/base/map.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -38,8 +39,7 @@ struct hold {
 
 struct claims *claims_create(uint64_t seed)
 {
-    struct claims *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct claims *c = xcalloc(1, sizeof *c);
     c->magic = CLAIMS_MAGIC;
     c->open_to = CLAIMS_ALL;
     map_init(&c->files, seed);
@@ -79,8 +79,7 @@ static struct held_file *file_of(struct claims *c, uint64_t inode)
     struct held_file *f = map_get(&c->files, inode);
     if (f)
         return f;
-    f = calloc(1, sizeof *f);
-    CHECK(f != NULL);
+    f = xcalloc(1, sizeof *f);
     f->inode = inode;
     list_init(&f->holds);
     list_init(&f->waiting);
@@ -114,13 +113,11 @@ static struct hold *get(struct claims *c, struct held_file *f, uint64_t session)
     if (h)
         return h;
     if (!own) {
-        own = malloc(sizeof *own);
-        CHECK(own != NULL);
+        own = xmalloc(sizeof *own);
         list_init(own);
         (void)map_put(&c->sessions, session, own);
     }
-    h = calloc(1, sizeof *h);
-    CHECK(h != NULL);
+    h = xcalloc(1, sizeof *h);
     *h = (struct hold){.file = f, .session = session};
     list_init(&h->recall);
     list_append(&f->holds, &h->of_file);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -81,8 +82,7 @@ static void sift(struct keepers *k, struct several *s)
 
 static struct several *grow(struct several *s, unsigned capacity)
 {
-    struct several *larger = realloc(s, sizeof *s + capacity * sizeof s->keepers[0]);
-    CHECK(larger != NULL);
+    struct several *larger = xrealloc(s, sizeof *s + capacity * sizeof s->keepers[0]);
     larger->capacity = capacity;
     return larger;
 }

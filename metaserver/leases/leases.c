@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/leases/keepers.h"
 
 #include "common/base/banned.h"
@@ -62,8 +63,7 @@ struct leases {
 
 struct leases *leases_create(uint64_t number, uint64_t max)
 {
-    struct leases *l = calloc(1, sizeof *l);
-    CHECK(l != NULL);
+    struct leases *l = xcalloc(1, sizeof *l);
     l->magic = LEASES_MAGIC;
     l->number = number;
     l->moment = number + 1; /* a moment of another term is before all of this one */
@@ -74,8 +74,7 @@ struct leases *leases_create(uint64_t number, uint64_t max)
     list_init(&l->early);
     list_init(&l->ready);
     list_init(&l->asked);
-    l->spots = calloc((size_t)1 << SPOT_BITS, sizeof *l->spots);
-    CHECK(l->spots != NULL);
+    l->spots = xcalloc((size_t)1 << SPOT_BITS, sizeof *l->spots);
     return l;
 }
 
@@ -123,9 +122,8 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
     struct recalls *r = &h->recalls;
     if (r->count == r->capacity) {
         r->capacity = r->capacity ? 2 * r->capacity : 16;
-        r->inodes = realloc(r->inodes, r->capacity * sizeof *r->inodes);
-        r->changes = realloc(r->changes, r->capacity * sizeof(struct leases_change *));
-        CHECK(r->inodes != NULL && r->changes != NULL);
+        r->inodes = xrealloc(r->inodes, r->capacity * sizeof *r->inodes);
+        r->changes = xrealloc(r->changes, r->capacity * sizeof(struct leases_change *));
     }
     r->inodes[r->count] = (struct rec_recall){.inode = inode, .contents = !change};
     r->changes[r->count++] = change;

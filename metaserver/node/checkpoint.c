@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "metaserver/node/metaserver.h"
 
@@ -183,8 +184,7 @@ static void find_written(struct checkpointer *c)
 
 struct checkpointer *checkpointer_create(struct metaserver *m)
 {
-    struct checkpointer *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct checkpointer *c = xcalloc(1, sizeof *c);
     c->m = m;
     c->pool = work_pool_create(m->loop, 1, 2);
     c->work = (struct work){.run = run, .done = done};

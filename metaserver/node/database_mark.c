@@ -15,6 +15,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/store/log_files.h"
 #include "metaserver/node/metaserver.h"
 
@@ -113,8 +114,7 @@ static int sum_up(const struct metaserver *m, struct sum *ret_sum)
     struct stat st = {0};
     ssize_t size = -1;
     int fd = open_file(m, DATABASE_FILE, O_RDONLY);
-    uint8_t *piece = malloc(PIECE_SIZE);
-    CHECK(piece != NULL);
+    uint8_t *piece = xmalloc(PIECE_SIZE);
     if (fd >= 0 && fstat(fd, &st) == 0 && (uint64_t)st.st_size > SUM_BYTES_MAX)
         size = 0;
     else if (fd >= 0) {

@@ -1,7 +1,7 @@
 /* Is this the leader, and does it know everything? Whoever is asked in its place says who leads. */
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/metaserver.h"
 
 bool meta_is_ready(const struct metaserver *m)
@@ -50,8 +50,7 @@ static void on_sure(void *arg, int status)
 
 void meta_await_sure(struct metaserver *m, struct rpc_request *take_request, meta_request_fn *fn)
 {
-    struct waiting *w = malloc(sizeof *w);
-    CHECK(w != NULL);
+    struct waiting *w = xmalloc(sizeof *w);
     *w = (struct waiting){m, take_request, fn};
     raft_driver_read(m->driver, on_sure, w);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
@@ -114,8 +115,7 @@ static void add_name(struct metaserver *m, struct lend_change *c, unsigned which
 
 static uint64_t *make_many(struct lend_change *c, unsigned count)
 {
-    c->many = calloc(count + 1, sizeof *c->many);
-    CHECK(c->many != NULL);
+    c->many = xcalloc(count + 1, sizeof *c->many);
     c->change.inodes = c->many;
     return c->many;
 }

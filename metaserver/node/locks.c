@@ -2,7 +2,7 @@
  * waits is known to this leader only: when it ends, the clients ask the next one. */
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 
@@ -151,8 +151,7 @@ static struct lock_wait *place_for(struct metaserver *m, uint64_t session, uint6
     }
     if (count >= WAITS_MAX)
         return NULL;
-    struct lock_wait *w = calloc(1, sizeof *w);
-    CHECK(w != NULL);
+    struct lock_wait *w = xcalloc(1, sizeof *w);
     list_append(&m->lock_waits, &w->node);
     return w;
 }

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/lend.h"
 
 #include "common/base/banned.h"
@@ -112,8 +112,7 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     }
     if (as.inode == 0)
         return false;
-    struct waiter *w = malloc(sizeof *w);
-    CHECK(w != NULL);
+    struct waiter *w = xmalloc(sizeof *w);
     *w = as;
     w->until_ms = loop_now_ms() + ASK_AGAIN_MS;
     list_append(&m->own_waiters, &w->node);

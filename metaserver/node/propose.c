@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
@@ -24,9 +25,7 @@ struct meta_results {
 
 struct meta_results *meta_results_create(void)
 {
-    struct meta_results *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
-    return r;
+    return xcalloc(1, sizeof(struct meta_results));
 }
 
 void meta_results_destroy(struct meta_results *r)
@@ -350,8 +349,7 @@ void meta_propose_request(struct metaserver *m, struct rpc_request *take_request
         rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
         return;
     }
-    struct pending *p = calloc(1, sizeof *p);
-    CHECK(p != NULL);
+    struct pending *p = xcalloc(1, sizeof *p);
     p->m = m;
     p->request = take_request;
     p->term = m->leader_term;
@@ -404,8 +402,7 @@ static void propose_command(struct lend_change *change)
 void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body,
                           meta_command_fn *done, void *arg)
 {
-    struct command *c = calloc(1, sizeof *c);
-    CHECK(c != NULL);
+    struct command *c = xcalloc(1, sizeof *c);
     *c = (struct command){.m = m, .code = code, .body = body, .done = done, .arg = arg};
     c->change.propose = propose_command;
     list_init(&c->node);

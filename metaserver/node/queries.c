@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/node/lend.h"
 
@@ -79,8 +80,7 @@ static struct block *block_take(struct queries *q)
 {
     struct block *b;
     if (list_empty(&q->free)) {
-        b = calloc(1, sizeof *b);
-        CHECK(b != NULL);
+        b = xcalloc(1, sizeof *b);
         list_init(&b->node);
         return b;
     }

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
@@ -46,8 +46,7 @@ static struct session_state *find(const struct metaserver *m, uint64_t id)
 
 static struct session_state *add(struct metaserver *m, const struct fs_session *row, bool reclaimed)
 {
-    struct session_state *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct session_state *s = xcalloc(1, sizeof *s);
     s->id = row->id;
     s->owner = row->owner;
     s->rights = row->rights;
@@ -216,8 +215,7 @@ const struct guest_list *sessions_guests(struct metaserver *m)
     while (fs_next_session(meta_view(m), row.id, &row) == 0) {
         if (g->count == g->capacity) {
             g->capacity = g->capacity ? 2 * g->capacity : 64;
-            g->rows = realloc(g->rows, g->capacity * sizeof *g->rows);
-            CHECK(g->rows != NULL);
+            g->rows = xrealloc(g->rows, g->capacity * sizeof *g->rows);
         }
         g->rows[g->count++] = (struct rec_guest){.session = row.id,
                                                  .owner = row.owner,

@@ -12,8 +12,8 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "metaserver/node/metaserver.h"
 
@@ -333,8 +333,7 @@ bool space_is_for_all(const struct metaserver *m)
 
 struct space *space_create(struct metaserver *m)
 {
-    struct space *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct space *s = xcalloc(1, sizeof *s);
     s->m = m;
     s->pool = work_pool_create(m->loop, 1, 1);
     s->work = (struct work){.run = run, .done = done};

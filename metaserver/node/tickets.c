@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
@@ -39,8 +40,7 @@ int tickets_take(struct metaserver *m, uint64_t inode)
     if (status != 0)
         return status;
     if (!t) {
-        t = calloc(1, sizeof *t);
-        CHECK(t != NULL);
+        t = xcalloc(1, sizeof *t);
         (void)map_put(&m->tickets, inode, t);
     }
     t->commands++;

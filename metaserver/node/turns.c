@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
@@ -45,8 +45,7 @@ void turns_on_claim(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct waiting_claim *w = calloc(1, sizeof *w);
-    CHECK(w != NULL);
+    struct waiting_claim *w = xcalloc(1, sizeof *w);
     w->request = take_request;
     w->claim = (struct claim){.session = ask.caller.session,
                               .inode = ask.inode,
@@ -139,8 +138,7 @@ void turns_dropped(struct metaserver *m, uint64_t session)
 
 static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms, bool may_hold)
 {
-    struct expired *e = calloc(1, sizeof *e);
-    CHECK(e != NULL);
+    struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
     e->until_ms = since_ms + m->options.lease + LEASE_MARGIN_MS;
     e->may_hold = may_hold;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 uint64_t raft_entry_cost(const struct raft_entry *entry)
@@ -61,8 +62,7 @@ static void make_room(struct raft_log *log)
         return;
     }
     size_t capacity = log->capacity ? log->capacity * 2 : 64;
-    struct raft_entry *entries = malloc(capacity * sizeof *entries);
-    CHECK(entries != NULL);
+    struct raft_entry *entries = xmalloc(capacity * sizeof *entries);
     if (log->count)
         memcpy(entries, log->entries + log->head, log->count * sizeof *entries);
     free(log->entries);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 void raft_options_defaults(struct raft_options *ret_options)
@@ -40,8 +41,7 @@ int raft_create(const struct raft_options *options, uint32_t self, uint64_t seed
 {
     if (!options_valid(options) || self == 0)
         return -ERR_INVALID;
-    struct raft *r = calloc(1, sizeof *r);
-    CHECK(r != NULL);
+    struct raft *r = xcalloc(1, sizeof *r);
     r->magic = RAFT_MAGIC;
     r->options = *options;
     r->self = self;
@@ -77,8 +77,7 @@ void raft_send(struct raft *r, const struct raft_message *message)
     struct raft_message_queue *q = must_wait(r, message) ? &r->send_durable : &r->send_now;
     if (q->count == q->capacity) {
         q->capacity = q->capacity ? q->capacity * 2 : 16;
-        q->items = realloc(q->items, q->capacity * sizeof *q->items);
-        CHECK(q->items != NULL);
+        q->items = xrealloc(q->items, q->capacity * sizeof *q->items);
     }
     struct raft_message *m = &q->items[q->count++];
     *m = *message;

@@ -5,16 +5,15 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 static void push(struct raft_read_queue *q, struct raft_read read, uint64_t round)
 {
     if (q->count == q->capacity) {
         q->capacity = q->capacity ? q->capacity * 2 : 16;
-        q->items = realloc(q->items, q->capacity * sizeof *q->items);
-        q->rounds = realloc(q->rounds, q->capacity * sizeof *q->rounds);
-        CHECK(q->items != NULL && q->rounds != NULL);
+        q->items = xrealloc(q->items, q->capacity * sizeof *q->items);
+        q->rounds = xrealloc(q->rounds, q->capacity * sizeof *q->rounds);
     }
     q->items[q->count] = read;
     q->rounds[q->count++] = round;

@@ -17,6 +17,7 @@
 #include "metaserver/store/checkpoint_private.h"
 #include "metaserver/store/log_files.h"
 #include "common/base/write_out.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 void checkpoint_name(struct checkpoint_id id, bool temporary, char ret_name[CHECKPOINT_NAME_SIZE])
@@ -115,8 +116,7 @@ int checkpoint_store_open(const char *folder, const struct uuid *cluster, uint32
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return err_set((enum err) - err_from_errno(errno), why, "%s: %s", folder, strerror(errno));
-    struct checkpoint_store *store = calloc(1, sizeof *store);
-    CHECK(store != NULL);
+    struct checkpoint_store *store = xcalloc(1, sizeof *store);
     *store = (struct checkpoint_store){
         .magic = CHECKPOINT_STORE_MAGIC, .folder_fd = fd, .cluster = *cluster, .node = node};
     CHECK(pthread_mutex_init(&store->lock, NULL) == 0);
@@ -284,8 +284,7 @@ static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
     if (fd < 0)
         return err_set((enum err) - err_from_errno(errno), why, "%s: %s", temporary,
                        strerror(errno));
-    struct checkpoint_writer *w = calloc(1, sizeof *w);
-    CHECK(w != NULL);
+    struct checkpoint_writer *w = xcalloc(1, sizeof *w);
     w->fd = fd;
     int result = produce_file(store, w, id, produce, arg);
     free(w);
@@ -458,8 +457,7 @@ static int scan_all(struct scan *s, const struct checkpoint_store *store)
 static struct scan *scan_create(int fd, checkpoint_consume *consume, void *arg,
                                 struct err_text *why)
 {
-    struct scan *s = calloc(1, sizeof *s);
-    CHECK(s != NULL);
+    struct scan *s = xcalloc(1, sizeof *s);
     s->fd = fd;
     s->consume = consume;
     s->arg = arg;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/xalloc.h"
 #include "metaserver/store/checkpoint_private.h"
 #include "metaserver/store/log_files.h"
 #include "common/base/banned.h"
@@ -33,8 +34,7 @@ int checkpoint_reader_open(struct checkpoint_store *store, struct checkpoint_id 
         (void)close(fd);
         return result;
     }
-    struct checkpoint_reader *reader = calloc(1, sizeof *reader);
-    CHECK(reader != NULL);
+    struct checkpoint_reader *reader = xcalloc(1, sizeof *reader);
     *reader = (struct checkpoint_reader){
         .magic = READER_MAGIC, .fd = fd, .size_bytes = (uint64_t)status.st_size};
     *ret_reader = reader;
@@ -120,8 +120,7 @@ int checkpoint_receiver_open(struct checkpoint_store *store, struct checkpoint_i
         receiving_end(store);
         return result;
     }
-    struct checkpoint_receiver *receiver = calloc(1, sizeof *receiver);
-    CHECK(receiver != NULL);
+    struct checkpoint_receiver *receiver = xcalloc(1, sizeof *receiver);
     *receiver = (struct checkpoint_receiver){
         .magic = RECEIVER_MAGIC, .store = store, .id = id, .fd = fd, .size_bytes = size_bytes};
     *ret_receiver = receiver;

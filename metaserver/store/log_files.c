@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
 #include "common/base/write_out.h"
+#include "common/base/xalloc.h"
 #include "metaserver/store/log_recover.h"
 #include "common/base/banned.h"
 
@@ -69,8 +69,7 @@ int log_folder_open(const char *folder, bool create, int *ret_fd, struct err_tex
 
 static void names_push(struct log_file_name **names, size_t *count, struct log_file_name name)
 {
-    *names = realloc(*names, (*count + 1) * sizeof **names);
-    CHECK(*names != NULL);
+    *names = xrealloc(*names, (*count + 1) * sizeof **names);
     (*names)[(*count)++] = name;
 }
 
@@ -198,8 +197,7 @@ static int drop_cache(int fd)
  * and with them every change, for tens of milliseconds. */
 static int write_zeros(int fd, uint64_t size)
 {
-    uint8_t *zeros = calloc(1, ZERO_PIECE_SIZE);
-    CHECK(zeros != NULL);
+    uint8_t *zeros = xcalloc(1, ZERO_PIECE_SIZE);
     int result = 0;
     for (uint64_t at = 0, piece; at < size && result == 0; at += piece) {
         piece = size - at < ZERO_PIECE_SIZE ? size - at : ZERO_PIECE_SIZE;

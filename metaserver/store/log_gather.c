@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/buf.h"
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum {
@@ -36,8 +36,7 @@ static void add(void *arg, const struct log_entry *entry)
     struct log_gather *g = arg;
     if (g->count == g->capacity) {
         g->capacity = g->capacity ? g->capacity * 2 : 1024;
-        g->entries = realloc(g->entries, g->capacity * sizeof *g->entries);
-        CHECK(g->entries != NULL);
+        g->entries = xrealloc(g->entries, g->capacity * sizeof *g->entries);
     }
     struct raft_entry *e = &g->entries[g->count++];
     *e = (struct raft_entry){

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/xalloc.h"
 #include "metaserver/store/log_store_private.h"
 #include "common/base/banned.h"
 
@@ -106,8 +107,7 @@ static int segment_open(struct log_store *store, const struct log_file_name *nam
 {
     char text[LOG_NAME_SIZE];
     log_file_name_format(name, text);
-    struct log_segment *segment = calloc(1, sizeof *segment);
-    CHECK(segment != NULL);
+    struct log_segment *segment = xcalloc(1, sizeof *segment);
     *segment = (struct log_segment){.number = name->number, .first_batch = name->first_batch};
     segment->fd = openat(store->folder_fd, text, O_RDWR | O_CLOEXEC);
     if (segment->fd < 0) {
@@ -226,8 +226,7 @@ int log_store_open(const char *folder, const struct uuid *cluster, uint32_t node
                    const struct log_store_options *options, struct log_store **ret_store,
                    struct log_recovery *ret_recovery, struct err_text *why)
 {
-    struct log_store *store = calloc(1, sizeof *store);
-    CHECK(store != NULL);
+    struct log_store *store = xcalloc(1, sizeof *store);
     *store = (struct log_store){.magic = LOG_STORE_MAGIC,
                                 .folder = strdup(folder),
                                 .folder_fd = -1,

@@ -5,14 +5,14 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 void log_extents_push(struct log_extents *extents, struct log_extent extent)
 {
     if (extents->count == extents->capacity) {
         extents->capacity = extents->capacity ? extents->capacity * 2 : 64;
-        extents->items = realloc(extents->items, extents->capacity * sizeof *extents->items);
-        CHECK(extents->items != NULL);
+        extents->items = xrealloc(extents->items, extents->capacity * sizeof *extents->items);
     }
     extents->items[extents->count++] = extent;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/base/xalloc.h"
 #include "metaserver/store/log_store_private.h"
 #include "common/base/banned.h"
 
@@ -96,8 +97,7 @@ int log_store_rotate(struct log_store *store)
     int result = take_spare(store, &spare);
     if (result != 0) /* nothing was written: only the lack of space may be tried again */
         return result == -ERR_NO_SPACE ? result : log_store_fail(store, result);
-    struct log_segment *segment = calloc(1, sizeof *segment);
-    CHECK(segment != NULL);
+    struct log_segment *segment = xcalloc(1, sizeof *segment);
     segment->number = store->segment_highest + 1;
     segment->first_batch = store->next_batch;
     segment->fd = -1;
@@ -110,8 +110,7 @@ int log_store_rotate(struct log_store *store)
     }
     lock(&store->table_lock);
     store->segments =
-        realloc(store->segments, (store->segment_count + 1) * sizeof *store->segments);
-    CHECK(store->segments != NULL);
+        xrealloc(store->segments, (store->segment_count + 1) * sizeof *store->segments);
     store->segments[store->segment_count++] = segment;
     store->tail_written = false;
     unlock(&store->table_lock);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/xalloc.h"
 #include "metaserver/store/log_store_private.h"
 #include "common/base/banned.h"
 
@@ -81,8 +82,7 @@ static void pending_push(struct log_store *store, const struct log_entry *entry)
 {
     if (store->pending_count == store->offsets_capacity) {
         store->offsets_capacity = store->offsets_capacity ? store->offsets_capacity * 2 : 256;
-        store->offsets = realloc(store->offsets, store->offsets_capacity * sizeof *store->offsets);
-        CHECK(store->offsets != NULL);
+        store->offsets = xrealloc(store->offsets, store->offsets_capacity * sizeof *store->offsets);
     }
     if (!store->pending) {
         store->pending = true;

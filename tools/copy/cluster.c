@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/side.h"
 
 #include "common/base/banned.h"
@@ -289,8 +289,7 @@ static int open_inode(const struct side *side, uint64_t inode, uint32_t flags,
 
 static struct side_file *file_new(struct dir *d, const struct client_opened *opened)
 {
-    struct side_file *f = calloc(1, sizeof *f);
-    CHECK(f);
+    struct side_file *f = xcalloc(1, sizeof *f);
     *f = (struct side_file){
         .side = d->side, .fd = -1, .inode = opened->attr.inode, .handle = opened->handle};
     entry_of(&opened->attr, &f->opened);

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/conf.h"
+#include "common/base/xalloc.h"
 #include "tools/commands.h"
 #include "tools/copy/plan.h"
 
@@ -118,8 +118,7 @@ static int run_command(const struct arguments *a, bool mirrors)
         code = complain_text(EXIT_USAGE, "neither side is in a cluster\n  write cairn:/PATH or a "
                                          "path inside a mount");
     if (code == EXIT_GOOD) {
-        p.run.tops = calloc(a->word_count + 1, sizeof *p.run.tops);
-        CHECK(p.run.tops);
+        p.run.tops = xcalloc(a->word_count + 1, sizeof *p.run.tops);
         code = run_planned(&p, cluster, mirrors);
     }
     free(p.run.tops);

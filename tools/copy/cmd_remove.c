@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/commands.h"
 #include "tools/copy/run.h"
 
@@ -88,8 +88,7 @@ int command_rm(const struct arguments *a)
         code = places_parse(a, 0, &places, cluster);
     if (code != EXIT_GOOD)
         return code;
-    run.tops = calloc(a->word_count + 1, sizeof *run.tops);
-    CHECK(run.tops);
+    run.tops = xcalloc(a->word_count + 1, sizeof *run.tops);
     code = *cluster ? remove_found(a, places, cluster, &run)
                     : complain_text(EXIT_USAGE,
                                     "%s is not in a cluster\n  write cairn:/PATH or a "

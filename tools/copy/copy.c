@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/report.h"
 
 #include "common/base/banned.h"
@@ -85,8 +86,7 @@ void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int
         return;                                             /* what was under way ends with it */
     if ((c->failure_count & (c->failure_count - 1)) == 0) { /* full: it doubles */
         size_t capacity = c->failure_count ? 2 * c->failure_count : 1;
-        c->failures = realloc(c->failures, capacity * sizeof *c->failures);
-        CHECK(c->failures);
+        c->failures = xrealloc(c->failures, capacity * sizeof *c->failures);
     }
     c->failures[c->failure_count++] = (struct failure){path_text(dir, name), status};
     c->counts.failed++;
@@ -144,8 +144,7 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
     }
     struct job *j = job_new(p, top->from ? top->name : top->target, top->target, &from, &to);
     if (top->mark) {
-        j->mark = strdup(top->mark);
-        CHECK(j->mark);
+        j->mark = xstrdup(top->mark);
     }
     if (top->from)
         copy_meet(c, p, j);
@@ -223,14 +222,12 @@ static void tell_missing(struct bulk_copy *c, const struct copy_top *top)
 
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
 {
-    struct pair **pairs = calloc(count + 1, sizeof *pairs);
-    CHECK(pairs);
+    struct pair **pairs = xcalloc(count + 1, sizeof *pairs);
     c->main = task_self(c->tasks);
     for (size_t i = 0; i < count && tops->from; i++)
         c->is_merging |= is_second(tops, i);
     for (size_t i = 0; i < count; i++) {
-        pairs[i] = calloc(1, sizeof **pairs);
-        CHECK(pairs[i]);
+        pairs[i] = xcalloc(1, sizeof **pairs);
         *pairs[i] = (struct pair){.from = tops[i].from ? dir_hold(tops[i].from) : NULL,
                                   .to = dir_hold(tops[i].to),
                                   .pending = 1,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -94,8 +95,7 @@ static bool rule_matches(const char *rule, const char *path, bool is_folder)
     bool is_anchored = *rule == '/';
     rule += is_anchored;
     size_t size = strlen(rule);
-    char *pattern = strdup(rule);
-    CHECK(pattern);
+    char *pattern = xstrdup(rule);
     if (size > 1 && pattern[size - 1] == '/') {
         pattern[--size] = '\0';
         if (!is_folder) {
@@ -120,8 +120,7 @@ static bool rule_matches(const char *rule, const char *path, bool is_folder)
 
 void filter_add(struct filter *f, const char *pattern, bool include)
 {
-    f->rules = realloc(f->rules, (f->rule_count + 1) * sizeof *f->rules);
-    CHECK(f->rules);
+    f->rules = xrealloc(f->rules, (f->rule_count + 1) * sizeof *f->rules);
     f->rules[f->rule_count] = (struct filter_rule){strdup(pattern), include};
     CHECK(f->rules[f->rule_count++].pattern);
 }
@@ -165,8 +164,7 @@ void filter_ready(struct filter *f)
 {
     if (f->name_count > 1)
         qsort(f->names, f->name_count, sizeof *f->names, compare_names);
-    f->met = calloc(f->name_count + 1, sizeof *f->met);
-    CHECK(f->met);
+    f->met = xcalloc(f->name_count + 1, sizeof *f->met);
 }
 
 /* Whether `path` is `above` or lies in it. */
@@ -193,8 +191,7 @@ static bool is_named(const struct filter *f, const char *path, bool is_folder)
         (strcmp(f->names[low], path) == 0 || (is_folder && is_below(f->names[low], path))))
         return true;
     /* What is above it comes before it, but others may stand between. */
-    char *above = strdup(path);
-    CHECK(above);
+    char *above = xstrdup(path);
     bool found = false;
     for (char *slash; !found && (slash = strrchr(above, '/')) != NULL;) {
         *slash = '\0';
@@ -221,8 +218,7 @@ bool filter_takes(const struct filter *f, const char *path, bool is_folder)
 /* One of the folders above it is left out, so nobody asked for it. */
 static bool is_passed_over(const struct filter *f, const char *path)
 {
-    char *above = strdup(path);
-    CHECK(above);
+    char *above = xstrdup(path);
     bool is_taken = true;
     for (char *slash; is_taken && (slash = strrchr(above, '/')) != NULL;) {
         *slash = '\0';

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -120,8 +120,7 @@ static int open_both(struct bulk_copy *c, struct job *j, struct pair *p)
 static char *path_below(const struct pair *p, const char *name)
 {
     size_t size = strlen(p->path), more = strlen(name);
-    char *path = malloc(size + more + 2);
-    CHECK(path);
+    char *path = xmalloc(size + more + 2);
     memcpy(path, p->path, size);
     if (size)
         path[size++] = '/';
@@ -293,8 +292,7 @@ static void go_through(struct bulk_copy *c, struct pair *p)
 void copy_folder(struct bulk_copy *c, struct job *take_job)
 {
     struct job *j = take_job;
-    struct pair *p = calloc(1, sizeof *p);
-    CHECK(p);
+    struct pair *p = xcalloc(1, sizeof *p);
     *p = (struct pair){.parent = j->in, .like = j->from, .pending = 1};
     if (c->options.filter.rule_count || c->options.filter.has_names)
         p->path = j->in->path ? path_below(j->in, j->name) : strdup("");

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -15,8 +15,7 @@ struct job *job_new(struct pair *in, const char *name, const char *target, const
                     const struct entry *to)
 {
     size_t size = strlen(name) + 1, target_size = strcmp(name, target) ? strlen(target) + 1 : 0;
-    struct job *j = calloc(1, sizeof *j + size + target_size);
-    CHECK(j);
+    struct job *j = xcalloc(1, sizeof *j + size + target_size);
     memcpy(j->name, name, size);
     j->target = target_size ? memcpy(j->name + size, target, target_size) : j->name;
     j->in = in;

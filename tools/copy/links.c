@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -39,8 +39,7 @@ static struct group *group_of(struct bulk_copy *c, const struct entry *from)
     struct group *g = map_get_bytes(&c->groups, key_of(from, key));
     if (g)
         return g;
-    g = calloc(1, sizeof *g);
-    CHECK(g);
+    g = xcalloc(1, sizeof *g);
     list_init(&g->waiting);
     (void)map_put_bytes(&c->groups, key_of(from, key), g);
     return g;
@@ -105,8 +104,7 @@ void links_end(struct bulk_copy *c, const struct job *j, const struct entry *mad
     g->is_busy = false;
     if (status == 0 && j->in->to) {
         g->dir = dir_hold(j->in->to);
-        g->name = strdup(j->target);
-        CHECK(g->name);
+        g->name = xstrdup(j->target);
         g->made = *made;
     }
     while (!list_empty(&g->waiting)) {
@@ -124,8 +122,7 @@ bool links_is_taken(struct bulk_copy *c, const struct job *j)
     struct claim *claim = map_get_bytes(&c->claims, key_of(&j->to, key));
     if (claim)
         return claim->device != j->from.device || claim->inode != j->from.inode;
-    claim = malloc(sizeof *claim);
-    CHECK(claim);
+    claim = xmalloc(sizeof *claim);
     *claim = (struct claim){j->from.device, j->from.inode};
     (void)map_put_bytes(&c->claims, key_of(&j->to, key), claim);
     return false;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/local_dirs.h"
 
 enum {
@@ -317,8 +318,7 @@ static int local_xattrs(const struct node *node, struct xattrs *ret_xattrs)
         size = node->file ? listxattr(path, NULL, 0) : llistxattr(path, NULL, 0);
         if (size <= 0)
             return size == 0 || has_none(errno) ? 0 : err_from_errno(errno);
-        list = malloc((size_t)size);
-        CHECK(list);
+        list = xmalloc((size_t)size);
         got =
             node->file ? listxattr(path, list, (size_t)size) : llistxattr(path, list, (size_t)size);
     } while (got < 0 && errno == ERANGE);

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -59,8 +59,7 @@ int local_fd(struct dir *d)
     size_t count = 0;
     for (const struct dir *at = d; at && at->fd < 0; at = at->parent)
         count++;
-    struct dir **closed = calloc(count, sizeof *closed);
-    CHECK(closed);
+    struct dir **closed = xcalloc(count, sizeof *closed);
     size_t i = count;
     for (struct dir *at = d; at && at->fd < 0; at = at->parent)
         closed[--i] = at;

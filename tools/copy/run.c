@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/report.h"
 #include "tools/copy/stream.h"
 #include "tools/json.h"
@@ -134,8 +134,7 @@ static int copy_tops(struct running *r, struct copy_top *tops)
 static void main_task(void *arg)
 {
     struct running *r = arg;
-    struct copy_top *tops = calloc(r->run->count, sizeof *tops);
-    CHECK(tops);
+    struct copy_top *tops = xcalloc(r->run->count, sizeof *tops);
     r->status = copy_tops(r, tops);
     for (size_t i = 0; i < r->run->count; i++) {
         if (tops[i].from)
@@ -239,8 +238,7 @@ int run_check_limit(void)
 
 int run_copy(struct blocking_client *b, const struct run *run)
 {
-    struct running *r = calloc(1, sizeof *r);
-    CHECK(r);
+    struct running *r = xcalloc(1, sizeof *r);
     r->run = run;
     r->is_terminal = isatty(STDERR_FILENO);
     catch_signal(SIGINT);

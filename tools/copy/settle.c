@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -33,8 +34,7 @@ void settle_names_later(struct bulk_copy *c, struct dir *d)
     LIST_EACH(node, &c->devices)
     if (CONTAINER_OF(node, struct settled_device, node)->dir->device == d->device)
         return;
-    struct settled_device *device = calloc(1, sizeof *device);
-    CHECK(device);
+    struct settled_device *device = xcalloc(1, sizeof *device);
     device->dir = dir_hold(d);
     list_append(&c->devices, &device->node);
 }
@@ -64,8 +64,7 @@ static void settle(void *arg)
     while (c->finished_count > 0) {
         struct list batch;
         unsigned count = 0;
-        struct side_file **files = calloc(c->finished_count, sizeof *files);
-        CHECK(files);
+        struct side_file **files = xcalloc(c->finished_count, sizeof *files);
         list_init(&batch);
         while (!list_empty(&c->finished)) {
             struct finished *f = CONTAINER_OF(c->finished.next, struct finished, node);
@@ -105,8 +104,7 @@ void settle_check(struct bulk_copy *c)
 void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made)
 {
-    struct finished *f = calloc(1, sizeof *f);
-    CHECK(f);
+    struct finished *f = xcalloc(1, sizeof *f);
     *f = (struct finished){.job = take_job, .file = take_file, .made = *made};
     memcpy(f->temporary, temporary, TEMPORARY_SIZE);
     while (c->finished_count >= c->finished_max) { /* each has a descriptor */

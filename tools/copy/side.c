@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -12,8 +13,7 @@ void names_add(struct names *n, const char *name, size_t size, const struct entr
 {
     if (n->count == n->capacity) {
         n->capacity = n->capacity ? 2 * n->capacity : 32;
-        n->items = realloc(n->items, n->capacity * sizeof *n->items);
-        CHECK(n->items);
+        n->items = xrealloc(n->items, n->capacity * sizeof *n->items);
     }
     n->items[n->count] = (struct listed){strndup(name, size), *entry};
     CHECK(n->items[n->count++].name);
@@ -40,13 +40,11 @@ void names_release(struct names *n)
 
 struct dir *dir_new(struct side *side, struct dir *parent, const char *name)
 {
-    struct dir *d = calloc(1, sizeof *d);
-    CHECK(d);
+    struct dir *d = xcalloc(1, sizeof *d);
     d->side = side;
     d->references = 1;
     d->parent = parent ? dir_hold(parent) : NULL;
-    d->name = strdup(name);
-    CHECK(d->name);
+    d->name = xstrdup(name);
     d->fd = -1;
     list_init(&d->node);
     return d;
@@ -74,8 +72,7 @@ void dir_path(const struct dir *d, const char *name, struct bytes *path)
     size_t count = 0;
     for (const struct dir *at = d; at; at = at->parent)
         count++;
-    const char **parts = calloc(count + 1, sizeof *parts);
-    CHECK(parts);
+    const char **parts = xcalloc(count + 1, sizeof *parts);
     size_t at = count;
     for (; d; d = d->parent)
         parts[--at] = d->name;

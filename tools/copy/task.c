@@ -6,6 +6,7 @@
 #include <ucontext.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/net/work.h"
 
 #ifdef __SANITIZE_ADDRESS__
@@ -97,8 +98,7 @@ static void run_ready(void *arg)
 
 struct tasks *tasks_create(struct loop *loop, unsigned worker_count)
 {
-    struct tasks *tasks = calloc(1, sizeof *tasks);
-    CHECK(tasks);
+    struct tasks *tasks = xcalloc(1, sizeof *tasks);
     tasks->loop = loop;
     tasks->pool = work_pool_create(loop, worker_count, WORKS_MAX);
     loop_defer_init(&tasks->run, loop, run_ready, tasks);
@@ -123,8 +123,7 @@ void tasks_destroy(struct tasks *tasks)
 
 static struct task *task_new(struct tasks *tasks)
 {
-    struct task *t = calloc(1, sizeof *t);
-    CHECK(t);
+    struct task *t = xcalloc(1, sizeof *t);
     t->tasks = tasks;
     list_init(&t->place);
     t->stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE,

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -28,12 +28,10 @@ void xattrs_add(struct xattrs *x, const char *name, struct slice value, bool is_
         return;
     if (x->count == x->capacity) {
         x->capacity = x->capacity ? 2 * x->capacity : 4;
-        x->items = realloc(x->items, x->capacity * sizeof *x->items);
-        CHECK(x->items);
+        x->items = xrealloc(x->items, x->capacity * sizeof *x->items);
     }
     size_t size = strlen(name) + 1;
-    char *block = malloc(size + value.size);
-    CHECK(block);
+    char *block = xmalloc(size + value.size);
     memcpy(block, name, size);
     if (value.size)
         memcpy(block + size, value.data, value.size);

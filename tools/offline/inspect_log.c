@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/store/log_files.h"
@@ -131,8 +132,7 @@ static void take_batch(struct log_look *l, const struct log_header *h, uint32_t 
                        struct tally *t)
 {
     const uint8_t *at = l->image + (size_t)block * LOG_BLOCK_SIZE;
-    uint8_t *payload = malloc(h->payload_size + 1);
-    CHECK(payload != NULL);
+    uint8_t *payload = xmalloc(h->payload_size + 1);
     bool good = log_batch_payload(h, at, payload);
     bool pristine = good && log_batch_pristine(h, at);
     t->batches++;
