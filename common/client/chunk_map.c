@@ -70,7 +70,7 @@ void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generati
 
 bool file_map_is_old(const struct client_file *f)
 {
-    return !f->c->sweep && f->chunks_version != f->attr.data_version;
+    return !client_is_mount(f->c) && f->chunks_version != f->attr.data_version;
 }
 
 bool file_chunk_was_cut(const struct client_file *f, uint32_t index)
@@ -282,8 +282,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
 /* The map of a file is no secret to who may open it; this runs in the name of the mount. */
 static void load_piece(struct map_load *load)
 {
-    struct meta_op *op =
-        meta_op_new(load->file->c, finish_piece, load, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(load->file->c, finish_piece, load);
     encode_meta_chunks(&op->call.body, &(struct msg_meta_chunks){.inode = load->file->inode,
                                                                  .first_index = load->next,
                                                                  .count_max = PAGE_SLOTS});
@@ -332,8 +331,7 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
     struct refresh *refresh = xcalloc(1, sizeof *refresh);
     *refresh = (struct refresh){
         .file = file_hold(f), .deadline_ms = deadline_ms, .done = done, .arg = arg};
-    struct meta_op *op =
-        meta_op_new(f->c, finish_refresh, refresh, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(f->c, finish_refresh, refresh);
     encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = f->inode});
     op->call.deadline_ms = deadline_ms;
     meta_op_start(op, META_READ, MSG_meta_getattr);
@@ -401,8 +399,8 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                                     .generation = slots[i].generation,
                                     .blocks = slots[i].blocks,
                                     .length = slots[i].length};
-    struct meta_op *op = meta_op_new(f->c, finish_commit, arg,
-                                     slice_of(slots, count * sizeof *slots), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new_named(
+        f->c, finish_commit, arg, slice_of(slots, count * sizeof *slots), slice_of(NULL, 0));
     op->fn.done = done;
     op->file = file_hold(f);
     op->inode = f->inode;

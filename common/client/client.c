@@ -220,21 +220,13 @@ struct client_end {
     void *arg;
 };
 
-static void free_files(struct client *c)
+static void release_file(struct client_file *f, void *arg)
 {
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
-        files[count++] = file_hold(e->value);
-    for (size_t i = 0; i < count; i++) {
-        struct client_file *f = files[i];
-        if (f->dirty)
-            file_data_abandon(f, -ERR_CANCELLED);
-        LIST_EACH(node, &f->handles)
-        client_release(CONTAINER_OF(node, struct client_handle, node));
-        file_drop(f);
-    }
-    free(files);
+    (void)arg;
+    if (f->dirty)
+        file_data_abandon(f, -ERR_CANCELLED);
+    LIST_EACH(node, &f->handles)
+    client_release(CONTAINER_OF(node, struct client_handle, node));
 }
 
 static void destroy(struct client *c)
@@ -250,7 +242,7 @@ static void destroy(struct client *c)
     client_locks_cancel(c);
     open_ahead_release(c);
     table_release(c);
-    free_files(c);
+    files_each(c, release_file, NULL);
     client_data_destroy(c);
     CHECK(c->files.count == 0);
     rpc_leader_destroy(c->leader);
@@ -324,6 +316,21 @@ static void on_last_flush(void *arg, int status)
         say_goodbye(closing);
 }
 
+static void flush_last(struct client_file *f, void *arg)
+{
+    struct client_end *closing = arg;
+    const struct client *c = f->c;
+    if (!f->dirty && !file_data_is_busy(f)) /* busy: a write may wait */
+        return;
+    closing->waiting++;
+    if (c->session.over) { /* there is nowhere to write it to */
+        file_data_abandon(f, c->session.over);
+        on_last_flush(closing, c->session.over);
+    } else {
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_last_flush, closing);
+    }
+}
+
 void client_close(struct client *c, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(c, CLIENT_MAGIC);
@@ -332,23 +339,7 @@ void client_close(struct client *c, client_done_fn *done, void *arg)
     loop_timer_init(&closing->timer, c->loop, on_end_timer, closing);
     loop_timer_start_ms(&closing->timer, c->deadline_ms);
     read_times_tell(c);
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
-        files[count++] = file_hold(e->value);
-    for (size_t i = 0; i < count; i++) {
-        bool is_unwritten = files[i]->dirty || file_data_is_busy(files[i]); /* a write may wait */
-        closing->waiting++;
-        if (is_unwritten && c->session.over) { /* there is nowhere to write it to */
-            file_data_abandon(files[i], c->session.over);
-            on_last_flush(closing, c->session.over);
-        } else if (is_unwritten)
-            file_data_flush(files[i], FLUSH_CLOSE, client_deadline(c), on_last_flush, closing);
-        else
-            on_last_flush(closing, 0);
-        file_drop(files[i]);
-    }
-    free(files);
+    files_each(c, flush_last, closing);
     queue_wait(c, 0, on_last_flush, closing);
 }
 

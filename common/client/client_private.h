@@ -222,6 +222,12 @@ struct client {
     struct client_data *data; /* data path: peers of chunkservers, memory limits */
 };
 
+/* A mount has a page cache above it, and so takes delegations. A tool does not. */
+static inline bool client_is_mount(const struct client *c)
+{
+    return c->sweep != NULL;
+}
+
 /* ---- file.c: files and handles
  * --------------------------------------------------------------------- */
 /* What all handles of one inode share. Exists while somebody holds a reference: each handle, each
@@ -287,6 +293,9 @@ struct client_file *file_find(struct client *c,
                               uint64_t inode); /* NULL when there is none; no reference */
 struct client_file *file_hold(struct client_file *f);
 void file_drop(struct client_file *f);
+/* Calls `visit` for each file of the client. All of them are held first, so `visit` may run
+ * callbacks that close files. */
+void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg);
 /* The size as this client sees it. */
 static inline uint64_t file_size(const struct client_file *f)
 {

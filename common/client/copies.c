@@ -190,7 +190,7 @@ static void set(struct client *c, const struct client_caller *who, uint64_t inod
                                  .arg = arg};
     loop_timer_init(&ch->timer, c->loop, on_timer, ch);
     list_append(&c->changes, &ch->node);
-    struct meta_op *op = meta_op_new(c, finish_set, ch, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_set, ch);
     op->inode = inode;
     encode_meta_set_copies(&op->call.body, &(struct msg_meta_set_copies){.caller = meta_caller(who),
                                                                          .inode = inode,

@@ -55,6 +55,19 @@ void file_drop(struct client_file *f)
     free(f);
 }
 
+void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg)
+{
+    size_t count = 0, cursor = 0;
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
+    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+        files[count++] = file_hold(e->value);
+    for (size_t i = 0; i < count; i++) {
+        visit(files[i], arg);
+        file_drop(files[i]);
+    }
+    free(files);
+}
+
 /* ---- attributes ---- */
 
 void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t lent_at)

@@ -31,19 +31,16 @@ void client_data_create(struct client *c)
     c->data = data;
 }
 
+static void cancel_file(struct client_file *f, void *arg)
+{
+    (void)arg;
+    file_data_abandon(f, -ERR_CANCELLED);
+}
+
 void client_data_destroy(struct client *c)
 {
     struct client_data *data = c->data;
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
-    /* Reads that are still under way hold their files. */
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
-        files[count++] = file_hold(e->value);
-    for (size_t i = 0; i < count; i++) {
-        file_data_abandon(files[i], -ERR_CANCELLED);
-        file_drop(files[i]);
-    }
-    free(files);
+    files_each(c, cancel_file, NULL); /* reads that are still under way hold their files */
     chunk_peers_release(&data->peers);
     CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
           data->fetched_bytes == 0);

@@ -14,7 +14,7 @@
 void turns_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
-    if (!c->sweep)
+    if (!client_is_mount(c))
         return;
     struct file_turn *t = turn_get(c, inode);
     t->is_counted = is_counted;
@@ -93,7 +93,7 @@ bool turns_is_doubtful(const struct client *c, uint64_t inode)
 bool turns_may_show(const struct client *c, uint64_t inode)
 {
     struct file_turn *t = turn_find(c, inode);
-    if (!c->sweep || !map_get(&c->files, inode))
+    if (!client_is_mount(c) || !map_get(&c->files, inode))
         return true;
     bool is_ours = t && t->turn.hold != HOLD_NONE &&
                    (t->turn.phase == TURN_STEADY || t->turn.phase == TURN_LINGERING);
@@ -116,7 +116,7 @@ bool turns_is_unclean(const struct client *c, uint64_t inode)
 
 void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 {
-    if (c->sweep)
+    if (client_is_mount(c))
         turn_get(c, inode)->is_unclean = is_unclean;
 }
 

@@ -346,7 +346,7 @@ static bool trim_begin(struct resize *r, const struct wire_attr *attr)
     uint64_t end = (r->size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     bool has_shrunk =
         r->attr.size > end || (r->attr.size >= r->size && r->attr.blocks > attr->blocks);
-    if (!r->f->c->sweep || !has_shrunk || end % CHUNK_SIZE == 0 ||
+    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 ||
         !file_chunk(r->f, index, &generation))
         return false;
     r->attr = *attr;

@@ -87,7 +87,7 @@ static struct turn_call turn_call_of(const struct data_call *call)
 
 static bool needs_none(const struct data_call *call)
 {
-    return call->kind == CALL_FLUSH || !call->f->c->sweep;
+    return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
 }
 
 bool turns_are_sure(const struct client *c)
@@ -202,7 +202,7 @@ static void on_map_loaded(void *arg, int status)
 
 static void ask(struct file_turn *t, uint8_t hold, enum meta_call_kind kind, meta_finish_fn *finish)
 {
-    struct meta_op *op = meta_op_new(t->c, finish, t, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(t->c, finish, t);
     op->flags = file_find(t->c, t->inode) != NULL;
     encode_meta_claim(
         &op->call.body,
@@ -421,7 +421,7 @@ void turn_pump(struct file_turn *t)
 
 void turns_check(struct client *c, uint64_t inode)
 {
-    if (c->sweep && !c->closing)
+    if (client_is_mount(c) && !c->closing)
         turn_pump(turn_get(c, inode));
 }
 
@@ -435,7 +435,7 @@ static void ask_back(struct file_turn *t)
 
 void turns_recalled(struct client *c, uint64_t inode)
 {
-    if (!c->sweep || c->closing)
+    if (!client_is_mount(c) || c->closing)
         return;
     struct file_turn *t = turn_get(c, inode); /* made anew: to say that we have nothing */
     if (!list_empty(&t->queued))              /* an open has brought it meanwhile */

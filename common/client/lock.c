@@ -62,7 +62,7 @@ static struct msg_meta_lock_find question(const struct client_file *f, const str
 
 static struct meta_op *new_op(const struct client_file *f, meta_finish_fn *finish, void *arg)
 {
-    return meta_op_new(f->c, finish, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    return meta_op_new(f->c, finish, arg);
 }
 
 /* ---- who has locked something ---- */

@@ -37,9 +37,11 @@ struct meta_op {
     uint8_t text[];
 };
 
-/* Names are copied. The callback's union is the caller's to fill. */
-struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg, struct slice name,
-                            struct slice new_name);
+/* The caller fills in `fn`. */
+struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg);
+/* The same, with copies of one or two names. */
+struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void *arg,
+                                  struct slice name, struct slice new_name);
 /* op->call.body holds the encoded request. */
 void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
 /* A change of ours that may take the inode's last name, and says that it is closed here, is not

@@ -155,7 +155,7 @@ static void start_open(struct opening *o)
         opening_end(o, 0);
         return;
     }
-    struct meta_op *op = meta_op_new(c, finish_open, o, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_open, o);
     encode_meta_open(
         &op->call.body,
         &(struct msg_meta_open){.caller = meta_caller(&o->who), .inode = inode, .flags = o->flags});
@@ -207,11 +207,10 @@ void file_closed(const struct client_file *f)
     struct client *c = f->c;
     if (c->closing || c->session.state != SESSION_UP) {
         return;
-    } else if (c->sweep) {
+    } else if (client_is_mount(c)) {
         turns_closed(f);
     } else if (f->is_opened) {
-        struct meta_op *op =
-            meta_op_new(c, finish_closed, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+        struct meta_op *op = meta_op_new(c, finish_closed, NULL);
         encode_meta_claim(&op->call.body, &(struct msg_meta_claim){.inode = f->inode});
         meta_op_start(op, META_READ, MSG_meta_claim);
     }
@@ -274,8 +273,8 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
         return;
     struct opening *o = opening_new(c, who, flags, done, arg);
     bool is_nameless = flags & OPEN_NAMELESS;
-    struct meta_op *op =
-        meta_op_new(c, is_nameless ? finish_nameless : finish_create, o, name, slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new_named(c, is_nameless ? finish_nameless : finish_create, o,
+                                           name, slice_of(NULL, 0));
     op->parent = parent;
     c->session.nameless += is_nameless;
     encode_meta_create(&op->call.body, &(struct msg_meta_create){

@@ -11,8 +11,8 @@
 
 #include "common/base/banned.h"
 
-struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg, struct slice name,
-                            struct slice new_name)
+struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void *arg,
+                                  struct slice name, struct slice new_name)
 {
     CHECK_OBJ(c, CLIENT_MAGIC);
     struct meta_op *op = xcalloc(1, sizeof *op + name.size + new_name.size);
@@ -26,6 +26,11 @@ struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg,
     op->name = slice_of(op->text, name.size);
     op->new_name = slice_of(op->text + name.size, new_name.size);
     return op;
+}
+
+struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg)
+{
+    return meta_op_new_named(c, finish, arg, slice_of(NULL, 0), slice_of(NULL, 0));
 }
 
 /* Before a change leaves: others may see it before we hear of it, so what it changes is not known
@@ -200,7 +205,7 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
         c->counters.name_hits++;
         return;
     }
-    struct meta_op *op = meta_op_new(c, finish_lookup, arg, name, slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new_named(c, finish_lookup, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
     op->parent = is_dots ? 0 : parent; /* they are none of the names that are remembered */
     encode_meta_lookup(
@@ -233,7 +238,7 @@ void client_getattr(struct client *c, const struct client_caller *who, uint64_t 
 {
     if (answer_from_cache(c, inode, done, arg))
         return;
-    struct meta_op *op = meta_op_new(c, finish_getattr, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_getattr, arg);
     op->fn.attr = done;
     op->inode = inode;
     encode_meta_getattr(&op->call.body,
@@ -265,7 +270,7 @@ static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
 static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice name,
                                client_attr_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_made, arg, name, slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new_named(c, finish_made, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
     op->parent = parent;
     return op;
@@ -471,7 +476,7 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
     if (refuse_name(name, done, arg) || refuse_name(new_name, done, arg) ||
         (flags == 0 && own_rename(c, who, parent, name, new_parent, new_name, done, arg)))
         return;
-    struct meta_op *op = meta_op_new(c, finish_rename, arg, name, new_name);
+    struct meta_op *op = meta_op_new_named(c, finish_rename, arg, name, new_name);
     op->fn.attr = done;
     op->parent = parent;
     op->new_parent = new_parent;

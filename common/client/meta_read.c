@@ -23,7 +23,7 @@ static void finish_readlink(struct meta_op *op, int status, struct rpc_reply *re
 void client_readlink(struct client *c, const struct client_caller *who, uint64_t inode,
                      client_link_target_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_readlink, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_readlink, arg);
     op->fn.link_target = done;
     encode_meta_readlink(&op->call.body,
                          &(struct msg_meta_readlink){.caller = meta_caller(who), .inode = inode});
@@ -85,7 +85,7 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
 void client_readdir(struct client *c, const struct client_caller *who, uint64_t inode,
                     uint64_t cookie, uint32_t bytes_max, client_readdir_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_readdir, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_readdir, arg);
     op->fn.readdir = done;
     op->parent = inode;
     encode_meta_readdir(&op->call.body, &(struct msg_meta_readdir){.caller = meta_caller(who),
@@ -101,7 +101,7 @@ void meta_guess_list(struct client *c, uint64_t folder)
     m.bytes_max = attr_cache_guess(&c->cache, folder, client_lease_ms(), &m.cookie);
     if (m.bytes_max == 0)
         return;
-    struct meta_op *op = meta_op_new(c, finish_readdir, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_readdir, NULL);
     op->parent = folder;
     encode_meta_readdir(&op->call.body, &m);
     meta_op_start(op, META_READ, MSG_meta_readdir);
@@ -127,7 +127,7 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
 
 void client_statfs(struct client *c, client_statfs_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_statfs, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_statfs, arg);
     op->fn.statfs = done;
     encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){0});
     meta_op_start(op, META_PLAIN, MSG_meta_statfs);
@@ -145,8 +145,7 @@ static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply 
 void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
                         void *arg)
 {
-    struct meta_op *op =
-        meta_op_new(c, finish_leader_call, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_leader_call, arg);
     op->fn.reply = done;
     bytes_append(&op->call.body, body.data, body.size);
     meta_op_start(op, META_PLAIN, code);

@@ -39,7 +39,7 @@ static void send_setattr(struct client *c, const struct client_caller *who, uint
                          struct client_file *file, const struct client_setattr *set, bool by_handle,
                          uint64_t deadline_ms, client_attr_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_setattr, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_setattr, arg);
     op->fn.attr = done;
     op->inode = inode;
     op->flags = set->valid;

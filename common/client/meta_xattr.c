@@ -38,7 +38,7 @@ void client_xattrs(struct client *c, const struct client_caller *who, uint64_t i
         done(arg, 0, NULL, 0);
         return;
     }
-    struct meta_op *op = meta_op_new(c, finish_xattrs, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_xattrs, arg);
     op->fn.xattrs = done;
     op->inode = inode;
     encode_meta_xattrs(&op->call.body,
@@ -78,7 +78,7 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
         return;
     }
     struct client_file *f = file_find(c, inode);
-    struct meta_op *op = meta_op_new(c, finish_set, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_set, arg);
     op->fn.done = done;
     op->inode = inode;
     encode_meta_set_xattr(&op->call.body,

@@ -132,7 +132,7 @@ void open_ahead_listed(struct client *c, uint64_t directory, const struct client
 {
     struct client_ahead *a = &c->ahead;
     struct note *first = NULL;
-    if (!c->sweep || client_is_squashed(c))
+    if (!client_is_mount(c) || client_is_squashed(c))
         return;
     int64_t old_ns = client_time_ns(c) - (int64_t)YOUNG_S * 1000000000;
     for (unsigned i = 0; i < count && i < NOTES_MAX; i++) {

@@ -51,10 +51,10 @@ void own_heard(struct client *c, bool has_room)
     struct client_own *own = &c->own;
     own->has_room = has_room;
     bool is_used_up = own->said == own->end; /* by the kernel, too; or there was none yet */
-    if (!is_used_up || own->is_asked || !c->sweep || c->waits || client_is_read_only(c))
+    if (!is_used_up || own->is_asked || !client_is_mount(c) || c->waits || client_is_read_only(c))
         return;
     own->is_asked = true;
-    struct meta_op *op = meta_op_new(c, finish_numbers, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_numbers, NULL);
     encode_meta_numbers(&op->call.body, &(struct msg_meta_numbers){.caller = {0}});
     meta_op_start(op, META_CHANGE, MSG_meta_numbers);
 }

@@ -173,7 +173,7 @@ static unsigned gather(const struct client_queue *q, struct rec_change *ret_chan
 
 static void send_many(struct client *c, const struct rec_change *changes, uint32_t count)
 {
-    struct meta_op *op = meta_op_new(c, finish_many, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_many, NULL);
     encode_meta_many(&op->call.body,
                      &(struct msg_meta_many){.changes = {.count = count, .items = changes}});
     op->call.deadline_ms = queue_deadline();

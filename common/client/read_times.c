@@ -60,7 +60,7 @@ void read_times_tell(struct client *c)
          reads->told_count < READ_TIMES_MAX && (e = map_next(&reads->times, &cursor)) != NULL;)
         reads->told[reads->told_count++] =
             (struct rec_read_time){.inode = e->key, .atime_ns = unpack(e->value)};
-    struct meta_op *op = meta_op_new(c, finish_tell, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_tell, NULL);
     encode_meta_read_times(
         &op->call.body,
         &(struct msg_meta_read_times){.files = {.count = reads->told_count, .items = reads->told}});

@@ -104,7 +104,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
 static void open_session(struct client *c)
 {
     c->session.state = SESSION_OPENING;
-    struct meta_op *op = meta_op_new(c, finish_open, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_open, NULL);
     encode_session_open(&op->call.body, &(struct msg_session_open){.client = c->session.client,
                                                                    .name = slice_str(c->name),
                                                                    .mount = slice_str(c->mount),
@@ -271,7 +271,7 @@ static void send_alive(struct client *c)
         s->reclaims++;
         s->reclaim_wanted = false;
     }
-    struct meta_op *op = meta_op_new(c, finish_alive, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_alive, NULL);
     op->inode = s->id;
     op->flags = alive.reclaim;
     encode_session_alive(&op->call.body, &alive);
@@ -298,8 +298,9 @@ void session_leader_changed(struct client *c, bool is_up)
 
 /* ---- lost ---- */
 
-static void abandon_file(struct client_file *f)
+static void abandon_file(struct client_file *f, void *arg)
 {
+    (void)arg;
     f->c->session.reclaim_wanted = true;
     locks_lost(f);
     if (f->dirty) {
@@ -326,16 +327,7 @@ void session_lost(struct client *c, uint64_t session)
     attr_cache_clear(&c->cache);
     turns_recall_all(c, true);
     own_lost(c);
-    /* Callbacks close files: hold all of them first. */
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
-        files[count++] = file_hold(e->value);
-    for (size_t i = 0; i < count; i++) {
-        abandon_file(files[i]);
-        file_drop(files[i]);
-    }
-    free(files);
+    files_each(c, abandon_file, NULL);
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
     if (s->state == SESSION_NONE && !s->over) {
         s->client = uuid_make();

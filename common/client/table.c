@@ -121,7 +121,7 @@ static void fetch(struct client *c)
 {
     c->table.fetching = true;
     c->counters.table_fetches++;
-    struct meta_op *op = meta_op_new(c, finish_fetch, NULL, slice_of(NULL, 0), slice_of(NULL, 0));
+    struct meta_op *op = meta_op_new(c, finish_fetch, NULL);
     encode_shard_table(&op->call.body, &(struct msg_shard_table){.since = c->table.version});
     meta_op_start(op, META_PLAIN, MSG_shard_table);
 }
