@@ -1,8 +1,8 @@
 /* What stands on the command line of cairn-mount, and what the mount point must be. */
 #include "fuse/options.h"
 
-#include <ctype.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +12,7 @@
 #include <sys/xattr.h>
 
 #include "common/base/bytes.h"
+#include "common/base/conf.h"
 #include "common/base/folder.h"
 #include "common/client/client.h"
 #include "fuse/unmount.h"
@@ -38,60 +39,27 @@ const char options_usage[] =
 
 /* ---- values ---- */
 
-static int parse_number(const char *text, uint64_t *ret_number, const char **ret_rest)
+/* A number without a unit is seconds, as for other file systems in fstab. */
+static int parse_ms(const char *text, unsigned *ret_ms)
 {
-    char *end = NULL;
-    if (!isdigit((unsigned char)text[0]))
-        return -ERR_INVALID;
-    errno = 0;
-    unsigned long long number = strtoull(text, &end, 10);
-    if (errno != 0)
-        return -ERR_RANGE;
-    *ret_number = number;
-    *ret_rest = end;
+    char seconds[32];
+    struct err_text why;
+    uint64_t ms;
+    if (conf_parse_number(text, &ms, &why) == 0) {
+        (void)snprintf(seconds, sizeof seconds, "%" PRIu64 "s", ms);
+        text = seconds;
+    }
+    if (conf_parse_time(text, &ms, &why) != 0 || ms > INT_MAX)
+        return -ERR_CONFIG;
+    *ret_ms = (unsigned)ms;
     return 0;
 }
 
-struct unit {
-    const char *name;
-    uint64_t factor;
-};
-
-static int parse_with_unit(const char *text, const struct unit *units, uint64_t max,
-                           uint64_t *ret_value)
+static int parse_bytes(const char *text, uint64_t *ret_bytes)
 {
-    uint64_t number;
-    const char *rest;
-    int status = parse_number(text, &number, &rest);
-    if (status != 0)
-        return status;
-    for (; units->name; units++)
-        if (strcmp(rest, units->name) == 0) {
-            if (number > max / units->factor)
-                return -ERR_RANGE;
-            *ret_value = number * units->factor;
-            return 0;
-        }
-    return -ERR_INVALID;
-}
-
-int options_parse_ms(const char *text, unsigned *ret_ms)
-{
-    static const struct unit units[] = {
-        {"", 1000}, {"s", 1000}, {"ms", 1}, {"m", 60000}, {NULL, 0}};
-    uint64_t value;
-    int status = parse_with_unit(text, units, INT_MAX, &value);
-    if (status == 0)
-        *ret_ms = (unsigned)value;
-    return status;
-}
-
-int options_parse_bytes(const char *text, uint64_t *ret_bytes)
-{
-    static const struct unit units[] = {{"", 1},          {"KiB", 1 << 10}, {"MiB", 1 << 20},
-                                        {"GiB", 1 << 30}, {"K", 1 << 10},   {"M", 1 << 20},
-                                        {"G", 1 << 30},   {NULL, 0}};
-    return parse_with_unit(text, units, INT64_MAX, ret_bytes);
+    struct err_text why;
+    int status = conf_parse_size(text, ret_bytes, &why);
+    return status == 0 && *ret_bytes > INT64_MAX ? -ERR_CONFIG : status;
 }
 
 /* ---- -o ---- */
@@ -128,11 +96,11 @@ static int set_value(struct options *o, const char *key, const char *value, stru
             return 0;
         }
     if (strcmp(key, "timeout") == 0)
-        status = options_parse_ms(value, &o->timeout_ms);
+        status = parse_ms(value, &o->timeout_ms);
     else if (strcmp(key, "write_buffer") == 0)
-        status = options_parse_bytes(value, &o->write_buffer_bytes);
+        status = parse_bytes(value, &o->write_buffer_bytes);
     else if (strcmp(key, "read_ahead") == 0)
-        status = options_parse_bytes(value, &o->read_ahead_bytes);
+        status = parse_bytes(value, &o->read_ahead_bytes);
     else if (strcmp(key, "log_level") == 0)
         status = log_level_parse(value, &o->log_level);
     else if (strcmp(key, "log") == 0)

@@ -30,9 +30,6 @@ struct options {
 /* -ERR_CONFIG with a text that names the argument. Strings of argv are borrowed. */
 int options_parse(int argc, char **argv, bool is_root, struct options *ret_options,
                   struct err_text *why);
-/* "1s", "250ms", "2m", or seconds without a unit. Sizes: "64MiB", "1GiB", "4096". */
-int options_parse_ms(const char *text, unsigned *ret_ms);
-int options_parse_bytes(const char *text, uint64_t *ret_bytes);
 /* For libfuse: "fsname=...,subtype=cairn,default_permissions,nosuid,nodev,...". */
 int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SIZE],
                         struct err_text *why);
