@@ -5,14 +5,13 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/caller.c %D%/caller.h \
     %D%/convert.c %D%/convert.h \
     %D%/directory.c %D%/directory.h \
-    %D%/found.c %D%/found.h \
+    %D%/estale.c %D%/estale.h \
     %D%/mount.c %D%/mount.h \
     %D%/moved.c %D%/moved.h \
     %D%/notify.c %D%/notify.h \
     %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_xattr.c \
     %D%/options.c %D%/options.h \
     %D%/raw.c %D%/raw.h \
-    %D%/refusals.c %D%/refusals.h \
     %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
     %D%/unmount.c %D%/unmount.h

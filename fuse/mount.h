@@ -15,8 +15,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/client/client.h"
-#include "fuse/found.h"
-#include "fuse/refusals.h"
+#include "fuse/estale.h"
 
 enum {
     MOUNT_WRITE_MAX = 1 << 20,
@@ -50,8 +49,7 @@ struct mount {
     struct list drops;        /* struct drop (ops_meta.c): old names that the kernel is to forget */
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */
-    struct refusals refusals;
-    struct found found;
+    struct estale estale;
     struct list directories; /* struct directory: those that are open */
     struct list sweeps;      /* struct swept: that thread is at work on them */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */

@@ -108,7 +108,7 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     r->is_direct = wants_direct(fi);
     r->truncates = (flags & OPEN_TRUNCATE) != 0;
     r->notes_read = notes_read(r->m, fi);
-    if (refusals_take(&r->m->refusals, fuse_req_ctx(req)->pid, inode))
+    if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
         flags |= OPEN_NAMELESS;
     client_open(r->m->client, &who, inode, flags, on_open, r);
 }
@@ -122,7 +122,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     }
     struct open_file *file = file_make(r, opened);
     struct fuse_file_info info = file_info(file);
-    found_owner(&r->m->found, r->name, &opened->attr);
+    estale_note_owner(&r->m->estale, r->name, &opened->attr);
     unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
     struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
     fuse_req_t req = request_end(r);
@@ -137,7 +137,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     uint32_t flags = convert_open_flags(fi->flags);
     struct request *r = request_new(req);
     r->parent = parent;
-    r->name = found_name(parent, name);
+    r->name = estale_name(parent, name);
     r->is_direct = wants_direct(fi);
     if (strcmp(name, RAW_NO_NAME) == 0) {
         flags |= OPEN_NAMELESS;

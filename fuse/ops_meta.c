@@ -25,7 +25,7 @@ static bool is_dots(const char *name)
 
 static void note_name(const struct request *r, const struct wire_attr *attr)
 {
-    found_owner(&r->m->found, r->name, attr);
+    estale_note_owner(&r->m->estale, r->name, attr);
     if (attr && S_ISDIR(attr->mode) && !is_dots(r->text))
         moved_put(&r->m->names, attr->inode, r->parent, r->text);
 }
@@ -106,7 +106,7 @@ static bool meets_rename(const struct request *r)
 {
     pid_t thread = fuse_req_ctx(r->req)->pid;
     return r->m->renames > 0 || loop_now_ms() < r->m->renamed_ms + DROP_MS || thread == 0 ||
-           found_is_renaming(thread);
+           estale_is_renaming(thread);
 }
 
 /* True: the look-up goes on later. */
@@ -133,7 +133,7 @@ static void on_found(void *arg, int status, const struct wire_attr *attr)
     if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
         return;
     bool is_old = status == 0 && r->req &&
-                  found_twice(&r->m->found, fuse_req_ctx(r->req)->pid, r->name, attr);
+                  estale_found_twice(&r->m->estale, fuse_req_ctx(r->req)->pid, r->name, attr);
     on_entry(arg, is_old ? -ERR_STALE_HANDLE : status, is_old ? NULL : attr);
 }
 
@@ -150,7 +150,7 @@ static struct request *request_in(fuse_req_t req, uint64_t parent, const char *n
 {
     struct request *r = request_new(req);
     r->parent = parent;
-    r->name = found_name(parent, name);
+    r->name = estale_name(parent, name);
     r->text = xstrdup(name);
     return r;
 }
@@ -171,7 +171,7 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    (void)refusals_take(&request_mount(req)->refusals, fuse_req_ctx(req)->pid, 0);
+    (void)estale_take_refusal(&request_mount(req)->estale, fuse_req_ctx(req)->pid, 0);
     look_up(request_in(req, parent, name));
 }
 
@@ -299,7 +299,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
         who.flags = 0;
     if (is_announced || raw_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
-    if (is_announced || refusals_take(&m->refusals, fuse_req_ctx(req)->pid, inode))
+    if (is_announced || estale_take_refusal(&m->estale, fuse_req_ctx(req)->pid, inode))
         handle = open_for_writing(m, inode);
     else if (!handle && (set.valid & SETATTR_SIZE))
         handle = open_without_name(m, inode);
@@ -344,7 +344,8 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 static uint8_t saw_foreign(fuse_req_t req, const struct client_caller *who, uint64_t parent,
                            const char *name, uint8_t flag)
 {
-    bool is_foreign = found_foreign(&request_mount(req)->found, found_name(parent, name), who->uid);
+    bool is_foreign =
+        estale_is_foreign(&request_mount(req)->estale, estale_name(parent, name), who->uid);
     return (who->flags & CALLER_CHECKED) && is_foreign ? flag : 0;
 }
 

@@ -69,7 +69,7 @@ void request_end_status(struct request *r, int status)
 void request_note_refusal(struct request *r)
 {
     if (r->req)
-        refusals_add(&r->m->refusals, fuse_req_ctx(r->req)->pid, r->inode);
+        estale_note_refusal(&r->m->estale, fuse_req_ctx(r->req)->pid, r->inode);
 }
 
 static void on_size_told(void *arg)

@@ -25,7 +25,7 @@ struct request {
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
-    uint32_t name;    /* found_name */
+    uint32_t name;    /* estale_name */
     char *text;       /* of that name; owned, or NULL */
     bool has_dropped; /* moved.h */
     struct buf *block;
@@ -49,7 +49,7 @@ struct request *request_new(fuse_req_t req);
 fuse_req_t request_end(struct request *r);
 /* Ends it with a status of the client. */
 void request_end_status(struct request *r, int status);
-/* It ends with ESTALE, upon which the kernel may ask again (refusals.h). */
+/* It ends with ESTALE, upon which the kernel may ask again (estale.h). */
 void request_note_refusal(struct request *r);
 /* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
  * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */

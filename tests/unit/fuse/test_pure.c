@@ -11,7 +11,7 @@
 #include "fuse/directory.h"
 #include "fuse/options.h"
 #include "fuse/raw.h"
-#include "fuse/refusals.h"
+#include "fuse/estale.h"
 #include "tests/unit/fuse/test_fuse.h"
 
 /* Options of the command line and of fstab; wrong ones are named. */
@@ -151,16 +151,16 @@ static void init_is_patched(void)
  * that. */
 static void refused_threads(void)
 {
-    static struct refusals r;
-    refusals_add(&r, 7, 100);
-    CU_ASSERT_FALSE(refusals_take(&r, 8, 100));
-    CU_ASSERT_TRUE(refusals_take(&r, 7, 100));
-    CU_ASSERT_FALSE(refusals_take(&r, 7, 100));
-    refusals_add(&r, 7, 100);
-    CU_ASSERT_FALSE(refusals_take(&r, 7, 0));
-    CU_ASSERT_FALSE(refusals_take(&r, 7, 100));
-    refusals_add(&r, 0, 100);
-    CU_ASSERT_FALSE(refusals_take(&r, 0, 100));
+    static struct estale r;
+    estale_note_refusal(&r, 7, 100);
+    CU_ASSERT_FALSE(estale_take_refusal(&r, 8, 100));
+    CU_ASSERT_TRUE(estale_take_refusal(&r, 7, 100));
+    CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 100));
+    estale_note_refusal(&r, 7, 100);
+    CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 0));
+    CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 100));
+    estale_note_refusal(&r, 0, 100);
+    CU_ASSERT_FALSE(estale_take_refusal(&r, 0, 100));
 }
 
 #define TESTS(T)       \
