@@ -281,10 +281,7 @@ static json_t *as_json(const struct clients *c)
 int command_client_ls(const struct arguments *a)
 {
     struct clients c;
-    struct err_text why = {""};
-    bool json = false;
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    bool json = a->is_json;
     int code = begin(a, &c);
     if (code == EXIT_GOOD && json)
         json_print(as_json(&c));

@@ -119,10 +119,7 @@ static void print_all(const struct policy *p)
 int command_config_show(const struct arguments *a)
 {
     struct policy p;
-    struct err_text why = {""};
-    bool json = false;
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    bool json = a->is_json;
     int code = policy_begin(a, &p);
     if (code != EXIT_GOOD)
         return code;

@@ -402,11 +402,9 @@ int command_dev_status(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct text_table table;
-    struct err_text why;
     json_t *list = json_array();
-    bool json = false;
-    int code = option_json(a, &json, &why) == 0 ? dev_cluster_of(a, &c)
-                                                : complain_text(EXIT_USAGE, "%s", why.text);
+    bool json = a->is_json;
+    int code = dev_cluster_of(a, &c);
     text_table_init(&table, 3);
     text_table_row(&table, (const char *const[]){"NAME", "PID", "ADDRESS"});
     if (code == EXIT_GOOD)

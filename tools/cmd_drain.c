@@ -32,8 +32,7 @@ static int read_options(struct drain *d)
 {
     struct err_text why = {""};
     const char *rate = option_text(d->a, "bwlimit");
-    if (option_json(d->a, &d->json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    d->json = d->a->is_json;
     d->has_rate = rate != NULL;
     if (rate && rate_parse(rate, &d->rate, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);

@@ -231,9 +231,7 @@ static int list_one(void *arg, struct blocking_client *b, const char *path)
 int command_ls(const struct arguments *a)
 {
     struct listing l = {.a = a};
-    struct err_text why;
-    if (option_json(a, &l.is_json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    l.is_json = a->is_json;
     return places_each(a, 0, list_one, &l);
 }
 
@@ -242,12 +240,9 @@ int command_ls(const struct arguments *a)
 static int stat_one(struct blocking_client *b, const struct arguments *a, const char *path)
 {
     struct wire_attr t;
-    struct err_text why;
     char mode[11], when[32];
-    bool json = false;
+    bool json = a->is_json;
     int status = blocking_resolve(b, caller_self(), path, &t);
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
     if (status != 0)
         return complain(status, "%s", path);
     if (json) {

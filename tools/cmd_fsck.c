@@ -94,9 +94,8 @@ int command_fsck(const struct arguments *a)
     struct members all;
     struct err_text why = {""};
     unsigned wait_s, findings_max;
-    bool json = false;
-    if (option_json(a, &json, &why) != 0 ||
-        option_number(a, "findings", FINDINGS, 1, FINDINGS_MAX, &findings_max, &why) != 0 ||
+    bool json = a->is_json;
+    if (option_number(a, "findings", FINDINGS, 1, FINDINGS_MAX, &findings_max, &why) != 0 ||
         option_number(a, "timeout", WAIT_S, 1, 86400, &wait_s, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
     int code = members_with_leader(a, &all);

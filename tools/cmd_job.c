@@ -52,9 +52,8 @@ int command_job_ls(const struct arguments *a)
     struct listing l;
     struct err_text why = {""};
     unsigned every = 0;
-    bool json = false;
-    if (option_json(a, &json, &why) != 0 ||
-        (option_given(a, "watch") && option_number(a, "watch", 2, 1, 3600, &every, &why) != 0))
+    bool json = a->is_json;
+    if (option_given(a, "watch") && option_number(a, "watch", 2, 1, 3600, &every, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
     int code = listing_begin(a, &l);
     if (code != EXIT_GOOD)
@@ -95,11 +94,8 @@ int command_job_show(const struct arguments *a)
 {
     struct listing l;
     struct rec_job_info job;
-    struct err_text why = {""};
-    bool json = false;
+    bool json = a->is_json;
     uint32_t number = job_parse(a->words[0]);
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
     int code = listing_begin(a, &l);
     if (code != EXIT_GOOD)
         return code;

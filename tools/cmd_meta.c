@@ -154,10 +154,7 @@ static int judge(const struct members *all)
 int command_meta_ls(const struct arguments *a)
 {
     struct members all;
-    struct err_text why = {""};
-    bool json = false;
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    bool json = a->is_json;
     int code = members_of(a, &all);
     if (code != EXIT_GOOD)
         return code;
@@ -230,9 +227,8 @@ int command_meta_checkpoint(const struct arguments *a)
     struct err_text why = {""};
     const struct member *one;
     unsigned wait_s;
-    bool json = false;
-    if (option_json(a, &json, &why) != 0 ||
-        option_number(a, "timeout", CHECKPOINT_WAIT_S, 1, 86400, &wait_s, &why) != 0)
+    bool json = a->is_json;
+    if (option_number(a, "timeout", CHECKPOINT_WAIT_S, 1, 86400, &wait_s, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
     int code = members_of(a, &all);
     if (code != EXIT_GOOD)

@@ -213,10 +213,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
 int command_replicas_get(const struct arguments *a)
 {
     struct view v = {.list = NULL};
-    struct err_text why;
-    bool json = false;
-    if (option_json(a, &json, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    bool json = a->is_json;
     v.list = json ? json_array() : NULL;
     text_table_init(&v.table, 5);
     text_table_row(&v.table, (const char *const[]){"PATH", "REPLICAS", "FROM", "NOW", "SERVERS"});

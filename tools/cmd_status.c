@@ -225,13 +225,12 @@ static int show(const struct arguments *a, enum what what)
     struct blocking_client *client;
     struct err_text why = {""};
     unsigned every = 0;
-    bool json = false;
+    bool json = a->is_json;
     int code = cluster_of(a, cluster);
     if (code != EXIT_GOOD)
         return code;
-    if (option_json(a, &json, &why) != 0 ||
-        (what != WHAT_HEALTH && option_given(a, "watch") &&
-         option_number(a, "watch", 2, 1, 3600, &every, &why) != 0))
+    if (what != WHAT_HEALTH && option_given(a, "watch") &&
+        option_number(a, "watch", 2, 1, 3600, &every, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
     code = connect_admin(cluster, &client);
     if (code != EXIT_GOOD)

@@ -101,6 +101,16 @@ static int parse_letters(struct arguments *a, int argc, char **argv, int *at, st
     return status;
 }
 
+static int parse_output(struct arguments *a, struct err_text *why)
+{
+    int index = find_option(a->command, "output", strlen("output"));
+    const char *text = index < 0 ? NULL : a->values[index];
+    a->is_json = text && strcmp(text, "json") == 0;
+    if (text && !a->is_json && strcmp(text, "table") != 0)
+        return err_set(ERR_CONFIG, why, "-o takes table or json, not '%.40s'", text);
+    return 0;
+}
+
 int arguments_parse(const struct command *command, int argc, char **argv, const char **words,
                     struct arguments *ret_arguments, bool *ret_help, struct err_text *why)
 {
@@ -123,6 +133,8 @@ int arguments_parse(const struct command *command, int argc, char **argv, const 
         status = err_set(ERR_CONFIG, why, "%s needs more words: %s", command->name, command->usage);
     if (status == 0 && !help && a.word_count > command->words_max)
         status = err_set(ERR_CONFIG, why, "'%.60s' is too much", words[command->words_max]);
+    if (status == 0 && !help)
+        status = parse_output(&a, why);
     if (status != 0)
         return status;
     *ret_arguments = a;
@@ -152,15 +164,6 @@ int option_number(const struct arguments *a, const char *name, unsigned fallback
         return err_set(ERR_CONFIG, why, "--%s: '%.40s' is not a number from %u to %u", name,
                        text ? text : "", min, max);
     *ret_number = (unsigned)number;
-    return 0;
-}
-
-int option_json(const struct arguments *a, bool *ret_json, struct err_text *why)
-{
-    const char *text = option_text(a, "output");
-    if (text && strcmp(text, "json") != 0 && strcmp(text, "table") != 0)
-        return err_set(ERR_CONFIG, why, "-o takes table or json, not '%.40s'", text);
-    *ret_json = text && strcmp(text, "json") == 0;
     return 0;
 }
 

@@ -69,6 +69,7 @@ struct arguments {
     const char *values[OPTIONS_MAX]; /* NULL = not given; "" for a switch */
     const char **words;              /* in order; borrowed from argv */
     unsigned word_count;
+    bool is_json;            /* -o json */
     struct option_repeated { /* all of OPTION_LIST, in order */
         const char *name, *value;
     } repeated[REPEATED_MAX];
@@ -84,8 +85,6 @@ bool option_given(const struct arguments *a, const char *name);
 /* A number within the bounds, or `fallback` when it was not given; -ERR_CONFIG with a text. */
 int option_number(const struct arguments *a, const char *name, unsigned fallback, unsigned min,
                   unsigned max, unsigned *ret_number, struct err_text *why);
-/* *ret_json from -o; -ERR_CONFIG for another word. */
-int option_json(const struct arguments *a, bool *ret_json, struct err_text *why);
 
 /* Runs argv for a table of commands: finds the (sub)command, answers --help, unknown words. */
 int command_run(const struct command *commands, const char *prefix, int argc, char **argv);

@@ -103,13 +103,6 @@ int inspect_owner(int folder_fd)
     return owner;
 }
 
-int inspect_form(const struct arguments *a, bool *ret_json)
-{
-    struct err_text why = {""};
-    return option_json(a, ret_json, &why) == 0 ? EXIT_GOOD
-                                               : complain_text(EXIT_USAGE, "%s", why.text);
-}
-
 /* ---- the check of a state ---- */
 
 static void print_finding(void *arg, const char *text)

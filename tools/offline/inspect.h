@@ -20,8 +20,6 @@ bool inspect_folder(const char *folder, const char *mark, const char *inner,
 /* The process that holds the lock of the log's folder; 0 = none. By /proc/locks, so that a daemon
  * which starts at this moment is not disturbed. */
 int inspect_owner(int folder_fd);
-/* The form of -o; EXIT_USAGE after a complaint. */
-int inspect_form(const struct arguments *a, bool *ret_json);
 
 /* Reads all of a checkpoint into a store. -ERR_CORRUPT and others with `why`. */
 int inspect_load(int fd, struct kv *kv, struct checkpoint_facts *ret_facts, struct err_text *why);

@@ -362,17 +362,15 @@ static int inspect(struct log_look *l, const char *folder)
 int command_log(const struct arguments *a)
 {
     char folder[INSPECT_PATH_MAX];
-    struct log_look l = {.show_batches = option_given(a, "batches"),
+    struct log_look l = {.json = a->is_json,
+                         .show_batches = option_given(a, "batches"),
                          .show_entries = option_given(a, "entries")};
-    int code = inspect_form(a, &l.json);
-    if (code != EXIT_GOOD)
-        return code;
     if (!inspect_folder(a->words[0], "identity", "log", folder))
         return EXIT_USAGE;
     l.folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (l.folder_fd < 0)
         return complain_text(EXIT_USAGE, "%s: %s", folder, strerror(errno));
-    code = inspect(&l, folder);
+    int code = inspect(&l, folder);
     log_listing_release(&l.listing);
     free(l.image);
     (void)close(l.folder_fd);

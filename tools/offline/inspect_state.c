@@ -218,10 +218,7 @@ int command_checkpoint(const struct arguments *a)
 {
     char folder[INSPECT_PATH_MAX];
     struct stat st;
-    bool json, check = option_given(a, "check");
-    int code = inspect_form(a, &json);
-    if (code != EXIT_GOOD)
-        return code;
+    bool json = a->is_json, check = option_given(a, "check");
     if (stat(a->words[0], &st) == 0 && S_ISREG(st.st_mode))
         return inspect_file(a->words[0], check, json);
     (void)snprintf(folder, sizeof folder, "%s/checkpoints", a->words[0]);
@@ -301,16 +298,13 @@ static int inspect_database(const char *folder, bool json)
 int command_db(const struct arguments *a)
 {
     char folder[INSPECT_PATH_MAX];
-    bool json;
-    int code = inspect_form(a, &json);
-    if (code != EXIT_GOOD)
-        return code;
+    bool json = a->is_json;
     if (!inspect_folder(a->words[0], "data.mdb", "database", folder))
         return EXIT_USAGE;
     int held = hold_still(folder);
     if (held < 0)
         return EXIT_USAGE;
-    code = inspect_database(folder, json);
+    int code = inspect_database(folder, json);
     (void)close(held);
     return code;
 }

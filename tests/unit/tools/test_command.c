@@ -76,7 +76,6 @@ static void watch_takes_a_number_only(void)
 /* What the table does not know, a missing value, too few and too many words are refused. */
 static void mistakes_are_refused(void)
 {
-    bool json;
     CU_ASSERT_EQUAL(PARSE(&commands[0], "--clustr", "x"), -ERR_CONFIG);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "--cluster"));
     CU_ASSERT_EQUAL(PARSE(&commands[0], "-z"), -ERR_CONFIG);
@@ -86,8 +85,9 @@ static void mistakes_are_refused(void)
     CU_ASSERT_EQUAL(PARSE(&commands[1], "--"), -ERR_CONFIG);
     CU_ASSERT_EQUAL(PARSE(&commands[1], "--help"), 0);
     CU_ASSERT_TRUE(help);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-o", "yaml"), 0);
-    CU_ASSERT_EQUAL(option_json(&got, &json, &why), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(&commands[0], "-o", "yaml"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(&commands[0], "-o", "json"), 0);
+    CU_ASSERT_TRUE(got.is_json);
 }
 
 /* A slip of the finger names the command that was meant. */
