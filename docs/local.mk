@@ -9,8 +9,9 @@ dist_man8_MANS = \
 
 # Installed with their directories, so that the links between them work.
 nobase_dist_doc_DATA = \
-    README.md ARCHITECTURE.md CONTRIBUTING.md \
+    README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md \
     %D%/guide/deploy.md %D%/guide/operations.md %D%/guide/performance.md %D%/guide/security.md \
+    %D%/guide/semantics.md %D%/guide/troubleshooting.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
     %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
