@@ -35,7 +35,7 @@ static int find_rights(struct metaserver *m, const struct rpc_request *request, 
 
 static bool is_within(void *arg, uint64_t *inode)
 {
-    return closed_folder_of(*inode) == *(const uint16_t *)arg;
+    return export_of(*inode) == *(const uint16_t *)arg;
 }
 
 /* Whether a client that is bound to one folder learns of nothing outside: no inode, no way up from
@@ -45,14 +45,14 @@ static int check_folder(const struct rpc_request *request, uint64_t root)
     struct msg_meta_lookup lookup;
     struct slice changes = msg_changes(request->code, request->body, request->version);
     struct rec_change change;
-    uint16_t closed = closed_folder_of(root);
+    uint16_t export_id = export_of(root);
     int status = request->code == MSG_job_list
                      ? -ERR_REFUSED
                      : msg_each_inode(request->code, request->body, request->version, is_within,
-                                      &closed, NULL);
+                                      &export_id, NULL);
     while (status == 0 && rec_change_next(&changes, &change))
         status =
-            msg_each_inode(change.code, change.body, request->version, is_within, &closed, NULL);
+            msg_each_inode(change.code, change.body, request->version, is_within, &export_id, NULL);
     if (status == 0 && request->code == MSG_meta_lookup &&
         decode_meta_lookup(request->body, request->version, &lookup) == 0 &&
         lookup.parent == root && slice_equal(lookup.name, slice_str("..")))

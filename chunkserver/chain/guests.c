@@ -46,7 +46,7 @@ int guests_check(const struct guests *g, uint64_t session, const struct uuid *cl
         return session >= g->end && session < GUESTS_SERVERS ? -ERR_BUSY : -ERR_NO_SESSION;
     if (memcmp(&guest->owner, client, sizeof *client) != 0)
         return -ERR_NO_SESSION;
-    if (guest->closed && guest->closed != closed_folder_of(inode))
+    if (guest->export_id && guest->export_id != export_of(inode))
         return -ERR_REFUSED;
     return writes && (guest->rights & CLIENT_READ_ONLY) ? -ERR_READ_ONLY : 0;
 }

@@ -72,7 +72,7 @@ static bool provide_number(struct client *c)
 static uint64_t take_number(struct client *c, uint64_t parent)
 {
     uint64_t folder = parent == ROOT_INODE ? c->session.root : parent;
-    return (uint64_t)closed_folder_of(folder) << CLOSED_SHIFT | c->own.next++;
+    return (uint64_t)export_of(folder) << EXPORT_SHIFT | c->own.next++;
 }
 
 /* While somebody lists a folder in which we make one file after the other, each new one would hold
@@ -306,13 +306,13 @@ bool own_remove(struct client *c, const struct client_caller *who, uint64_t pare
     return true;
 }
 
-/* Of files (L9), and within one closed folder. */
+/* Of files (L9), and within one export. */
 bool own_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                 struct slice name, uint64_t new_parent, struct slice new_name, client_attr_fn *done,
                 void *arg)
 {
-    bool may = closed_folder_of(parent) == closed_folder_of(new_parent) &&
-               folder_of(c, who, parent) && folder_of(c, who, new_parent);
+    bool may = export_of(parent) == export_of(new_parent) && folder_of(c, who, parent) &&
+               folder_of(c, who, new_parent);
     const struct wire_attr *known = may ? find_own(c, parent, name) : NULL;
     const struct wire_attr *old = known ? find_victim(c, new_parent, new_name) : NULL;
     struct bytes body = {0};

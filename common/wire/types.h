@@ -294,21 +294,21 @@ enum {
     READ_TIMES_MAX = 1024, /* files in one meta_read_times */
 };
 
-/* A closed folder has a number, which begins the numbers of all inodes that are made in it, and its
- * own. So nobody needs to know the way up to see where a file is. 0: in none. */
+/* An export has a number, which is the prefix of its own inode number and of all that are
+ * created in it. So an inode number alone says which export a file is in. 0: in none. */
 enum {
-    CLOSED_SHIFT = 48,
+    EXPORT_SHIFT = 48,
     NUMBERS_SHIFT = 17, /* clients get so many inode numbers at a time, as a power of two */
 };
-static inline uint16_t closed_folder_of(uint64_t inode)
+static inline uint16_t export_of(uint64_t inode)
 {
-    return (uint16_t)(inode >> CLOSED_SHIFT);
+    return (uint16_t)(inode >> EXPORT_SHIFT);
 }
 
 /* Without that beginning; and which block of numbers it is in. */
 static inline uint64_t number_of_inode(uint64_t inode)
 {
-    return inode & (((uint64_t)1 << CLOSED_SHIFT) - 1);
+    return inode & (((uint64_t)1 << EXPORT_SHIFT) - 1);
 }
 static inline uint64_t block_of_inode(uint64_t inode)
 {

@@ -185,7 +185,7 @@ static int load_committed(struct fs *fs)
         /* An empty store is a new state; rows without their M are a load that did not finish. */
         status = row_seek(v, key_of_table(0), 0, &key, &value) == 0 ? -ERR_CORRUPT : v->failure;
         fs->state = (struct fs_state){
-            .inode_next = ROOT_INODE + 1, .closed_next = 1, .session_next = 1, .garbage_next = 1};
+            .inode_next = ROOT_INODE + 1, .export_next = 1, .session_next = 1, .garbage_next = 1};
     }
     fs->committed = fs->state;
     if (status == 0)

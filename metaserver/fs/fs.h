@@ -165,7 +165,7 @@ struct fs_session {
     uint64_t id;
     struct uuid owner;          /* of session_open */
     uint8_t rights;             /* enum client_rights */
-    uint64_t root;              /* the one closed folder that it may use; 0 = all */
+    uint64_t root;              /* the one export that it may use; 0 = all */
     char name[256], mount[256]; /* cut for people */
     bool keeps;                 /* remembers what it is lent */
 };
@@ -177,7 +177,7 @@ struct fs_client {
     struct uuid id;
     char name[FS_CLIENT_NAME_MAX + 1];
     uint8_t rights;                    /* enum client_rights */
-    uint64_t root;                     /* the one closed folder that it may use; 0 = all */
+    uint64_t root;                     /* the one export that it may use; 0 = all */
     char path[FS_CLIENT_PATH_MAX + 1]; /* as that was called; "" */
     uint32_t sessions;
     int64_t added_ns, seen_ns; /* seen: a session began or ended; 0 = never */

@@ -231,8 +231,8 @@ static bool meets_full_disk(const struct shard_table *t, uint8_t copies, uint64_
 static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
 {
     struct fs_state *s = &o->fs->state;
-    uint16_t closed = o->closes ? o->closes : closed_folder_of(parent->number);
-    uint64_t first = (uint64_t)closed << CLOSED_SHIFT | s->inode_next, number = first;
+    uint16_t export_id = o->new_export ? o->new_export : export_of(parent->number);
+    uint64_t first = (uint64_t)export_id << EXPORT_SHIFT | s->inode_next, number = first;
     uint32_t most = 0;
     for (unsigned i = 0; S_ISREG(mode) && i < NUMBERS_TRIED && most < CHUNKS_AHEAD; i++) {
         uint32_t chunks = 0;
@@ -250,8 +250,8 @@ static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t m
 
 bool inode_was_given(const struct fs_state *s, uint64_t number)
 {
-    return (number & (((uint64_t)1 << CLOSED_SHIFT) - 1)) < s->inode_next &&
-           closed_folder_of(number) < s->closed_next;
+    return (number & (((uint64_t)1 << EXPORT_SHIFT) - 1)) < s->inode_next &&
+           export_of(number) < s->export_next;
 }
 
 struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode, uint32_t umask,

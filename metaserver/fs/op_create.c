@@ -174,11 +174,11 @@ int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
     return status ? status : make_directory(o, &p, m->name, m->mode, m->umask, &m->caller);
 }
 
-/* ---- closed folders ---- */
+/* ---- exports ---- */
 
-/* What is to be closed: the directory of that name, or none. */
-static int find_open(struct fs_view *v, uint64_t parent, struct slice name, struct place *ret_place,
-                     struct inode *ret_old)
+/* What is to become an export: the directory of that name, or none. */
+static int find_export(struct fs_view *v, uint64_t parent, struct slice name,
+                       struct place *ret_place, struct inode *ret_old)
 {
     static const struct wire_caller root = {.groups = {NULL, 0}};
     struct dentry d;
@@ -193,25 +193,23 @@ static int find_open(struct fs_view *v, uint64_t parent, struct slice name, stru
     ret_place->cookie = d.cookie;
     if (!S_ISDIR(ret_old->mode))
         return -ERR_NOT_DIR;
-    bool is_bare =
-        closed_folder_of(d.inode) || (!ret_old->extras && directory_is_empty(v, d.inode));
+    bool is_bare = export_of(d.inode) || (!ret_old->extras && directory_is_empty(v, d.inode));
     return is_bare ? 0 : -ERR_NOT_EMPTY;
 }
 
-int closed_folder_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode)
+int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode)
 {
     static const struct wire_caller root = {.groups = {NULL, 0}};
     struct fs_state *s = &o->fs->state;
     struct inode old = {.number = 0};
     struct place p = {.cookie = 0};
-    int status =
-        closed_folder_of(parent) ? -ERR_REFUSED : find_open(o->view, parent, name, &p, &old);
+    int status = export_of(parent) ? -ERR_REFUSED : find_export(o->view, parent, name, &p, &old);
     *ret_inode = old.number;
-    if (status || o->check_only || closed_folder_of(old.number))
+    if (status || o->check_only || export_of(old.number))
         return status;
-    if (s->closed_next > UINT16_MAX)
+    if (s->export_next > UINT16_MAX)
         return -ERR_LIMIT;
-    o->closes = (uint16_t)s->closed_next++;
+    o->new_export = (uint16_t)s->export_next++;
     struct inode i = inode_make(o, &p.parent, S_IFDIR | 0755, 0, &root);
     if (old.number) {
         i.mode = old.mode;

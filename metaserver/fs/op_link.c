@@ -21,7 +21,7 @@ static int link_check(struct fs_view *v, const struct msg_meta_link *m, struct i
         return status;
     if (S_ISDIR(i->mode))
         return -ERR_PERMISSION;
-    if (closed_folder_of(m->inode) != closed_folder_of(m->parent))
+    if (export_of(m->inode) != export_of(m->parent))
         return -ERR_CROSS_DEVICE;
     if (i->nlink == 0 && !hold_may_link(v, m->caller.session, i->number))
         return -ERR_NO_ENTRY; /* an orphan stays one, but for files that were made without a name */

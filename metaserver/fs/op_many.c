@@ -20,7 +20,7 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
     if (status)
         return status;
     bool is_free = w.number != 0 && block_of_inode(number) == block_of_inode(w.number) &&
-                   plain > w.number && closed_folder_of(number) == closed_folder_of(parent);
+                   plain > w.number && export_of(number) == export_of(parent);
     if (!is_free) /* the client goes on with the number that it has chosen */
         return o->block != 0 ? -ERR_INVALID : 0;
     if (o->check_only)
@@ -39,7 +39,7 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     struct fs_state *s = &o->fs->state;
     struct window w;
     int status = window_get(o->view, m->caller.session, &w);
-    if (status == 0 && s->inode_next >= (uint64_t)1 << (CLOSED_SHIFT - 1))
+    if (status == 0 && s->inode_next >= (uint64_t)1 << (EXPORT_SHIFT - 1))
         status = -ERR_LIMIT;
     if (status || o->check_only)
         return status;

@@ -89,7 +89,7 @@ static int rename_check(struct fs_view *v, const struct msg_meta_rename *m, stru
         status = side_check(v, m->new_parent, m->new_name, c, &r->to);
     if (status)
         return status;
-    if (closed_folder_of(m->parent) != closed_folder_of(m->new_parent))
+    if (export_of(m->parent) != export_of(m->new_parent))
         return -ERR_CROSS_DEVICE; /* its number, and those of all below, would have to change */
     r->same_directory = m->parent == m->new_parent;
     if (!r->from.exists || (exchange && !r->to.exists))

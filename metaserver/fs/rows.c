@@ -165,7 +165,7 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
     return get_u64(in, &s->applied_index) && get_u64(in, &s->applied_term) &&
            get_uuid(in, &s->cluster) && get_u8(in, &s->copies) && get_u32(in, &s->shard_count) &&
            get_u32(in, &s->initial_targets) && get_u64(in, &s->table_version) &&
-           get_u64(in, &s->inode_next) && get_u32(in, &s->closed_next) &&
+           get_u64(in, &s->inode_next) && get_u32(in, &s->export_next) &&
            get_u64(in, &s->session_next) && get_u64(in, &s->garbage_next) &&
            get_u64(in, &s->file_count) && get_u64(in, &s->directory_count) &&
            get_u64(in, &s->file_bytes) && get_u64(in, &s->garbage_count) &&
@@ -211,7 +211,7 @@ void state_write(struct fs *fs)
     put_u32(&out, s->initial_targets);
     put_u64(&out, s->table_version);
     put_u64(&out, s->inode_next);
-    put_u32(&out, s->closed_next);
+    put_u32(&out, s->export_next);
     put_u64(&out, s->session_next);
     put_u64(&out, s->garbage_next);
     put_u64(&out, s->file_count);

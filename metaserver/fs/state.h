@@ -55,8 +55,8 @@ struct fs_state {
     uint8_t copies; /* 0 = cluster_init was not applied yet */
     uint32_t shard_count, initial_targets;
     uint64_t table_version;
-    uint64_t inode_next;  /* without the number of a closed folder; */
-    uint32_t closed_next; /* that of the next one */
+    uint64_t inode_next;  /* without the number of an export; */
+    uint32_t export_next; /* that of the next one */
     uint64_t session_next, garbage_next;
     uint64_t file_count, directory_count, file_bytes, garbage_count, orphan_count;
     uint32_t session_count;
@@ -111,7 +111,7 @@ struct op {
     uint64_t victim;
     struct slice holders;
     bool check_only;
-    uint16_t closes; /* not 0: the directory that is being made is this closed folder */
+    uint16_t new_export; /* not 0: the directory that is being made is this export */
     /* Not 0: the inode that is being made gets this number, which the client has chosen. */
     uint64_t number;
     uint32_t generation; /* of its chunks */
@@ -386,10 +386,10 @@ int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *
 /* It has one session more, or less. */
 void client_count(struct op *o, const struct uuid *owner, int by);
 
-/* The closed folder of this name; one that is missing or empty becomes one, with its old owner and
- * mode. Nothing is done while check_only. -ERR_REFUSED: `parent` lies in a closed folder itself;
+/* The export of this name; one that is missing or empty becomes one, with its old owner and
+ * mode. Nothing is done while check_only. -ERR_REFUSED: `parent` lies in an export itself;
  * -ERR_NOT_EMPTY, -ERR_NOT_DIR, -ERR_NO_ENTRY, -ERR_LIMIT (op_create.c). */
-int closed_folder_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode);
+int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode);
 
 /* ---- shard table (op_target.c) ---- */
 

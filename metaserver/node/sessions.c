@@ -220,7 +220,7 @@ const struct guest_list *sessions_guests(struct metaserver *m)
         g->rows[g->count++] = (struct rec_guest){.session = row.id,
                                                  .owner = row.owner,
                                                  .rights = row.rights,
-                                                 .closed = closed_folder_of(row.root)};
+                                                 .export_id = export_of(row.root)};
     }
     g->index = m->guests_index;
     return g;

@@ -7,7 +7,7 @@
 #include "common/base/banned.h"
 
 enum { OUT = 5 };
-#define IN ((uint64_t)3 << CLOSED_SHIFT | OUT)
+#define IN ((uint64_t)3 << EXPORT_SHIFT | OUT)
 
 static const struct uuid web1 = {{1}}, web2 = {{2}};
 
@@ -17,7 +17,7 @@ static void told(struct guests *g, uint64_t term, uint64_t index, uint32_t count
 {
     struct rec_guest rows[] = {
         {.session = 5, .owner = web1},
-        {.session = 9, .owner = web2, .rights = CLIENT_READ_ONLY, .closed = 3}};
+        {.session = 9, .owner = web2, .rights = CLIENT_READ_ONLY, .export_id = 3}};
     struct bytes body = {0};
     struct msg_heartbeat_r m = {
         .term = term, .index = index, .guests_end = end, .guests = {.count = count, .items = rows}};

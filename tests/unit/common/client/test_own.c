@@ -252,7 +252,7 @@ static void the_leader_decides(void)
 {
     uint64_t d = begin("d");
     struct wire_attr closed = fx.attr;
-    closed.inode |= (uint64_t)1 << CLOSED_SHIFT;
+    closed.inode |= (uint64_t)1 << EXPORT_SHIFT;
     attr_cache_put(&fx.client->cache, &closed, fx.client->cache.moment);
     attr_cache_is_new(&fx.client->cache, closed.inode, fx.client->cache.moment);
     CU_ASSERT_EQUAL(fx_create(d, "f"), 0);
@@ -276,13 +276,13 @@ static void the_leader_decides(void)
 }
 
 /* L14: chunkservers go by the number to tell whether a client may touch a file. */
-static void a_number_says_its_closed_folder(void)
+static void a_number_says_its_export(void)
 {
-    uint64_t d = begin("d"), closed = (uint64_t)3 << CLOSED_SHIFT | d;
-    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, d)), 0);
-    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, closed)), 3);
+    uint64_t d = begin("d"), closed = (uint64_t)3 << EXPORT_SHIFT | d;
+    CU_ASSERT_EQUAL(export_of(own_number(fx.client, d)), 0);
+    CU_ASSERT_EQUAL(export_of(own_number(fx.client, closed)), 3);
     fx.client->session.root = closed; /* the client is bound to it */
-    CU_ASSERT_EQUAL(closed_folder_of(own_number(fx.client, ROOT_INODE)), 3);
+    CU_ASSERT_EQUAL(export_of(own_number(fx.client, ROOT_INODE)), 3);
     fx.client->session.root = 0;
 }
 
@@ -457,7 +457,7 @@ CU_TestInfo tests_own[] = {
     {"a list waits for its folder", a_list_waits_for_its_folder},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
-    {"a number says its closed folder", a_number_says_its_closed_folder},
+    {"a number says its export", a_number_says_its_export},
     {"the leader knows full disks", the_leader_knows_full_disks},
     {"a refusal ends the session", a_refusal_ends_the_session},
     {"a size ends with its session", a_size_ends_with_its_session},

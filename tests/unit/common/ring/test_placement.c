@@ -309,7 +309,7 @@ static void replacement_stands_apart(void)
 
 /* ---- changes ---- */
 
-/* A drained target gives all away, one slot each; a closed one keeps its own and gets none. */
+/* A drained target gives all away, one slot each; an export keeps its own and gets none. */
 static void drained_and_closed(void)
 {
     static struct cluster c;

@@ -114,7 +114,7 @@ static void one_client_cannot_take_all_sessions(void)
     end();
 }
 
-/* ---- closed folders ---- */
+/* ---- exports ---- */
 
 static int add_to(const struct uuid *id, const char *name, uint64_t parent, const char *folder)
 {
@@ -134,7 +134,7 @@ static uint64_t root_of(const struct uuid *id)
 }
 
 /* Missing, empty, closed already: each is taken. Files in it, a file, a folder inside: refused. */
-static void folders_are_closed_for_clients(void)
+static void clients_get_exports(void)
 {
     struct wire_attr before, after;
     uint64_t again;
@@ -149,31 +149,31 @@ static void folders_are_closed_for_clients(void)
     CU_ASSERT_EQUAL(fs_get_attr(m.view, empty, &before), 0);
     CU_ASSERT_EQUAL(add_to(&web1, "web1", ROOT_INODE, "empty"), 0);
     uint64_t root = root_of(&web1);
-    CU_ASSERT_EQUAL(closed_folder_of(root), 1);
+    CU_ASSERT_EQUAL(export_of(root), 1);
     CU_ASSERT_EQUAL(fs_get_attr(m.view, empty, &after), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(fs_get_attr(m.view, root, &after), 0);
     CU_ASSERT(after.mode == before.mode && after.nlink == before.nlink);
     CU_ASSERT(fs_find_name(m.view, ROOT_INODE, S("empty"), &again) == 0 && again == root);
     CU_ASSERT_EQUAL(add_to(&web2, "web2", root, "inside"), -ERR_REFUSED);
-    CU_ASSERT_EQUAL(closed_folder_of(make(root, "f", S_IFREG | 0644)), 1);
+    CU_ASSERT_EQUAL(export_of(make(root, "f", S_IFREG | 0644)), 1);
     machine_check(&m);
     CU_ASSERT_EQUAL(add_to(&web2, "web2", ROOT_INODE, "empty"), 0); /* both of them */
     CU_ASSERT_EQUAL(root_of(&web2), root);
     CU_ASSERT_EQUAL(APPLY(&m, client_remove, web2), 0);
     CU_ASSERT_EQUAL(add_to(&web2, "web2", ROOT_INODE, "new"), 0);
-    CU_ASSERT_EQUAL(closed_folder_of(root_of(&web2)), 2);
+    CU_ASSERT_EQUAL(export_of(root_of(&web2)), 2);
     end();
 }
 
 /* What is made in it has its number, and so nothing gets in or out by another name. The folder
  * itself may be renamed, and removed. */
-static void nothing_leaves_a_closed_folder(void)
+static void nothing_leaves_an_export(void)
 {
     begin();
     CU_ASSERT_EQUAL(add_to(&web1, "web1", ROOT_INODE, "one"), 0);
     uint64_t root = root_of(&web1), dir = make(root, "dir", S_IFDIR | 0755);
     uint64_t file = make(dir, "in", S_IFREG | 0644), out = make(ROOT_INODE, "out", S_IFREG | 0644);
-    CU_ASSERT(closed_folder_of(dir) == 1 && closed_folder_of(file) == 1 && !closed_folder_of(out));
+    CU_ASSERT(export_of(dir) == 1 && export_of(file) == 1 && !export_of(out));
 #define MOVE(from, name, to, new_name) \
     APPLY(&m, meta_rename, caller_of(&m, 0, 0), from, S(name), to, S(new_name))
 #define LINK(inode, parent, name) APPLY(&m, meta_link, caller_of(&m, 0, 0), inode, parent, S(name))
@@ -185,13 +185,13 @@ static void nothing_leaves_a_closed_folder(void)
     CU_ASSERT_EQUAL(LINK(file, dir, "again"), 0);
     uint64_t other = make(ROOT_INODE, "other", S_IFDIR | 0755);
     CU_ASSERT_EQUAL(MOVE(ROOT_INODE, "one", other, "renamed"), 0);
-    CU_ASSERT_EQUAL(closed_folder_of(make(root, "later", S_IFREG | 0644)), 1);
+    CU_ASSERT_EQUAL(export_of(make(root, "later", S_IFREG | 0644)), 1);
     end();
 }
 
 CU_TestInfo client_tests[] = {
-    {"folders_are_closed_for_clients", folders_are_closed_for_clients},
-    {"nothing_leaves_a_closed_folder", nothing_leaves_a_closed_folder},
+    {"clients_get_exports", clients_get_exports},
+    {"nothing_leaves_an_export", nothing_leaves_an_export},
     {"names_are_known_once", names_are_known_once},
     {"sessions_go_with_their_client", sessions_go_with_their_client},
     {"one_client_cannot_take_all_sessions", one_client_cannot_take_all_sessions},

@@ -80,13 +80,13 @@ static void numbers_have_an_owner(void)
     machine_stop(&m);
 }
 
-/* S23: behind the last number begin those of the closed folders. */
+/* S23: behind the last number begin those of the exports. */
 static void numbers_never_run_out(void)
 {
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
     (void)numbers();
-    m.fs->state.inode_next = (uint64_t)1 << (CLOSED_SHIFT - 1);
+    m.fs->state.inode_next = (uint64_t)1 << (EXPORT_SHIFT - 1);
     CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), -ERR_LIMIT);
     CU_ASSERT_EQUAL(make_folder("still", 0), 0);
     machine_check(&m);
@@ -115,13 +115,13 @@ static void release(void)
 }
 
 /* L14: else its chunks would be open to the clients of another folder. */
-static void numbers_say_their_closed_folder(void)
+static void numbers_say_their_export(void)
 {
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
     uint64_t n = numbers();
     CU_ASSERT_EQUAL(make_folder("d", n), 0);
-    uint64_t elsewhere = (uint64_t)1 << CLOSED_SHIFT | (n + 1);
+    uint64_t elsewhere = (uint64_t)1 << EXPORT_SHIFT | (n + 1);
     struct rec_change change = CHANGE(0, meta_create, n, S("f"), .mode = 0644, .number = elsewhere);
     CU_ASSERT_EQUAL(many(1, &change), -ERR_INVALID);
     release();
@@ -233,7 +233,7 @@ static void names_of_an_enemy(void)
 CU_TestInfo many_tests[] = {
     {"numbers have an owner", numbers_have_an_owner},
     {"numbers never run out", numbers_never_run_out},
-    {"numbers say their closed folder", numbers_say_their_closed_folder},
+    {"numbers say their export", numbers_say_their_export},
     {"many changes are one", many_are_one},
     {"many changes touch their own", many_touch_their_own},
     {"names of an enemy", names_of_an_enemy},
