@@ -4,7 +4,7 @@
 #   ./check.sh full    every test and every planted bug once, and static analysis
 #   ./check.sh soak    for hours: many seeds and rounds (tests/parts/soak.sh)
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis) or tests: ./check.sh full unit t0003
-# CAIRN_BUILD=FOLDER tests a build that is there: nothing is installed or built.
+# CAIRN_BUILD=DIRECTORY tests a build that is there: nothing is installed or built.
 # The last line is "N passed, N failed, N skipped". A skip fails `full` and `soak`.
 set -u
 shopt -s extglob

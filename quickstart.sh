@@ -1,12 +1,12 @@
 #!/bin/bash
 # Builds Cairn, starts a cluster on this machine, mounts it and runs the main job on real files while
 # servers are killed. Leaves the cluster running. Needs root (it mounts and installs packages).
-#   ./quickstart.sh [FOLDER]     default: ~/cairn-dev with the mount at FOLDER/mnt
+#   ./quickstart.sh [DIRECTORY]     default: ~/cairn-dev with the mount at DIRECTORY/mnt
 set -eu
 cd "$(dirname "$0")"
 src=$PWD
-folder=${1:-$HOME/cairn-dev}
-mount=$folder/mnt
+directory=${1:-$HOME/cairn-dev}
+mount=$directory/mnt
 build=$src/build/release
 say() { printf '\n== %s\n' "$*"; }
 run() { printf '$ %s\n' "$*"; "$@"; }
@@ -22,7 +22,7 @@ export PATH
 
 say "a cluster: 3 metaservers, 4 chunkservers, 2 replicas of everything"
 mkdir -p "$mount"
-run cairn dev up --dir "$folder" --mount "$mount"
+run cairn dev up --dir "$directory" --mount "$mount"
 
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/cairn-quickstart.XXXXXX")
 trap 'rm -rf "$work"' EXIT
@@ -31,11 +31,11 @@ here=$mount/quickstart-$round
 mkdir "$here"
 
 say "a real tree and a large file go in, while the leader and a chunkserver are killed"
-run cairn status --cluster "$folder"
+run cairn status --cluster "$directory"
 head -c 256M /dev/urandom > "$work/large"
 (
-    sleep 0.5; cairn dev kill --dir "$folder" leader
-    sleep 1; cairn dev kill --dir "$folder" c2
+    sleep 0.5; cairn dev kill --dir "$directory" leader
+    sleep 1; cairn dev kill --dir "$directory" c2
 ) &
 killer=$!
 run cp -r /usr/include/linux "$here/tree"
@@ -45,24 +45,24 @@ wait $killer
 say "out again and compared"
 run diff -r /usr/include/linux "$here/tree"
 run cmp "$work/large" "$here/large"
-run cairn cp --cluster "$folder" "cairn:/quickstart-$round/large" "$work/copy"
+run cairn cp --cluster "$directory" "cairn:/quickstart-$round/large" "$work/copy"
 run cmp "$work/large" "$work/copy"
 echo "all equal"
 
 say "the dead come back, and what they missed is copied"
-run cairn dev start --dir "$folder" all
+run cairn dev start --dir "$directory" all
 for _ in $(seq 60); do
-    cairn health --cluster "$folder" > /dev/null 2>&1 && break
+    cairn health --cluster "$directory" > /dev/null 2>&1 && break
     sleep 0.5
 done
-run cairn status --cluster "$folder"
+run cairn status --cluster "$directory"
 
 cat <<T
 
 The cluster goes on running. It is mounted at $mount. Try:
   cp -r /usr/share/doc $mount/
-  $build/tools/cairn status --cluster $folder
-  $build/tools/cairn dev kill --dir $folder leader      and then: cairn dev start --dir $folder all
+  $build/tools/cairn status --cluster $directory
+  $build/tools/cairn dev kill --dir $directory leader      and then: cairn dev start --dir $directory all
 Stop it:
-  $build/tools/cairn dev down --dir $folder
+  $build/tools/cairn dev down --dir $directory
 T

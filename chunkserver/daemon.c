@@ -50,7 +50,7 @@ struct daemon {
     void (*serves)(void *arg);
     void *arg;
     struct list units;
-    bool settled; /* at least one of the folders was a target, or they have been made */
+    bool settled; /* at least one of the directories was a target, or they have been made */
     bool stopping, has_ended;
     struct loop_timer retry, close_limit, end;
 };
@@ -197,15 +197,16 @@ static void unlabelled(struct unit *u)
     unsigned number = u->target.number ? u->target.number : 1;
     (void)err_set(
         ERR_NO_ENTRY, &text,
-        "data folder %.100s holds no target: is its disk mounted? A new disk is made one by "
+        "data directory %.100s holds no target: is its disk mounted? A new disk is made one by "
         "cairn-chunkserver --init %u",
         u->target.data, number);
     u->state = UNIT_DOWN;
     unit_down(u, -ERR_NO_ENTRY, text.text);
 }
 
-/* The first start of a server, when none of its folders is a target: all are made. Once there is
- * one, a folder without a label is a disk that is not mounted, unless somebody says otherwise. */
+/* The first start of a server, when none of its directories is a target: all are made. Once there
+ * is one, a directory without a label is a disk that is not mounted, unless somebody says
+ * otherwise. */
 static void unlabelled_decide(struct daemon *d)
 {
     bool make = !d->settled && !d->stopping;
@@ -262,10 +263,11 @@ static void on_opened(void *arg, int status, const struct err_text *why)
     if (status != -ERR_NO_ENTRY)
         d->settled = true;
     if (status == 0 && twin)
-        status = err_set(ERR_CONFIG, &text,
-                         "data folder %.100s is a copy of that of %.80s: only one of them can be "
-                         "served",
-                         u->target.data, twin);
+        status =
+            err_set(ERR_CONFIG, &text,
+                    "data directory %.100s is a copy of that of %.80s: only one of them can be "
+                    "served",
+                    u->target.data, twin);
     else if (status != 0 && text.text[0] == '\0')
         (void)err_set((enum err) - status, &text, "cannot start: %s", err_text(status));
     u->status = status;

@@ -12,7 +12,7 @@
 enum { DAEMON_TARGETS_MAX = 64, DAEMON_NUMBER_MAX = 999 };
 
 /* `number` is what the configuration calls it. It decides name and address, so both stay when other
- * targets come and go; 0 is the folder that needs no number. */
+ * targets come and go; 0 is the directory that needs no number. */
 struct daemon_target {
     unsigned number;
     const char *data;
@@ -44,7 +44,7 @@ typedef void daemon_ended_fn(void *arg, enum daemon_exit exit, bool hangs);
 
 struct daemon;
 
-/* Begins to open all targets. A target whose folder has no label is made only when none of them
+/* Begins to open all targets. A target whose directory has no label is made only when none of them
  * has one, i.e. at the first start of a server: otherwise its disk is most likely not mounted (D16,
  * D17), and it stays down; what could not be opened is tried again now and then. `config` and what
  * it points to are borrowed until daemon_destroy or the next daemon_reload. */
@@ -70,8 +70,9 @@ struct chunkserver *daemon_target(struct daemon *d, unsigned number);
 /* What is the matter with the first target that does not serve; "" when there is none. */
 const char *daemon_trouble(const struct daemon *d);
 
-/* Makes the folder of this target a new target, as chunkserver_make_target. -ERR_CONFIG when there
- * is no such target. Needs no daemon, and does not mind one that serves the others. Blocks. */
+/* Makes the directory of this target a new target, as chunkserver_make_target. -ERR_CONFIG when
+ * there is no such target. Needs no daemon, and does not mind one that serves the others. Blocks.
+ */
 int daemon_make_target(const struct daemon_config *config, unsigned number, struct uuid *ret_target,
                        struct err_text *why);
 

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/net/sock.h"
 #include "common/base/banned.h"
 
@@ -161,11 +161,11 @@ static int overlap_check(const struct daemon_target *a, const struct daemon_targ
     resolve(b->data, y);
     if (strcmp(x, y) == 0 || (stat(a->data, &p) == 0 && stat(b->data, &q) == 0 &&
                               p.st_dev == q.st_dev && p.st_ino == q.st_ino))
-        return err_set(ERR_CONFIG, why, "targets %s and %s have the same folder %.100s", a->name,
+        return err_set(ERR_CONFIG, why, "targets %s and %s have the same directory %.100s", a->name,
                        b->name, b->data);
     if (is_within(x, y) || is_within(y, x))
         return err_set(ERR_CONFIG, why,
-                       "the folders of targets %s and %s lie in one another: %.80s", a->name,
+                       "the directories of targets %s and %s lie in one another: %.80s", a->name,
                        b->name, b->data);
     return 0;
 }
@@ -185,7 +185,7 @@ static int targets_take(struct options *o, struct err_text *why)
         const char *data = strchr(line, '=') + 1;
         if (*end != '=' || line[0] < '1' || line[0] > '9' || number > DAEMON_NUMBER_MAX)
             return err_set(ERR_CONFIG, why,
-                           "target '%.60s': give it a number from 1 to %d and its folder, e.g. "
+                           "target '%.60s': give it a number from 1 to %d and its directory, e.g. "
                            "2 = /mnt/disk2/cairn",
                            line, DAEMON_NUMBER_MAX);
         if (number == 1 && v->data[0])
@@ -193,17 +193,17 @@ static int targets_take(struct options *o, struct err_text *why)
                            "target 1: data in [node] is the first target already; use 2 and more, "
                            "or leave data out");
         if (*data == '\0')
-            return err_set(ERR_CONFIG, why, "target %lu has no folder", number);
+            return err_set(ERR_CONFIG, why, "target %lu has no directory", number);
         status = target_add(o, (unsigned)number, data, why);
     }
     if (status == 0 && c->target_count == 0)
         return err_set(
             ERR_CONFIG, why,
-            "data is not set: give the folder of the chunks in [node], or the folders of "
+            "data is not set: give the directory of the chunks in [node], or the directories of "
             "several disks in [targets]");
     /* Of several, one may be on a disk that is mounted later. */
-    if (status == 0 && c->target_count == 1 && !folder_has_place(c->targets[0].data))
-        return err_set(ERR_CONFIG, why, "data = %.160s: the folder above it is missing",
+    if (status == 0 && c->target_count == 1 && !dir_has_place(c->targets[0].data))
+        return err_set(ERR_CONFIG, why, "data = %.160s: the directory above it is missing",
                        c->targets[0].data);
     for (unsigned i = 1; status == 0 && i < c->target_count; i++)
         for (unsigned k = 0; status == 0 && k < i; k++)
@@ -235,8 +235,8 @@ static int check(struct options *o, struct err_text *why)
     c->worker_count = (unsigned)v->workers;
     c->stray_grace_ms = (uint32_t)v->stray_grace;
     c->inventory_ms = (uint32_t)v->inventory_every;
-    if (!folder_has_place(v->log_file))
-        return err_set(ERR_CONFIG, why, "log_file = %.160s: its folder is missing", v->log_file);
+    if (!dir_has_place(v->log_file))
+        return err_set(ERR_CONFIG, why, "log_file = %.160s: its directory is missing", v->log_file);
     int status = sock_check(v->listen, why);
     if (status == 0)
         status = targets_take(o, why);

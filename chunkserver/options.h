@@ -11,10 +11,10 @@
 #define CHUNKSERVER_OPTIONS(X)                                                                    \
     X(node, name, TEXT, "", 0, 0, "name of this server, e.g. c1")                                 \
     X(node, key_file, TEXT, KEY_FILE_DEFAULT, 0, 0, "key of the cluster")                         \
-    X(node, data, TEXT, "", 0, 0, "folder of the chunks; made when missing or empty")             \
+    X(node, data, TEXT, "", 0, 0, "directory of the chunks; made when missing or empty")          \
     X(node, host, TEXT, "", 0, 0, "failure domain, zone/rack/host; the name when not given")      \
-    X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX, "make this target's folder one, and end")    \
-    X(targets, target, LIST, "", 0, 0, "NUMBER=FOLDER: one of several disks; may be repeated")    \
+    X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX, "make this target's directory one, and end") \
+    X(targets, target, LIST, "", 0, 0, "NUMBER=DIRECTORY: one of several disks; may be repeated") \
     X(net, listen, TEXT, "127.0.0.1:7101", 0, 0, "address to serve at")                           \
     X(net, address, TEXT, "", 0, 0, "where others reach this server, when it is not listen")      \
     X(net, encrypt, TEXT, "yes", 0, 0, "no: chunks travel in clear; always: on one machine, too") \

@@ -30,7 +30,7 @@ enum {
 
 struct program {
     struct options options;
-    char mount_point[OPTIONS_PATH_SIZE], cluster_folder[OPTIONS_PATH_SIZE];
+    char mount_point[OPTIONS_PATH_SIZE], cluster_dir[OPTIONS_PATH_SIZE];
     struct loop *loop;
     struct client *client;
     struct mount *mount;
@@ -356,7 +356,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "cairn-mount: %s\n", why.text);
     if (status != 0 || remounts)
         return status != 0;
-    options_resolve_cluster(&p.options, p.cluster_folder);
+    options_resolve_cluster(&p.options, p.cluster_dir);
     if (!p.options.foreground)
         daemonise(&p);
     status = log_open(p.options.log_file, p.options.log_level);

@@ -183,7 +183,7 @@ void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
     fuse_reply_none(req);
 }
 
-/* Who has opened a folder looks at it before reading it, also when another host has removed it
+/* Who has opened a directory looks at it before reading it, also when another host has removed it
  * meanwhile: it is there, empty and without a name, as on a local file system. */
 static void on_getattr(void *arg, int status, const struct wire_attr *attr)
 {

@@ -13,7 +13,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/conf.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/client/client.h"
 #include "fuse/unmount.h"
 
@@ -21,7 +21,8 @@
 
 const char options_usage[] =
     "usage: cairn-mount CLUSTER MOUNTPOINT [-f] [-o option,...]\n"
-    "CLUSTER is the folder of `cairn dev up`, or another one with the files metaservers and key;\n"
+    "CLUSTER is the directory of `cairn dev up`, or another one with the files metaservers and "
+    "key;\n"
     "or host:port,host:port,... of the metaservers, with the key in /etc/cairn/key.\n"
     "  -f                 stay in the foreground\n"
     "  -o ro              read-only\n"
@@ -31,7 +32,7 @@ const char options_usage[] =
     "  -o write_buffer=256MiB, read_ahead=64MiB\n"
     "  -o log=FILE, log_level=info\n"
     "  -o name=TEXT       shown by `cairn status`; default: host and process id\n"
-    "  -o nonempty        mount over a folder with files in it\n"
+    "  -o nonempty        mount over a directory with files in it\n"
     "  -o allow_other     other users may use it (default for root; no_allow_other ends it)\n"
     "  -o suid, dev       set-id bits and devices count\n"
     "  -o remount,...     other flags for the mount that is there\n"
@@ -272,7 +273,7 @@ int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SI
 static bool is_dead(const char *path)
 {
     return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&
-           (errno == ENOTCONN || errno == ECONNABORTED) && folder_has_cairn(path);
+           (errno == ENOTCONN || errno == ECONNABORTED) && dir_has_cairn(path);
 }
 
 int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PATH_SIZE],
@@ -291,9 +292,9 @@ int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PAT
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     if (!S_ISDIR(st.st_mode))
         return err_set(ERR_NOT_DIR, why, "%s is not a directory", path);
-    if (folder_has_cairn(path))
+    if (dir_has_cairn(path))
         return err_set(ERR_BUSY, why, "%s is a cairn mount already", path);
-    if (!o->nonempty && !folder_is_empty(path))
+    if (!o->nonempty && !dir_is_empty(path))
         return err_set(ERR_NOT_EMPTY, why,
                        "%s is not empty; its files would be hidden (-o nonempty mounts anyway)",
                        path);

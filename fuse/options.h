@@ -38,8 +38,8 @@ int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SI
 int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PATH_SIZE],
                               struct err_text *why);
 
-/* The folder of a local cluster by its whole path, in `space`, so that it is found from another
- * working folder too. Addresses stay as they are. */
+/* The directory of a local cluster by its whole path, in `space`, so that it is found from another
+ * working directory too. Addresses stay as they are. */
 void options_resolve_cluster(struct options *o, char space[OPTIONS_PATH_SIZE]);
 
 extern const char options_usage[];

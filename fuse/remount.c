@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 
 #include "common/base/banned.h"
 
@@ -19,7 +19,7 @@ int remount_in_kernel(const char *path, unsigned long flags)
 
 int remount(const char *path, unsigned long flags, struct err_text *why)
 {
-    if (!folder_has_cairn(path))
+    if (!dir_has_cairn(path))
         return err_set(ERR_CONFIG, why, "cannot remount %s: Cairn is not mounted there", path);
     int error = remount_in_kernel(path, flags);
     if (error != 0)

@@ -1,4 +1,4 @@
-/* A new folder: does it found a cluster, or join one that exists?
+/* A new directory: does it found a cluster, or join one that exists?
  *
  * Raft cannot tell a disk that is new from one that was wiped; a wiped one that votes can undo what
  * was promised. So before raft starts all first members are asked (member_file.h has the rule).
@@ -89,10 +89,11 @@ static void complain(struct bootstrap *f)
             (void)snprintf(silent + used, sizeof silent - used, "%sm%u: %.100s", used ? "; " : "",
                            f->answers[i].id, f->asked[i].why.text);
     }
-    log_warn("meta.bootstrap",
-             "silent=\"%s\": this folder is new, and a cluster is founded only when all of `peers` "
-             "have said that they know of none; start them",
-             silent);
+    log_warn(
+        "meta.bootstrap",
+        "silent=\"%s\": this directory is new, and a cluster is founded only when all of `peers` "
+        "have said that they know of none; start them",
+        silent);
 }
 
 static void ask(void *arg)

@@ -38,9 +38,9 @@ static bool is_within(void *arg, uint64_t *inode)
     return export_of(*inode) == *(const uint16_t *)arg;
 }
 
-/* Whether a client that is bound to one folder learns of nothing outside: no inode, no way up from
- * its root (S23), no paths. */
-static int check_folder(const struct rpc_request *request, uint64_t root)
+/* Whether a client that is bound to one directory learns of nothing outside: no inode, no way up
+ * from its root (S23), no paths. */
+static int check_dir(const struct rpc_request *request, uint64_t root)
 {
     struct msg_meta_lookup lookup;
     struct slice changes = msg_changes(request->code, request->body, request->version);
@@ -128,12 +128,12 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
     if (status == 0 && (rights & CLIENT_READ_ONLY) && changes_files(request))
         return err_set(ERR_READ_ONLY, why, "the key of this host is for reading only");
     if (status == 0 && root != 0)
-        status = check_folder(request, root);
+        status = check_dir(request, root);
     if (status == 0 && (rights & CLIENT_SQUASH_ROOT))
         status = squash_root(request, why);
     if (status == -ERR_REFUSED && why->text[0] == '\0')
         (void)err_set(ERR_REFUSED, why,
-                      "the key of this host opens one folder, and this is outside");
+                      "the key of this host opens one directory, and this is outside");
     return status;
 }
 

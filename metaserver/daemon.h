@@ -7,7 +7,7 @@
 #include "metaserver/node/metaserver.h"
 
 /* ---- start.c ---- */
-/* Opens folder, log, checkpoints and database. On failure `why` tells a person what to do. */
+/* Opens directory, log, checkpoints and database. On failure `why` tells a person what to do. */
 int meta_open(struct metaserver *m, struct err_text *why);
 /* `is_clean`: everything is written and the database may be trusted at the next start. */
 void meta_close(struct metaserver *m, bool is_clean);
@@ -22,15 +22,15 @@ int meta_parse_peers(struct metaserver *m, struct err_text *why);
 int meta_store_member_file(struct metaserver *m);
 
 /* ---- recover.c ---- */
-/* Before meta_open, which would make a new folder: -ERR_REFUSED when there is none, or it belongs
- * to another user. */
+/* Before meta_open, which would make a new directory: -ERR_REFUSED when there is none, or it
+ * belongs to another user. */
 int meta_may_recover(const struct metaserver *m, struct err_text *why);
 /* After meta_open, instead of raft: the next start is that of a cluster of this node alone. Not
- * confirmed, it prints what the folder holds and refuses. */
+ * confirmed, it prints what the directory holds and refuses. */
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
 
 /* ---- bootstrap.c ---- */
-/* Asks the first members until it is known whether this new folder founds or joins; then its
+/* Asks the first members until it is known whether this new directory founds or joins; then its
  * member file is stored and `decided` is called, once, on the loop. */
 struct bootstrap *bootstrap_start(struct metaserver *m, void (*decided)(struct metaserver *m));
 void bootstrap_stop(struct bootstrap *f); /* NULL is allowed */

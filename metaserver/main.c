@@ -7,7 +7,7 @@
 
 #include "config.h"
 #include "common/base/descriptors.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/service.h"
@@ -244,7 +244,7 @@ static int start_server(struct metaserver *m, struct err_text *why)
     return rpc_server_create(m->loop, &options, &m->server, why);
 }
 
-/* The folder is new no more: how to start is known and stored. */
+/* The directory is new no more: how to start is known and stored. */
 static void on_decided(struct metaserver *m)
 {
     struct err_text why = {""};
@@ -360,11 +360,12 @@ static int check(struct metaserver *m, enum log_level *ret_level, struct key *re
         return status;
     m->cluster = ret_key->cluster;
     if (o->data[0] == '\0')
-        return err_set(ERR_CONFIG, why, "data (the folder to keep everything in) is not set");
-    if (!folder_has_place(o->data))
-        return err_set(ERR_CONFIG, why, "data = %.160s: the folder above it is missing", o->data);
-    if (!folder_has_place(o->log_file))
-        return err_set(ERR_CONFIG, why, "log_file = %.160s: its folder is missing", o->log_file);
+        return err_set(ERR_CONFIG, why, "data (the directory to keep everything in) is not set");
+    if (!dir_has_place(o->data))
+        return err_set(ERR_CONFIG, why, "data = %.160s: the directory above it is missing",
+                       o->data);
+    if (!dir_has_place(o->log_file))
+        return err_set(ERR_CONFIG, why, "log_file = %.160s: its directory is missing", o->log_file);
     if (log_level_parse(o->log_level, ret_level) != 0)
         return err_set(ERR_CONFIG, why, "log_level is none of error, warn, info, debug");
     if ((o->shards & (o->shards - 1)) != 0)

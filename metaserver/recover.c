@@ -1,9 +1,9 @@
-/* The majority is lost for good: one surviving folder becomes a cluster of its own.
+/* The majority is lost for good: one surviving directory becomes a cluster of its own.
  *
  * Appends to its log a configuration of itself alone. What it does not hold of what was
  * acknowledged is lost, and what it holds that never was becomes true. The others must never come
- * back with their old folders: they would be a second cluster of the same name. Without the
- * confirmation it only tells what the folder holds, in the lines that tools/recover.c reads. */
+ * back with their old directories: they would be a second cluster of the same name. Without the
+ * confirmation it only tells what the directory holds, in the lines that tools/recover.c reads. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -20,7 +20,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
     (void)snprintf(path, sizeof path, "%s/log", m->options.data);
     if (stat(path, &st) != 0)
         return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
-    /* Files that this process makes would lock out the one whose folder it is. */
+    /* Files that this process makes would lock out the one whose directory it is. */
     if (st.st_uid != geteuid())
         return err_set(ERR_REFUSED, why,
                        "%.120s belongs to user %u; do it as that one: sudo -u '#%u' ...",
@@ -28,7 +28,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
     return 0;
 }
 
-/* ---- what the folder holds ---- */
+/* ---- what the directory holds ---- */
 
 struct survey {
     const struct metaserver *m;
@@ -116,7 +116,7 @@ static int append_config(struct metaserver *m, const struct survey *s, uint64_t 
     return status == 0 ? log_store_sync(m->log) : status;
 }
 
-/* S13: who was taken away after what this folder holds is back. */
+/* S13: who was taken away after what this directory holds is back. */
 static void tell_clients(struct metaserver *m)
 {
     struct fs_client c;
@@ -140,8 +140,8 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
         tell(m, &survey);
         return err_set(
             ERR_REFUSED, why,
-            "force_new_cluster makes a cluster of this folder alone. Changes that only the "
-            "others hold are LOST, and they must never be started with their old folders "
+            "force_new_cluster makes a cluster of this directory alone. Changes that only the "
+            "others hold are LOST, and they must never be started with their old directories "
             "again. Use it when most of them are gone for ever, with "
             "--yes-i-may-lose-data yes");
     }
@@ -158,7 +158,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
                        err_text(status));
     (void)printf(
         "m%llu is a cluster of its own from entry %llu on. Start it; then add others, with "
-        "new numbers and empty folders: cairn meta add\n",
+        "new numbers and empty directories: cairn meta add\n",
         (unsigned long long)m->options.id, (unsigned long long)index);
     tell_clients(m);
     return 0;

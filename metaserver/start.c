@@ -36,19 +36,19 @@ static void path_of(const struct metaserver *m, char ret_path[PATH_SIZE], const 
 /* ---- from a checkpoint ---- */
 
 /* With the files in it. Absent is fine. */
-static int remove_folder(const char *path, struct err_text *why)
+static int remove_dir(const char *path, struct err_text *why)
 {
     char name[PATH_SIZE];
-    DIR *folder = opendir(path);
-    if (!folder && errno == ENOENT)
+    DIR *dir = opendir(path);
+    if (!dir && errno == ENOENT)
         return 0;
-    for (struct dirent *e; folder && (e = readdir(folder));) {
+    for (struct dirent *e; dir && (e = readdir(dir));) {
         int size = snprintf(name, sizeof name, "%s/%s", path, e->d_name);
         if (size > 0 && size < (int)sizeof name)
             (void)unlink(name); /* "." and ".." refuse */
     }
-    if (folder)
-        (void)closedir(folder);
+    if (dir)
+        (void)closedir(dir);
     if (rmdir(path) == 0) /* tells whether all of it went */
         return 0;
     int failed = errno;
@@ -56,7 +56,7 @@ static int remove_folder(const char *path, struct err_text *why)
                    strerror(failed));
 }
 
-static int make_folder(const char *path, struct err_text *why)
+static int make_dir(const char *path, struct err_text *why)
 {
     if (mkdir(path, 0750) == 0 || errno == EEXIST)
         return 0;
@@ -66,7 +66,7 @@ static int make_folder(const char *path, struct err_text *why)
 static int open_state(struct metaserver *m, struct err_text *why)
 {
     struct kv *kv;
-    if (make_folder(m->database, why) != 0)
+    if (make_dir(m->database, why) != 0)
         return -ERR_IO;
     int status = kv_lmdb_open(m->database, m->options.database_max, &kv);
     if (status != 0)
@@ -129,19 +129,19 @@ static int peek_config(struct metaserver *m, struct checkpoint_id id,
     return peek.is_good ? 0 : status;
 }
 
-/* Fills the database in `folder` from the checkpoint. */
-static int fill(struct metaserver *m, const char *folder, struct checkpoint_id id,
+/* Fills the database in `dir` from the checkpoint. */
+static int fill(struct metaserver *m, const char *dir, struct checkpoint_id id,
                 struct raft_config *ret_config, struct err_text *why)
 {
     struct kv *kv;
     struct fs_load *load;
     struct bytes config = {0};
     why->text[0] = '\0';
-    if (make_folder(folder, why) != 0)
+    if (make_dir(dir, why) != 0)
         return -ERR_IO;
-    int status = kv_lmdb_open(folder, m->options.database_max, &kv);
+    int status = kv_lmdb_open(dir, m->options.database_max, &kv);
     if (status != 0)
-        return err_set((enum err) - status, why, "cannot make a database in %.180s: %s", folder,
+        return err_set((enum err) - status, why, "cannot make a database in %.180s: %s", dir,
                        err_text(status));
     status = fs_load_begin(kv, &load);
     if (status == 0) {
@@ -152,7 +152,7 @@ static int fill(struct metaserver *m, const char *folder, struct checkpoint_id i
         status = status != 0 ? status : ended;
     }
     if (status != 0 && why->text[0] == '\0') /* the checkpoint may be a good one */
-        (void)err_set((enum err) - status, why, "cannot fill the database in %.180s: %s", folder,
+        (void)err_set((enum err) - status, why, "cannot fill the database in %.180s: %s", dir,
                       err_text(status));
     if (status == 0)
         status = take_config(bytes_slice(&config), ret_config, why);
@@ -166,7 +166,7 @@ int meta_fill_database(struct metaserver *m, struct checkpoint_id id,
 {
     char fresh[PATH_SIZE];
     path_of(m, fresh, "database.new");
-    int status = remove_folder(fresh, why);
+    int status = remove_dir(fresh, why);
     if (status != 0)
         return status;
     status = fill(m, fresh, id, ret_config, why);
@@ -174,7 +174,7 @@ int meta_fill_database(struct metaserver *m, struct checkpoint_id id,
         return 0;
     log_error("checkpoint.bad", "index=%llu error=%s why=\"%s\"", (unsigned long long)id.index,
               err_name(status), why->text);
-    (void)remove_folder(fresh, NULL); /* the next one to need it does */
+    (void)remove_dir(fresh, NULL); /* the next one to need it does */
     /* Left where it is, it would count as one of the two that are kept. */
     if (status == -ERR_CORRUPT)
         (void)checkpoint_store_remove(m->checkpoints, id);
@@ -187,7 +187,7 @@ int meta_swap_database(struct metaserver *m, struct err_text *why)
     path_of(m, fresh, "database.new");
     close_state(m);
     m->is_built_anew = true;
-    int status = remove_folder(m->database, why);
+    int status = remove_dir(m->database, why);
     if (status != 0)
         return status;
     if (rename(fresh, m->database) != 0)
@@ -217,7 +217,7 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     if (count < 0)
         return count;
     /* Not to be trusted, and the new one needs the room. Left there, it could be taken for good. */
-    int removed = remove_folder(m->database, why);
+    int removed = remove_dir(m->database, why);
     if (removed != 0)
         return removed;
     for (int i = 0; i < count && status != 0 && status != -ERR_NO_SPACE; i++) {
@@ -245,7 +245,7 @@ static int build_anew(struct metaserver *m, struct err_text *why)
             "no good checkpoint for a log that begins at entry %llu; move %.120s away and start "
             "again: the other metaservers refill this one",
             (unsigned long long)m->recovery.first_index, m->options.data);
-    removed = remove_folder(m->database, why);
+    removed = remove_dir(m->database, why);
     m->is_built_anew = true;
     return removed != 0 ? removed : open_state(m, why);
 }
@@ -316,25 +316,26 @@ static int open_database(struct metaserver *m, struct err_text *why)
 _Static_assert((int)LOG_FORMAT_VERSION == (int)FS_COMMAND_VERSION, "raise both");
 
 /* Nothing there, or what is left of a first start that was killed before its member file was
- * stored: that comes before all else. A folder that cannot be read is not new: it would be founded
- * anew. */
-static int is_new_folder(const char *path, bool *ret_is_new, struct err_text *why)
+ * stored: that comes before all else. A directory that cannot be read is not new: it would be
+ * founded anew. */
+static int is_new_dir(const char *path, bool *ret_is_new, struct err_text *why)
 {
-    DIR *folder = opendir(path);
+    DIR *dir = opendir(path);
     unsigned names = 0;
     struct dirent *e = NULL;
-    while (folder && (errno = 0, (e = readdir(folder)) != NULL))
+    while (dir && (errno = 0, (e = readdir(dir)) != NULL))
         names += strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
                  !member_file_is_unfinished(e->d_name);
     int failed = errno;
-    if (folder)
-        (void)closedir(folder);
+    if (dir)
+        (void)closedir(dir);
     else if (failed == ENOENT)
         failed = 0;
     *ret_is_new = names == 0;
-    return failed == 0 ? 0
-                       : err_set((enum err) - err_from_errno(failed), why,
-                                 "cannot read the data folder %.160s: %s", path, strerror(failed));
+    return failed == 0
+               ? 0
+               : err_set((enum err) - err_from_errno(failed), why,
+                         "cannot read the data directory %.160s: %s", path, strerror(failed));
 }
 
 int meta_store_member_file(struct metaserver *m)
@@ -352,7 +353,7 @@ static int open_member_file(struct metaserver *m, bool is_new, struct err_text *
         return err_set(ERR_NO_ENTRY, why,
                        "%.80s is not empty and has no file \"member\": an earlier version of Cairn "
                        "made it, and nothing converts it, or it is no metaserver's. Give an empty "
-                       "folder",
+                       "directory",
                        m->options.data);
     if (status != -ERR_NO_ENTRY)
         return status;
@@ -369,11 +370,11 @@ int meta_open(struct metaserver *m, struct err_text *why)
     char path[PATH_SIZE];
     log_store_options_defaults(&log_options);
     bool is_new;
-    int status = is_new_folder(m->options.data, &is_new, why);
+    int status = is_new_dir(m->options.data, &is_new, why);
     if (status != 0)
         return status;
     if (is_new && mkdir(m->options.data, 0750) != 0 && errno != EEXIST)
-        return err_set(ERR_IO, why, "cannot make the data folder %.160s: %s", m->options.data,
+        return err_set(ERR_IO, why, "cannot make the data directory %.160s: %s", m->options.data,
                        strerror(errno));
     status = open_member_file(m, is_new, why);
     if (status != 0)

@@ -1,4 +1,4 @@
-# Packages for Debian, from debian/, into the folder deb of the build tree.
+# Packages for Debian, from debian/, into the directory deb of the build tree.
 bashcompletiondir = $(datadir)/bash-completion/completions
 install-data-local:
 	$(MKDIR_P) $(DESTDIR)$(bashcompletiondir)

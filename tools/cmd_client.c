@@ -94,8 +94,8 @@ static int print_line(const struct clients *c, const struct msg_client_add_r *r,
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
-/* Where the one folder of a client is, or will be. */
-static int find_folder(const struct clients *c, const char *path, struct msg_client_add *ret)
+/* Where the one directory of a client is, or will be. */
+static int find_dir(const struct clients *c, const char *path, struct msg_client_add *ret)
 {
     struct blocking_client *files;
     struct wire_attr parent;
@@ -110,7 +110,7 @@ static int find_folder(const struct clients *c, const char *path, struct msg_cli
     for (size_t i = 0; i < size; i++)
         is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
     if (path[0] != '/' || at == size || size >= sizeof above || !is_plain)
-        return complain_text(EXIT_USAGE, "--only names a folder of the cluster: /backup");
+        return complain_text(EXIT_USAGE, "--only names a directory of the cluster: /backup");
     (void)snprintf(above, sizeof above, "%.*s", (int)at, path);
     int code = connect_to(c->cluster, &files);
     if (code != EXIT_GOOD)
@@ -119,7 +119,7 @@ static int find_folder(const struct clients *c, const char *path, struct msg_cli
     (void)blocking_stop(files);
     ret->path = slice_of(path, size);
     ret->parent = parent.inode;
-    ret->folder = slice_of(path + at, size - at);
+    ret->dir = slice_of(path + at, size - at);
     return status ? complain(status, "%s", above) : EXIT_GOOD;
 }
 
@@ -128,12 +128,13 @@ static int complain_add(int status, const char *name, const char *only, const st
     if (status == -ERR_INVALID)
         return complain_text(EXIT_USAGE, "%s: a name has letters, digits, '.', '-' and '_'", name);
     if (status == -ERR_NOT_EMPTY)
-        return complain_text(EXIT_REFUSED,
-                             "%s has files in it, or attributes\n  name a folder that is not there "
-                             "yet, and mv the files into it",
-                             only);
+        return complain_text(
+            EXIT_REFUSED,
+            "%s has files in it, or attributes\n  name a directory that is not there "
+            "yet, and mv the files into it",
+            only);
     if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)
-        return complain_text(EXIT_REFUSED, "%s lies in the folder of another client", only);
+        return complain_text(EXIT_REFUSED, "%s lies in the directory of another client", only);
     return complain_text((enum exit_code)exit_of(status), "%s", why->text);
 }
 
@@ -154,7 +155,7 @@ static int add(const struct arguments *a, struct clients *c)
     if (only && (rights & CLIENT_ADMIN))
         return complain_text(EXIT_USAGE,
                              "who changes the cluster has all of it: --only or --admin");
-    int code = only ? find_folder(c, only, &ask) : EXIT_GOOD;
+    int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
     encode_client_add(&body, &ask);
@@ -229,7 +230,7 @@ int command_client_rm(const struct arguments *a)
 
 static void print_table(const struct clients *c)
 {
-    static const char *const head[] = {"NAME", "MAY USE", "FOLDER", "SESSIONS", "SEEN"};
+    static const char *const head[] = {"NAME", "MAY USE", "DIRECTORY", "SESSIONS", "SEEN"};
     struct slice cursor = c->list.clients.raw;
     struct rec_client_info one;
     struct text_table table;

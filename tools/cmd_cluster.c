@@ -6,7 +6,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/net/loop.h"
 #include "tools/commands.h"
 #include "tools/connect.h"
@@ -29,8 +29,8 @@ static int find_host(const struct arguments *a, const char *toward, const char *
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *disk = a->repeated[i].value;
         if (disk[0] != '/' || access(disk, W_OK) != 0)
-            return complain_text(EXIT_NOT_FOUND, "--disk %s: name the folder where it is mounted",
-                                 disk);
+            return complain_text(EXIT_NOT_FOUND,
+                                 "--disk %s: name the directory where it is mounted", disk);
         disks[ret_host->disk_count++] = disk;
     }
     int status = host_find(option_text(a, "address"), toward, ret_host, &why);
@@ -47,7 +47,7 @@ static void short_id(const struct key *key, char ret_text[UUID_TEXT_SIZE])
 static int fetch_list(struct client_cluster *ret_cluster, struct err_text *why)
 {
     struct members all;
-    int status = members_fetch(CLIENT_FOLDER_DEFAULT, &all, why);
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, why);
     if (status == 0) {
         *ret_cluster = (struct client_cluster){.key = all.key};
         for (unsigned i = 0; i < all.count && i < CLIENT_ADDRESSES_MAX; i++)
@@ -81,7 +81,7 @@ static bool was_founded_here(const struct host *h)
     char own[CLIENT_ADDRESS_SIZE];
     struct client_cluster cluster;
     host_at(h, HOST_META_PORT, own);
-    return host_has_cluster() && client_cluster_parse(CLIENT_FOLDER_DEFAULT, &cluster, NULL) == 0 &&
+    return host_has_cluster() && client_cluster_parse(CLIENT_DIR_DEFAULT, &cluster, NULL) == 0 &&
            cluster.count == 1 && strcmp(cluster.address[0], own) == 0;
 }
 
@@ -168,7 +168,7 @@ static int own_has_files(const struct host *h, bool *ret_has_files)
     struct bytes bytes = {0};
     struct msg_status_r s;
     struct rec_target_status t;
-    int code = connect_admin(CLIENT_FOLDER_DEFAULT, &client);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
     int status = status_fetch(client, &bytes, &s, &why);
@@ -213,7 +213,8 @@ static int give_up_own(const struct host *h, const struct key *own)
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     enter_say("given up",
-              "this machine's own cluster %s had no files; its folders are kept as *.%s", id, id);
+              "this machine's own cluster %s had no files; its directories are kept as *.%s", id,
+              id);
     return EXIT_GOOD;
 }
 
@@ -252,7 +253,7 @@ static int put_list(const struct host *h, const struct client_cluster *line, boo
                     struct err_text *why)
 {
     struct client_cluster all;
-    if (!is_known || client_cluster_parse(CLIENT_FOLDER_DEFAULT, &all, NULL) != 0)
+    if (!is_known || client_cluster_parse(CLIENT_DIR_DEFAULT, &all, NULL) != 0)
         all.count = 0;
     for (unsigned i = 0; i < line->count; i++) {
         unsigned at = 0;
@@ -287,7 +288,7 @@ static int take_key(const struct host *h, const struct client_cluster *line, boo
 
 /* What is here of an earlier run, or of a client that was taken away, is no obstacle. */
 static int take_client_key(const struct client_cluster *line, const struct uuid *client,
-                           const char *folder)
+                           const char *dir)
 {
     char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
     struct err_text why = {""};
@@ -306,15 +307,15 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
         if (key_is_server(&key))
             return complain_text(EXIT_REFUSED,
                                  "this machine is a server of the cluster, and can do all that a "
-                                 "client can\n  try: sudo cairn mount " CLIENT_FOLDER_DEFAULT
-                                 " FOLDER");
+                                 "client can\n  try: sudo cairn mount " CLIENT_DIR_DEFAULT
+                                 " DIRECTORY");
         /* It would go on with the rights of that one. */
-        if (memcmp(&key.client, client, sizeof key.client) != 0 && folder_has_cairn(folder))
+        if (memcmp(&key.client, client, sizeof key.client) != 0 && dir_has_cairn(dir))
             return complain_text(
                 EXIT_REFUSED,
                 "%s is mounted with the key of another client\n  first: sudo cairn "
                 "umount %s, then the same command again",
-                folder, folder);
+                dir, dir);
     } else if (status != -ERR_NO_ENTRY) {
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     }
@@ -332,24 +333,24 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
 }
 
 static int join_as_client(const struct client_cluster *line, const struct uuid *client,
-                          const char *folder)
+                          const char *dir)
 {
     struct err_text why = {""};
     struct statvfs st;
     bool at_boot = false;
-    if (!folder || folder[0] != '/')
+    if (!dir || dir[0] != '/')
         return complain_text(EXIT_USAGE, "this line is for a client: where shall the files be?\n  "
                                          "try: sudo cairn join LINE /mnt/cairn");
     if (geteuid() != 0)
         return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
-    int code = take_client_key(line, client, folder);
+    int code = take_client_key(line, client, dir);
     if (code != EXIT_GOOD)
         return code;
-    int status = host_mount(folder, &at_boot, &why);
+    int status = host_mount(dir, &at_boot, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    bool is_read_only = statvfs(folder, &st) == 0 && (st.f_flag & ST_RDONLY) != 0;
-    enter_say("mounted", "%s%s%s", folder, is_read_only ? "   for reading only" : "",
+    bool is_read_only = statvfs(dir, &st) == 0 && (st.f_flag & ST_RDONLY) != 0;
+    enter_say("mounted", "%s%s%s", dir, is_read_only ? "   for reading only" : "",
               at_boot ? "   again at each boot (/etc/fstab)" : "");
     return EXIT_GOOD;
 }

@@ -1,4 +1,4 @@
-/* cairn dev: a whole cluster on this machine under one folder. */
+/* cairn dev: a whole cluster on this machine under one directory. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "tools/commands.h"
 #include "tools/connect.h"
 #include "tools/dev_cluster.h"
@@ -25,19 +25,19 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-static const char *folder_of(const struct arguments *a)
+static const char *dir_of(const struct arguments *a)
 {
-    const char *folder = option_text(a, "dir");
-    return folder ? folder : getenv("CAIRN_DEV");
+    const char *dir = option_text(a, "dir");
+    return dir ? dir : getenv("CAIRN_DEV");
 }
 
 int dev_cluster_of(const struct arguments *a, struct dev_cluster *ret_cluster)
 {
     struct err_text why = {""};
-    const char *folder = folder_of(a);
-    if (!folder)
-        return complain_text(EXIT_USAGE, "which folder?\n  try: --dir FOLDER");
-    int status = dev_cluster_load(folder, ret_cluster, &why);
+    const char *dir = dir_of(a);
+    if (!dir)
+        return complain_text(EXIT_USAGE, "which directory?\n  try: --dir DIRECTORY");
+    int status = dev_cluster_load(dir, ret_cluster, &why);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
 
@@ -52,11 +52,11 @@ struct cluster_state {
 };
 
 /* `client` is made when it is NULL. */
-static bool ask(const char *folder, struct blocking_client **client, struct cluster_state *ret)
+static bool ask(const char *dir, struct blocking_client **client, struct cluster_state *ret)
 {
     char why[BLOCKING_WHY_SIZE];
     struct client_options options = {
-        .cluster = folder, .no_session = true, .connect_ms = 2000, .deadline_ms = 1000};
+        .cluster = dir, .no_session = true, .connect_ms = 2000, .deadline_ms = 1000};
     struct bytes bytes = {0};
     struct msg_status_r s;
     struct err_text text;
@@ -89,7 +89,7 @@ static bool wait_for(const struct dev_cluster *c, unsigned targets, unsigned lim
     uint64_t end = now_ms() + limit_ms;
     bool good = false;
     while (!good && now_ms() < end) {
-        bool answered = ask(c->folder, &client, ret);
+        bool answered = ask(c->dir, &client, ret);
         good = answered && (targets == 0 || (ret->targets_up >= targets && ret->is_formed));
         if (!good)
             (void)usleep(POLL_US);
@@ -116,13 +116,13 @@ static int check_flags(const struct arguments *a, const struct dev_cluster *c)
             return complain_text(
                 EXIT_REFUSED,
                 "the cluster in %s has --%s %u; it cannot become %u\n"
-                "  leave the option out, or make another cluster in another folder",
-                c->folder, names[i], have[i], asked);
+                "  leave the option out, or make another cluster in another directory",
+                c->dir, names[i], have[i], asked);
     }
     return EXIT_GOOD;
 }
 
-static int make(const struct arguments *a, const char *folder, struct dev_cluster *ret_cluster)
+static int make(const struct arguments *a, const char *dir, struct dev_cluster *ret_cluster)
 {
     struct dev_cluster wanted = {0};
     struct err_text why = {""};
@@ -132,7 +132,7 @@ static int make(const struct arguments *a, const char *folder, struct dev_cluste
         option_number(a, "replicas", wanted.chunk_count < 2 ? 1 : 2, 1, 5, &wanted.copies, &why) !=
             0)
         return complain_text(EXIT_USAGE, "%s", why.text);
-    int status = dev_cluster_make(folder, &wanted, ret_cluster, &why);
+    int status = dev_cluster_make(dir, &wanted, ret_cluster, &why);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
 
@@ -168,7 +168,7 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
     if (!wait_for(c, 0, LEADER_LIMIT_MS, ret_state))
         return complain_text(EXIT_NO_LEADER, "no leader among the %u %s after %d s; see %s/m1/log",
                              c->meta_count, text_plural(c->meta_count, "metaserver", "metaservers"),
-                             LEADER_LIMIT_MS / 1000, c->folder);
+                             LEADER_LIMIT_MS / 1000, c->dir);
     (void)snprintf(leader, sizeof leader, "leader m%u (term %llu)", ret_state->leader,
                    (unsigned long long)ret_state->term);
     print_line("metadata", "m", c->metas, c->meta_count, 1, leader, now_ms() - begun);
@@ -183,7 +183,7 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
             ret_state->targets_up, targets,
             c->target_count > 1 ? "targets have"
                                 : text_plural(targets, "chunkserver has", "chunkservers have"),
-            SERVERS_LIMIT_MS / 1000, c->folder);
+            SERVERS_LIMIT_MS / 1000, c->dir);
     const char *replicas = text_plural(c->copies, "replica", "replicas");
     (void)snprintf(leader, sizeof leader, "%u %s of everything", c->copies, replicas);
     if (c->target_count > 1)
@@ -206,18 +206,18 @@ static int check_mount(const struct dev_cluster *c, const char *wanted)
                          c->mount, c->mount);
 }
 
-/* Before anything is started: what would hinder the mount. A missing folder is made. */
+/* Before anything is started: what would hinder the mount. A missing directory is made. */
 static int prepare_mount(const char *mount)
 {
     struct stat st;
-    if (folder_has_cairn(mount))
+    if (dir_has_cairn(mount))
         return EXIT_GOOD; /* the mount itself knows whose it is, and whether it is dead */
     if (mkdir(mount, 0755) != 0 && errno != EEXIST)
         return complain_text(EXIT_NOT_FOUND, "cannot make the mount point %s: %s", mount,
                              strerror(errno));
     if (stat(mount, &st) != 0 || !S_ISDIR(st.st_mode))
-        return complain_text(EXIT_NOT_FOUND, "the mount point %s is not a folder", mount);
-    if (!folder_is_empty(mount))
+        return complain_text(EXIT_NOT_FOUND, "the mount point %s is not a directory", mount);
+    if (!dir_is_empty(mount))
         return complain_text(EXIT_ERROR,
                              "the mount point %s is not empty; its files would be hidden", mount);
     return EXIT_GOOD;
@@ -238,13 +238,13 @@ int command_dev_up(const struct arguments *a)
     struct dev_cluster c = {0};
     struct cluster_state state = {0};
     struct err_text why = {""};
-    const char *folder = folder_of(a), *mount = option_text(a, "mount");
-    if (!folder)
-        return complain_text(EXIT_USAGE,
-                             "which folder?\n  try: cairn dev up --dir FOLDER --mount FOLDER2");
+    const char *dir = dir_of(a), *mount = option_text(a, "mount");
+    if (!dir)
+        return complain_text(
+            EXIT_USAGE, "which directory?\n  try: cairn dev up --dir DIRECTORY --mount MOUNTPOINT");
     char path[DEV_PATH_MAX + 32];
-    (void)snprintf(path, sizeof path, "%s/cluster.ini", folder);
-    int code = access(path, F_OK) == 0 ? dev_cluster_of(a, &c) : make(a, folder, &c);
+    (void)snprintf(path, sizeof path, "%s/cluster.ini", dir);
+    int code = access(path, F_OK) == 0 ? dev_cluster_of(a, &c) : make(a, dir, &c);
     if (code == EXIT_GOOD)
         code = check_flags(a, &c);
     if (code == EXIT_GOOD && mount)
@@ -259,10 +259,10 @@ int command_dev_up(const struct arguments *a)
         code = start_mount(&c);
     if (code != EXIT_GOOD)
         return code;
-    (void)printf("Try:  cairn status --cluster %s%s%s\n", c.folder,
+    (void)printf("Try:  cairn status --cluster %s%s%s\n", c.dir,
                  c.mount[0] ? "      cp -r /usr/share/doc " : "", c.mount);
     (void)printf("Stop: cairn dev down --dir %s      Break it: cairn dev kill --dir %s leader\n",
-                 c.folder, c.folder);
+                 c.dir, c.dir);
     return EXIT_GOOD;
 }
 
@@ -295,7 +295,7 @@ int command_dev_down(const struct arguments *a)
     for (unsigned i = 0; i < c.meta_count; i++)
         worst = (code = stop_one(&c, dev_daemon_at(&c, DEV_META, i))) != EXIT_GOOD ? code : worst;
     if (worst == EXIT_GOOD)
-        (void)printf("stopped; its data stays in %s\n", c.folder);
+        (void)printf("stopped; its data stays in %s\n", c.dir);
     return worst;
 }
 

@@ -51,7 +51,7 @@ static int wait_until_up(const struct dev_cluster *c, const char *name, const ch
     struct err_text why = {""};
     uint64_t begun = loop_now_ms();
     char took[TEXT_SIZE];
-    int code = connect_admin(c->folder, &v.client);
+    int code = connect_admin(c->dir, &v.client);
     if (code != EXIT_GOOD)
         return code;
     int status;
@@ -65,7 +65,7 @@ static int wait_until_up(const struct dev_cluster *c, const char *name, const ch
     view_end(&v);
     if (status != 0)
         return complain_text(EXIT_NO_LEADER, "%s did not register within %d s; see %s/%s/log", name,
-                             REGISTER_LIMIT_MS / 1000, c->folder, name);
+                             REGISTER_LIMIT_MS / 1000, c->dir, name);
     (void)printf("%s (%s) is a server of the cluster, after %s; see: cairn server ls\n", name,
                  address, text_duration(loop_now_ms() - begun, took));
     return EXIT_GOOD;
@@ -108,7 +108,7 @@ static int not_drained(const struct dev_cluster *c, const char *name)
     return complain_text(EXIT_REFUSED,
                          "refused: %s still holds what is needed\n  cairn server drain %s --wait "
                          "--cluster %s",
-                         name, name, c->folder);
+                         name, name, c->dir);
 }
 
 /* It stops first: one that runs would register again. */
@@ -143,7 +143,7 @@ int command_dev_remove_chunk(const struct arguments *a)
     if (dev_daemon_parse(&c, name, &d, &why) != 0 || d.kind != DEV_CHUNK)
         return complain_text(EXIT_NOT_FOUND, "no chunkserver '%.40s' here\n  try: cairn dev status",
                              name);
-    code = connect_admin(c.folder, &v.client);
+    code = connect_admin(c.dir, &v.client);
     if (code != EXIT_GOOD)
         return code;
     int status = look(&v, name, &why);
@@ -159,6 +159,6 @@ int command_dev_remove_chunk(const struct arguments *a)
         status = dev_cluster_remove_chunk(&c, d.number, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    (void)printf("%s is removed; its folder %s/%s is of no more use\n", name, c.folder, name);
+    (void)printf("%s is removed; its directory %s/%s is of no more use\n", name, c.dir, name);
     return EXIT_GOOD;
 }

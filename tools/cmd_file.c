@@ -40,12 +40,12 @@ static struct slice name_of(const char *name)
     return slice_str(name);
 }
 
-/* The folder that holds the last name of `path`. */
-static int parent_of(struct blocking_client *b, const char *path, char folder[PATH_MAX],
+/* The directory that holds the last name of `path`. */
+static int parent_of(struct blocking_client *b, const char *path, char dir[PATH_MAX],
                      const char **ret_name, struct wire_attr *ret_parent)
 {
-    int status = place_split(path, folder, ret_name);
-    return status != 0 ? status : blocking_resolve(b, caller_self(), folder, ret_parent);
+    int status = place_split(path, dir, ret_name);
+    return status != 0 ? status : blocking_resolve(b, caller_self(), dir, ret_parent);
 }
 
 /* ---- ls ---- */
@@ -137,15 +137,15 @@ struct listing {
     bool is_json; /* an object on each line: a tree may be larger than the memory */
 };
 
-static void print_entry(const struct listing *l, const char *folder, const char *name,
+static void print_entry(const struct listing *l, const char *dir, const char *name,
                         const struct wire_attr *attr)
 {
     char mode[11], when[32];
     if (l->is_json) {
-        size_t size = strlen(folder) + strlen(name) + 2;
+        size_t size = strlen(dir) + strlen(name) + 2;
         char *path = xmalloc(size);
-        bool slash = *folder && folder[strlen(folder) - 1] != '/';
-        (void)snprintf(path, size, "%s%s%s", folder, slash ? "/" : "", name);
+        bool slash = *dir && dir[strlen(dir) - 1] != '/';
+        (void)snprintf(path, size, "%s%s%s", dir, slash ? "/" : "", name);
         json_print_line(attr_json(path, attr));
         free(path);
         return;
@@ -160,17 +160,17 @@ static void print_entry(const struct listing *l, const char *folder, const char 
                  (unsigned long long)attr->size, when, name);
 }
 
-/* A folder that is still to be listed; a tree may be deeper than any path may be long. */
-struct folder {
-    struct folder *next;
+/* A directory that is still to be listed; a tree may be deeper than any path may be long. */
+struct dir {
+    struct dir *next;
     uint64_t inode;
     char path[];
 };
 
-static void add_folder(struct folder **first, const char *above, const char *name, uint64_t inode)
+static void add_dir(struct dir **first, const char *above, const char *name, uint64_t inode)
 {
     size_t size = strlen(above), more = strlen(name);
-    struct folder *f = xmalloc(sizeof *f + size + more + 2);
+    struct dir *f = xmalloc(sizeof *f + size + more + 2);
     bool slash = size > 0 && *name && above[size - 1] != '/';
     (void)snprintf(f->path, size + more + 2, "%s%s%s", above, slash ? "/" : "", name);
     f->inode = inode;
@@ -178,8 +178,8 @@ static void add_folder(struct folder **first, const char *above, const char *nam
     *first = f;
 }
 
-static int list_folder(struct blocking_client *b, const struct listing *l, const struct folder *f,
-                       struct folder **below)
+static int list_dir(struct blocking_client *b, const struct listing *l, const struct dir *f,
+                    struct dir **below)
 {
     struct names n = {0};
     int code = EXIT_GOOD, status = read_names(b, f->inode, &n);
@@ -189,7 +189,7 @@ static int list_folder(struct blocking_client *b, const struct listing *l, const
         print_entry(l, f->path, n.items[i].name, &n.items[i].attr);
     for (size_t i = n.count; option_given(l->a, "recursive") && i-- > 0;)
         if (S_ISDIR(n.items[i].attr.mode))
-            add_folder(below, f->path, n.items[i].name, n.items[i].attr.inode);
+            add_dir(below, f->path, n.items[i].name, n.items[i].attr.inode);
     names_release(&n);
     return code;
 }
@@ -197,15 +197,15 @@ static int list_folder(struct blocking_client *b, const struct listing *l, const
 static int list_tree(struct blocking_client *b, const struct listing *l, const char *path,
                      uint64_t inode)
 {
-    struct folder *todo = NULL;
+    struct dir *todo = NULL;
     int code = EXIT_GOOD;
-    add_folder(&todo, path, "", inode);
+    add_dir(&todo, path, "", inode);
     for (bool is_first = true; todo; is_first = false) {
-        struct folder *f = todo;
+        struct dir *f = todo;
         todo = f->next;
         if (!is_first && !l->is_json)
             (void)printf("\n%s:\n", f->path);
-        int worse = list_folder(b, l, f, &todo);
+        int worse = list_dir(b, l, f, &todo);
         code = worse != EXIT_GOOD ? worse : code;
         free(f);
     }
@@ -312,18 +312,18 @@ int command_cat(const struct arguments *a)
 
 static int mkdir_one(struct blocking_client *b, const struct arguments *a, const char *path)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
     struct wire_attr parent, there;
     bool parents = option_given(a, "parents");
     if (parents && blocking_resolve(b, caller_self(), path, &there) == 0 && S_ISDIR(there.mode))
         return EXIT_GOOD;
-    int status = parent_of(b, path, folder, &name, &parent);
+    int status = parent_of(b, path, dir, &name, &parent);
     if (status == -ERR_NO_ENTRY && parents) {
-        int code = mkdir_one(b, a, *folder ? folder : "/");
+        int code = mkdir_one(b, a, *dir ? dir : "/");
         if (code != EXIT_GOOD)
             return code;
-        status = parent_of(b, path, folder, &name, &parent);
+        status = parent_of(b, path, dir, &name, &parent);
     }
     if (status == 0)
         status = blocking_mkdir(b, caller_self(), parent.inode, name_of(name), 0777, NULL);
@@ -338,24 +338,24 @@ int command_mkdir(const struct arguments *a)
 /* ---- mv ---- */
 
 static int move(struct blocking_client *b, const char *cluster, const char *from, const char *to,
-                bool wants_folder)
+                bool wants_dir)
 {
-    char from_folder[PATH_MAX], to_folder[PATH_MAX], inside[PATH_MAX], real[PATH_MAX];
+    char from_dir[PATH_MAX], to_dir[PATH_MAX], inside[PATH_MAX], real[PATH_MAX];
     const char *from_name, *to_name;
     struct wire_attr from_parent, to_parent, moved, there;
-    int status = parent_of(b, from, from_folder, &from_name, &from_parent);
+    int status = parent_of(b, from, from_dir, &from_name, &from_parent);
     if (status != 0)
         return status;
     if (place_follow(b, cluster, to, real, &there) == 0 && S_ISDIR(there.mode)) {
         status = place_join(real, from_name, inside);
         to = inside;
-    } else if (wants_folder) { /* else one file after the other would be moved onto this name */
+    } else if (wants_dir) { /* else one file after the other would be moved onto this name */
         status = blocking_lookup(b, caller_self(), from_parent.inode, name_of(from_name), &moved);
         if (status == 0 && !S_ISDIR(moved.mode))
             status = -ERR_NOT_DIR;
     }
     if (status == 0)
-        status = parent_of(b, to, to_folder, &to_name, &to_parent);
+        status = parent_of(b, to, to_dir, &to_name, &to_parent);
     if (status == 0)
         status = blocking_rename(b, caller_self(), from_parent.inode, name_of(from_name),
                                  to_parent.inode, name_of(to_name), 0, NULL);
@@ -376,11 +376,11 @@ int command_mv(const struct arguments *a)
     if (code == EXIT_GOOD)
         code = connect_to(cluster, &b);
     if (code == EXIT_GOOD) {
-        bool wants_folder = place_wants_folder(a->words[1]);
-        int status = move(b, cluster, places[0].path, places[1].path, wants_folder);
+        bool wants_dir = place_wants_dir(a->words[1]);
+        int status = move(b, cluster, places[0].path, places[1].path, wants_dir);
         (void)blocking_stop(b);
-        if (status == -ERR_NOT_DIR && wants_folder)
-            code = complain_text(EXIT_ERROR, "%s is no folder\n  to make it: cairn mkdir %s",
+        if (status == -ERR_NOT_DIR && wants_dir)
+            code = complain_text(EXIT_ERROR, "%s is no directory\n  to make it: cairn mkdir %s",
                                  a->words[1], a->words[1]);
         else if (status != 0)
             code = complain(status, "cannot move %s to %s", a->words[0], a->words[1]);

@@ -80,9 +80,9 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
         code = r.findings.count ? EXIT_ERROR : EXIT_GOOD;
         (void)fflush(stdout);
         if (r.findings.count)
-            (void)complain_text(EXIT_ERROR,
-                                "the metadata is damaged: keep a copy of all metaservers' folders "
-                                "before anything else, and report it");
+            (void)complain_text(
+                EXIT_ERROR, "the metadata is damaged: keep a copy of all metaservers' directories "
+                            "before anything else, and report it");
     }
     bytes_release(&body);
     bytes_release(&answer);

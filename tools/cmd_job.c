@@ -119,7 +119,7 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
     struct err_text why = {""};
     if (job->kind == JOB_COPIES) {
         (void)printf("cancelled %s: %s %s %u %s already; new files "
-                     "get what their folder says\n",
+                     "get what their directory says\n",
                      name, text_count(job->slots_done, text),
                      text_plural(job->slots_done, "file has", "files have"), job->copies,
                      text_plural(job->copies, "replica", "replicas"));

@@ -101,7 +101,7 @@ static void say_progress(struct adding *a, const struct members *all, const stru
                      text_plural(all->leader->said.last_index, "entry", "entries"));
     else
         (void)printf("m%u does not answer at %s yet; start it there, with join = yes and an empty "
-                     "folder\n",
+                     "directory\n",
                      a->node, one->address);
     (void)fflush(stdout);
 }
@@ -255,7 +255,7 @@ int meta_remove(const char *cluster, uint32_t node, unsigned wait_s)
                 status = ask_change(all.leader, META_CHANGE_REMOVE, node, "", &why);
             members_release(&all);
             if (!is_there && was_there) {
-                (void)printf("m%u is removed; %u %s now. Stop it; its folder is of no "
+                (void)printf("m%u is removed; %u %s now. Stop it; its directory is of no "
                              "more use\n",
                              node, voters,
                              text_plural(voters, "metaserver votes", "metaservers vote"));

@@ -21,7 +21,7 @@
 
 #include "common/base/banned.h"
 
-/* Which folder, and whose. */
+/* Which directory, and whose. */
 struct recovery {
     char config[DEV_PATH_MAX + 64];
     bool is_dev;
@@ -119,9 +119,10 @@ static void print_found(const struct recovery *r)
     struct tm broken;
     time_t seconds = (time_t)(s->time_ns / 1000000000);
     (void)clock_gettime(CLOCK_REALTIME, &now);
-    printf("%s of cluster %s, folder %s\n  holds entries up to %s of term %llu, applied up to %s\n",
-           name_of(r, name), s->cluster, s->data, text_count(s->last_index, last),
-           (unsigned long long)s->last_term, text_count(s->applied_index, applied));
+    printf(
+        "%s of cluster %s, directory %s\n  holds entries up to %s of term %llu, applied up to %s\n",
+        name_of(r, name), s->cluster, s->data, text_count(s->last_index, last),
+        (unsigned long long)s->last_term, text_count(s->applied_index, applied));
     if (s->time_ns != 0 && gmtime_r(&seconds, &broken) &&
         strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken) > 0)
         printf(
@@ -130,7 +131,7 @@ static void print_found(const struct recovery *r)
     else
         printf("  the time of its last change is not in its log any more\n");
     if (!s->is_whole)
-        printf("  it had LOST ITS PAST and was being refilled: any other folder is better\n");
+        printf("  it had LOST ITS PAST and was being refilled: any other directory is better\n");
 }
 
 /* Another one that lives holds more than a memory of it, and would be the second cluster. */
@@ -171,7 +172,7 @@ static int ask_others(const struct recovery *r)
                      EXIT_REFUSED,
                      "nothing was changed: of this cluster there still answer: %s\n"
                      "  if more than half are up, nothing is lost: cairn meta ls\n"
-                     "  if the others are gone for ever, keep the folder with the highest term, "
+                     "  if the others are gone for ever, keep the directory with the highest term, "
                      "then the highest entry, stop all, and run this again there",
                      answering);
 }
@@ -188,7 +189,7 @@ static int refuse_running(const struct recovery *r)
             return complain_text(EXIT_REFUSED,
                                  "nothing was changed: %s runs (process %d)\n"
                                  "  when most are gone for ever: cairn dev kill --dir %s %s",
-                                 name, (int)pid, r->dev.folder, name);
+                                 name, (int)pid, r->dev.dir, name);
     }
     return EXIT_GOOD;
 }
@@ -202,13 +203,13 @@ static void warn(const struct recovery *r)
     (void)fflush(stdout);
     fprintf(
         stderr,
-        "\nWARNING: this makes a cluster of %s alone out of this one folder.\n"
+        "\nWARNING: this makes a cluster of %s alone out of this one directory.\n"
         "  - What only the others hold is LOST, silently: changes that were acknowledged,\n"
         "    files and names among them, may be missing; what was never acknowledged may be true.\n"
-        "  - The others must NEVER start again with their old folders: that would be a second\n"
-        "    cluster of the same name. Remove those folders, or make sure that nothing starts\n"
+        "  - The others must NEVER start again with their old directories: that would be a second\n"
+        "    cluster of the same name. Remove those directories, or make sure that nothing starts\n"
         "    them. Not answering is not dead: a cut network looks the same from here.\n"
-        "  - There is no way back but a copy of the folder. Make one first.\n"
+        "  - There is no way back but a copy of the directory. Make one first.\n"
         "  While others can still come back, wait for them instead.\n\n",
         name);
 }
@@ -245,11 +246,11 @@ static int forget_others(struct recovery *r)
         if (status != 0)
             return complain_text(EXIT_ERROR,
                                  "it is done, but %s still lists m%u: %s\n  do not start it",
-                                 r->dev.folder, number, why.text);
+                                 r->dev.dir, number, why.text);
     }
     printf("%s lists m%u alone now. Next:\n  cairn dev start --dir %s m%u\n"
            "  cairn dev add-meta --dir %s\n",
-           r->dev.folder, r->daemon.number, r->dev.folder, r->daemon.number, r->dev.folder);
+           r->dev.dir, r->daemon.number, r->dev.dir, r->daemon.number, r->dev.dir);
     return EXIT_GOOD;
 }
 
@@ -274,10 +275,10 @@ static int recover(struct recovery *r)
 
 /* ---- the command ---- */
 
-static int find_dev(const struct arguments *a, const char *folder, struct recovery *r)
+static int find_dev(const struct arguments *a, const char *dir, struct recovery *r)
 {
     struct err_text why = {""};
-    int status = dev_cluster_load(folder, &r->dev, &why);
+    int status = dev_cluster_load(dir, &r->dev, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (dev_daemon_parse(&r->dev, a->words[0], &r->daemon, &why) != 0 || r->daemon.kind != DEV_META)
@@ -288,22 +289,22 @@ static int find_dev(const struct arguments *a, const char *folder, struct recove
     return EXIT_GOOD;
 }
 
-static int find_folder(const struct arguments *a, struct recovery *r)
+static int find_dir(const struct arguments *a, struct recovery *r)
 {
-    const char *config = option_text(a, "config"), *folder = option_text(a, "dir");
+    const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
     if (!option_given(a, "force-new-cluster"))
         return complain_text(EXIT_USAGE,
                              "say how: --force-new-cluster is the only way when a majority is "
                              "lost\n  one metaserver of a cluster that works is replaced with: "
                              "cairn meta remove, cairn meta add");
-    if (!config && !folder)
-        folder = getenv("CAIRN_DEV");
-    if (!config == !folder || (folder && a->word_count != 1) || (config && a->word_count != 0))
+    if (!config && !dir)
+        dir = getenv("CAIRN_DEV");
+    if (!config == !dir || (dir && a->word_count != 1) || (config && a->word_count != 0))
         return complain_text(EXIT_USAGE,
                              "which metaserver?\n  try: --config /etc/cairn/metaserver.conf\n"
-                             "  or, of a dev cluster: --dir FOLDER m3");
-    if (folder)
-        return find_dev(a, folder, r);
+                             "  or, of a dev cluster: --dir DIRECTORY m3");
+    if (dir)
+        return find_dev(a, dir, r);
     if (access(config, R_OK) != 0)
         return complain_text(EXIT_NOT_FOUND, "%.180s: %s", config, strerror(errno));
     snprintf(r->config, sizeof r->config, "%s", config);
@@ -314,7 +315,7 @@ int command_meta_recover(const struct arguments *a)
 {
     static struct recovery r;
     bool is_given = option_given(a, "yes-i-may-lose-data");
-    int code = find_folder(a, &r);
+    int code = find_dir(a, &r);
     if (code == EXIT_GOOD)
         code = refuse_running(&r);
     if (code == EXIT_GOOD)

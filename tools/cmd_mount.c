@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "tools/commands.h"
 #include "tools/dev_cluster.h"
 
@@ -24,11 +24,11 @@ int command_mount(const struct arguments *a)
 
 /* The process of the mount may be killed as soon as the unmount has returned, with its container
  * (L29). fuse/umount.fuse.cairn does the same where this program is not installed. */
-static int write_out(const char *folder)
+static int write_out(const char *dir)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) /* it is dead, or another user's */
-        return complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", folder,
+        return complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
                              strerror(errno));
     int error = fsync(fd) == 0 ? 0 : errno;
     (void)close(fd);
@@ -38,30 +38,30 @@ static int write_out(const char *folder)
                          "the last changes in %s are lost, or not written yet: %s\n  it stays "
                          "mounted: check its log and the files, then try again, or: cairn umount "
                          "--force",
-                         folder, strerror(error));
+                         dir, strerror(error));
 }
 
 int command_umount(const struct arguments *a)
 {
-    const char *folder = a->words[0];
+    const char *dir = a->words[0];
     char type[32];
     int flags = option_given(a, "force") ? MNT_DETACH | UMOUNT_NOFOLLOW : UMOUNT_NOFOLLOW;
-    if (!folder_mount_type(folder, type, sizeof type))
-        return complain_text(EXIT_NOTHING, "%s is not mounted", folder);
-    if (!folder_has_cairn(folder))
+    if (!dir_mount_type(dir, type, sizeof type))
+        return complain_text(EXIT_NOTHING, "%s is not mounted", dir);
+    if (!dir_has_cairn(dir))
         return complain_text(EXIT_REFUSED,
-                             "%s is a mount of %s, not of Cairn\n  if it shall go: umount %s",
-                             folder, type, folder);
-    if (!option_given(a, "force") && write_out(folder) != EXIT_GOOD)
+                             "%s is a mount of %s, not of Cairn\n  if it shall go: umount %s", dir,
+                             type, dir);
+    if (!option_given(a, "force") && write_out(dir) != EXIT_GOOD)
         return EXIT_ERROR;
     if (geteuid() == 0) {
-        if (umount2(folder, flags) == 0)
+        if (umount2(dir, flags) == 0)
             return EXIT_GOOD;
         return complain_text(
-            EXIT_ERROR, "cannot unmount %s: %s%s", folder, strerror(errno),
+            EXIT_ERROR, "cannot unmount %s: %s%s", dir, strerror(errno),
             errno == EBUSY ? "\n  files are open there; close them, or: cairn umount --force" : "");
     }
-    (void)execlp("fusermount3", "fusermount3", "-u", option_given(a, "force") ? "-z" : "--", folder,
+    (void)execlp("fusermount3", "fusermount3", "-u", option_given(a, "force") ? "-z" : "--", dir,
                  (char *)NULL);
     return complain_text(EXIT_ERROR, "cannot run fusermount3: %s", strerror(errno));
 }

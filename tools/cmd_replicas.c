@@ -1,5 +1,5 @@
-/* cairn replicas: how many copies folders and files have, and changing it. What is there already is
- * changed by a job of the service, which goes on without this process. */
+/* cairn replicas: how many copies directories and files have, and changing it. What is there
+ * already is changed by a job of the service, which goes on without this process. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -64,8 +64,8 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
 }
 
-/* Data that is there, and what is in a folder, takes a job; all else changes at once. A file that
- * is being written waits in a job, too. */
+/* Data that is there, and what is in a directory, takes a job; all else changes at once. A file
+ * that is being written waits in a job, too. */
 static int set_path(struct blocking_client *b, const struct change *c, const char *path)
 {
     struct wire_attr attr;
@@ -124,7 +124,7 @@ struct view {
     json_t *list; /* NULL: the table */
 };
 
-/* The highest folder from which the number can have come: on the way to it all have the same. */
+/* The highest directory from which the number can have come: on the way to it all have the same. */
 static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
                        char ret_origin[PATH_MAX])
 {

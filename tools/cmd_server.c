@@ -288,9 +288,9 @@ static int remove_them(const struct arguments *a, bool exact)
     char gone[GONE_TEXT_MAX];
     unsigned successors = targets_drop_successors(&o.status, &o.set);
     int status = targets_remove(o.client, &o.set, false, &why);
-    if (status == 0) /* a successor may use the same folder */
+    if (status == 0) /* a successor may use the same directory */
         (void)printf("%s%s\n", gone_text(&o.set, successors, "removed", gone),
-                     successors ? "" : "; its folder is of no more use");
+                     successors ? "" : "; its directory is of no more use");
     else if (status == -ERR_REFUSED)
         code = remove_refused(&o, &why);
     else

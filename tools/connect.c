@@ -32,9 +32,9 @@ bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
         return true;
     }
     if (!named || !*named) {
-        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, CLIENT_FOLDER_DEFAULT);
+        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, CLIENT_DIR_DEFAULT);
         return cluster_of_path(".", ret_cluster) == 0 ||
-               access(CLIENT_FOLDER_DEFAULT "/metaservers", F_OK) == 0;
+               access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
     }
     (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", realpath(named, real) ? real : named);
     return true;
@@ -45,7 +45,7 @@ int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
     if (cluster_find(a, ret_cluster))
         return EXIT_GOOD;
     return complain_text(
-        EXIT_USAGE, "which cluster?\n  try: --cluster FOLDER (of cairn dev up, or with the "
+        EXIT_USAGE, "which cluster?\n  try: --cluster DIRECTORY (of cairn dev up, or with the "
                     "files metaservers and key), or set CAIRN_CLUSTER, or stand inside a mount");
 }
 
@@ -59,13 +59,13 @@ static int start_client(const struct client_options *options, struct blocking_cl
         return EXIT_GOOD;
     if (status == -ERR_REFUSED)
         return complain_text(EXIT_REFUSED, "%s", why);
-    bool is_folder = strchr(options->cluster, '/') != NULL; /* of cairn dev */
+    bool is_dir = strchr(options->cluster, '/') != NULL; /* of cairn dev */
     return complain_text((enum exit_code)exit_of(status),
                          "cannot reach the cluster %s: %s\n  %s\n  try: cairn meta ls --cluster "
                          "%s%s%s%s",
                          options->cluster, err_text(status), why, options->cluster,
-                         is_folder ? ", cairn dev start --dir " : "",
-                         is_folder ? options->cluster : "", is_folder ? " all" : "");
+                         is_dir ? ", cairn dev start --dir " : "", is_dir ? options->cluster : "",
+                         is_dir ? " all" : "");
 }
 
 int connect_to(const char *cluster, struct blocking_client **ret_client)

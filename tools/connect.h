@@ -8,8 +8,9 @@
 
 enum { CLUSTER_TEXT_MAX = 4200, ADMIN_DEADLINE_MS = 10000 };
 
-/* From --cluster, CAIRN_CLUSTER, the mount that the working directory lies in, /etc/cairn. A folder
- * is told by its whole path, as mounts do. A path in a mount names its cluster itself: place.h. */
+/* From --cluster, CAIRN_CLUSTER, the mount that the working directory lies in, /etc/cairn. A
+ * directory is told by its whole path, as mounts do. A path in a mount names its cluster itself:
+ * place.h. */
 bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
 /* The same; prints what to do and returns an exit code when there is none. */
 int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);

@@ -1,4 +1,4 @@
-/* The folder of a cluster on one machine: layout, configuration files, free ports. */
+/* The directory of a cluster on one machine: layout, configuration files, free ports. */
 #include "tools/dev_cluster.h"
 
 #include <dirent.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/conf.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/net/key.h"
 
 #define DEV_OPTIONS(X)                                                                  \
@@ -52,19 +52,18 @@ static int write_text(const char *path, const char *text, struct err_text *why)
     return 0;
 }
 
-static int make_folder(const char *path, struct err_text *why)
+static int make_dir(const char *path, struct err_text *why)
 {
     struct stat st;
     if (mkdir(path, 0755) == 0 || (errno == EEXIST && stat(path, &st) == 0 && S_ISDIR(st.st_mode)))
         return 0;
-    return err_set(ERR_IO, why, "cannot make the folder %.180s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", path, strerror(errno));
 }
 
-static void path_in(const struct dev_cluster *c, char ret_path[DEV_PATH_MAX + 64],
-                    const char *folder, const char *file)
+static void path_in(const struct dev_cluster *c, char ret_path[DEV_PATH_MAX + 64], const char *dir,
+                    const char *file)
 {
-    (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s/%s%s%s", c->folder, folder, *file ? "/" : "",
-                   file);
+    (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s/%s%s%s", c->dir, dir, *file ? "/" : "", file);
 }
 
 /* ---- cluster.ini ---- */
@@ -124,19 +123,19 @@ static bool parse_seats(struct dev_seat *seats, unsigned count, const char *text
     return *text == '\0';
 }
 
-int dev_cluster_load(const char *folder, struct dev_cluster *ret_cluster, struct err_text *why)
+int dev_cluster_load(const char *dir, struct dev_cluster *ret_cluster, struct err_text *why)
 {
     struct dev_cluster c = {0};
     struct dev_options values = {0};
     struct conf_command command;
     char path[DEV_PATH_MAX + 64], program[] = "cairn", option[] = "--config";
-    if (!realpath(folder, c.folder))
-        return err_set(ERR_NO_ENTRY, why, "%.180s: %s", folder, strerror(errno));
+    if (!realpath(dir, c.dir))
+        return err_set(ERR_NO_ENTRY, why, "%.180s: %s", dir, strerror(errno));
     path_in(&c, path, "cluster.ini", "");
     if (access(path, R_OK) != 0)
         return err_set(ERR_NO_ENTRY, why,
-                       "%.120s holds no cluster; make one with: cairn dev up --dir %.60s", folder,
-                       folder);
+                       "%.120s holds no cluster; make one with: cairn dev up --dir %.60s", dir,
+                       dir);
     char *argv[] = {program, option, path, NULL};
     /* cluster.ini is the truth here: a variable meant for a daemon must not change it. */
     for (size_t i = 0; i < DEV_TABLE_SIZE; i++) {
@@ -267,24 +266,24 @@ static const char *wanted_encrypt(enum dev_kind kind, char ret_line[64])
 static int write_metaserver(const struct dev_cluster *c, unsigned index, bool joins,
                             struct err_text *why)
 {
-    char folder[DEV_NAME_MAX], path[DEV_PATH_MAX + 64], text[3 * DEV_PATH_MAX + 1024];
+    char dir[DEV_NAME_MAX], path[DEV_PATH_MAX + 64], text[3 * DEV_PATH_MAX + 1024];
     char peers[DEV_META_MAX * 32], encrypt[64];
     unsigned number = c->metas[index].number;
     list_metas(c, true, ",", peers);
-    dev_daemon_name((struct dev_daemon){DEV_META, number}, folder);
-    path_in(c, path, folder, "");
-    int status = make_folder(path, why);
+    dev_daemon_name((struct dev_daemon){DEV_META, number}, dir);
+    path_in(c, path, dir, "");
+    int status = make_dir(path, why);
     (void)snprintf(text, sizeof text,
                    "; made by `cairn dev up`; see cairn-metaserver --help\n[node]\nid = %u\n"
                    "key_file = %s/key\ndata = %s/data\njoin = %s\n[net]\n%slisten = 127.0.0.1:%u\n"
                    "peers = %s\n[cluster]\nreplicas = %u\ninitial_targets = %u\ndown_out = 10s\n",
-                   number, c->folder, path, joins ? "yes" : "no", wanted_encrypt(DEV_META, encrypt),
+                   number, c->dir, path, joins ? "yes" : "no", wanted_encrypt(DEV_META, encrypt),
                    c->metas[index].port, peers, c->copies, c->chunk_count * c->target_count);
-    path_in(c, path, folder, "metaserver.conf");
+    path_in(c, path, dir, "metaserver.conf");
     return status != 0 ? status : write_text(path, text, why);
 }
 
-/* One folder: `data = ...`. Several: a list of targets. */
+/* One directory: `data = ...`. Several: a list of targets. */
 static void list_targets(const struct dev_cluster *c, const char *path, char *ret_text, size_t size)
 {
     if (c->target_count == 1) {
@@ -300,13 +299,13 @@ static int write_chunkserver(const struct dev_cluster *c, unsigned index, struct
 {
     enum { LIST_SIZE = DEV_TARGETS_MAX * (DEV_PATH_MAX + 64) };
     unsigned number = c->chunks[index].number;
-    char folder[DEV_NAME_MAX], path[DEV_PATH_MAX + 64], metas[DEV_META_MAX * 32];
+    char dir[DEV_NAME_MAX], path[DEV_PATH_MAX + 64], metas[DEV_META_MAX * 32];
     char encrypt[64];
     char *targets = malloc(LIST_SIZE), *text = malloc(LIST_SIZE + DEV_PATH_MAX + 1024);
     list_metas(c, false, ",", metas);
-    dev_daemon_name((struct dev_daemon){DEV_CHUNK, number}, folder);
-    path_in(c, path, folder, "");
-    int status = targets && text ? make_folder(path, why) : -ERR_NO_MEMORY;
+    dev_daemon_name((struct dev_daemon){DEV_CHUNK, number}, dir);
+    path_in(c, path, dir, "");
+    int status = targets && text ? make_dir(path, why) : -ERR_NO_MEMORY;
     if (status == 0) {
         list_targets(c, path, targets, LIST_SIZE);
         (void)snprintf(
@@ -315,9 +314,9 @@ static int write_chunkserver(const struct dev_cluster *c, unsigned index, struct
             "key_file = %s/key\n; every dev chunkserver counts as a host of its own\nhost = c%u\n"
             "%s[net]\n%slisten = 127.0.0.1:%u\nmetaservers = %s\n"
             "[store]\nreserve_per_mille = 10\n",
-            number, c->folder, number, targets, wanted_encrypt(DEV_CHUNK, encrypt),
+            number, c->dir, number, targets, wanted_encrypt(DEV_CHUNK, encrypt),
             c->chunks[index].port, metas);
-        path_in(c, path, folder, "chunkserver.conf");
+        path_in(c, path, dir, "chunkserver.conf");
         status = write_text(path, text, why);
     }
     free(targets);
@@ -342,7 +341,7 @@ static int make_key(const struct dev_cluster *c, struct err_text *why)
     return key_write(path, &key, why);
 }
 
-/* A mount point, or the folder of a server: c1, m1. */
+/* A mount point, or the directory of a server: c1, m1. */
 static bool is_place(const char *name)
 {
     size_t digits = strspn(name + 1, "0123456789");
@@ -352,9 +351,9 @@ static bool is_place(const char *name)
 
 /* Nothing is there but places made for us: a mount point, and disks mounted for servers. Or a
  * making that failed has left them. */
-static bool is_prepared(const char *folder)
+static bool is_prepared(const char *dir)
 {
-    DIR *d = opendir(folder);
+    DIR *d = opendir(dir);
     bool good = d != NULL;
     for (struct dirent *e; good && (e = readdir(d)) != NULL;)
         good = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 || is_place(e->d_name);
@@ -363,7 +362,7 @@ static bool is_prepared(const char *folder)
     return good;
 }
 
-int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
+int dev_cluster_make(const char *dir, const struct dev_cluster *wanted,
                      struct dev_cluster *ret_cluster, struct err_text *why)
 {
     struct dev_cluster c = *wanted;
@@ -373,15 +372,15 @@ int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
     if (c.copies > c.chunk_count)
         return err_set(ERR_CONFIG, why, "%u replicas need at least %u chunkservers, not %u",
                        c.copies, c.copies, c.chunk_count);
-    int status = make_folder(folder, why);
+    int status = make_dir(dir, why);
     if (status != 0)
         return status;
-    if (!realpath(folder, c.folder))
-        return err_set(ERR_IO, why, "%.180s: %s", folder, strerror(errno));
-    if (!is_prepared(folder))
+    if (!realpath(dir, c.dir))
+        return err_set(ERR_IO, why, "%.180s: %s", dir, strerror(errno));
+    if (!is_prepared(dir))
         return err_set(
             ERR_REFUSED, why,
-            "%.120s has files in it, but no cluster; name a folder that is empty, or new", folder);
+            "%.120s has files in it, but no cluster; name a directory that is empty, or new", dir);
     c.meta_port = free_ports(7001, c.meta_count);
     c.chunk_port = free_ports(7101, c.chunk_count * c.target_count);
     if (c.meta_port == 0 || c.chunk_port == 0)
@@ -394,13 +393,13 @@ int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
         status = write_chunkserver(&c, i, why);
     path_in(&c, path, "mount", "");
     if (status == 0)
-        status = make_folder(path, why);
+        status = make_dir(path, why);
     if (status == 0)
         status = write_addresses(&c, why);
     if (status == 0)
         status = make_key(&c, why);
     if (status == 0)
-        status = save(&c, why); /* last: a folder with cluster.ini is whole */
+        status = save(&c, why); /* last: a directory with cluster.ini is whole */
     if (status == 0)
         *ret_cluster = c;
     return status;
@@ -409,11 +408,11 @@ int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
 /* ---- a metaserver more or less ---- */
 
 /* Replaces the line `key = ...` of a configuration; whatever a person changed besides stays. */
-static int replace_value(const struct dev_cluster *c, const char *folder, const char *file,
+static int replace_value(const struct dev_cluster *c, const char *dir, const char *file,
                          const char *key, const char *value, struct err_text *why)
 {
     char path[DEV_PATH_MAX + 64], text[16384], changed[sizeof text + DEV_META_MAX * 32];
-    path_in(c, path, folder, file);
+    path_in(c, path, dir, file);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t size = fd < 0 ? -1 : read(fd, text, sizeof text - 1);
     if (fd >= 0)

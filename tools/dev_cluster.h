@@ -1,9 +1,9 @@
-/* A whole cluster on one machine under one folder: who runs where, starting and stopping.
+/* A whole cluster on one machine under one directory: who runs where, starting and stopping.
  *
  *   DIR/cluster.ini        what was asked for at the first `cairn dev up`
  *   DIR/metaservers        host:port per line, and
  *   DIR/key                the cluster's key: what --cluster DIR reads
- *   DIR/m1/ DIR/c1/ ...    one folder per daemon: its configuration, `log`, `pid`, `data/`
+ *   DIR/m1/ DIR/c1/ ...    one directory per daemon: its configuration, `log`, `pid`, `data/`
  *   DIR/c1/data1/ ...      in place of data/ when a chunkserver has several targets
  *   DIR/mount/             `log` and `pid` of the mount
  *
@@ -34,8 +34,8 @@ struct dev_seat {
 };
 
 struct dev_cluster {
-    char folder[DEV_PATH_MAX]; /* absolute */
-    char mount[DEV_PATH_MAX];  /* "" when it is not mounted by us */
+    char dir[DEV_PATH_MAX];   /* absolute */
+    char mount[DEV_PATH_MAX]; /* "" when it is not mounted by us */
     unsigned meta_count, chunk_count, copies;
     unsigned target_count;          /* of each chunkserver; 0 is taken for 1 */
     unsigned meta_port, chunk_port; /* of the first one; the others follow */
@@ -49,18 +49,18 @@ struct dev_daemon {
     unsigned number;
 };
 
-/* Reads cluster.ini. -ERR_NO_ENTRY when the folder holds no cluster. */
-int dev_cluster_load(const char *folder, struct dev_cluster *ret_cluster, struct err_text *why);
-/* Makes the folder and its files with a new cluster id and free ports. -ERR_REFUSED when there is
- * something in it. No other call chooses these ports until this process ends, so it has time to
+/* Reads cluster.ini. -ERR_NO_ENTRY when the directory holds no cluster. */
+int dev_cluster_load(const char *dir, struct dev_cluster *ret_cluster, struct err_text *why);
+/* Makes the directory and its files with a new cluster id and free ports. -ERR_REFUSED when there
+ * is something in it. No other call chooses these ports until this process ends, so it has time to
  * start the daemons. The same holds for the port of a daemon that is added. */
-int dev_cluster_make(const char *folder, const struct dev_cluster *wanted,
+int dev_cluster_make(const char *dir, const struct dev_cluster *wanted,
                      struct dev_cluster *ret_cluster, struct err_text *why);
 /* Makes files for another metaserver, which is to join. -ERR_LIMIT, -ERR_ADDRESS_IN_USE, -ERR_IO.
  */
 int dev_cluster_add_meta(struct dev_cluster *c, struct dev_daemon *ret_daemon,
                          struct err_text *why);
-/* Forgets one; its folder stays. */
+/* Forgets one; its directory stays. */
 int dev_cluster_remove_meta(struct dev_cluster *c, unsigned number, struct err_text *why);
 /* The same for a chunkserver. */
 int dev_cluster_add_chunk(struct dev_cluster *c, struct dev_daemon *ret_daemon,

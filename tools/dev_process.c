@@ -13,7 +13,7 @@
 #undef BLOCK_SIZE
 
 #include "common/base/check.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "tools/connect.h"
 #include "tools/launch.h"
 
@@ -80,7 +80,7 @@ static void file_of(const struct dev_cluster *c, struct dev_daemon d, const char
 {
     char name[DEV_NAME_MAX];
     dev_daemon_name(d, name);
-    (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s/%s/%s", c->folder, name, file);
+    (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s/%s/%s", c->dir, name, file);
 }
 
 void dev_daemon_config(const struct dev_cluster *c, struct dev_daemon d,
@@ -94,7 +94,7 @@ static void mark_of(const struct dev_cluster *c, struct dev_daemon d,
                     char ret_mark[DEV_PATH_MAX + 64])
 {
     if (d.kind == DEV_MOUNT)
-        (void)snprintf(ret_mark, DEV_PATH_MAX + 64, "%s", c->folder);
+        (void)snprintf(ret_mark, DEV_PATH_MAX + 64, "%s", c->dir);
     else
         dev_daemon_config(c, d, ret_mark);
 }
@@ -117,17 +117,17 @@ void dev_program_path(enum dev_kind kind, char ret_path[DEV_PATH_MAX + 64])
     (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s", programs[kind]);
 }
 
-static dev_t device_of(const char *folder)
+static dev_t device_of(const char *dir)
 {
     struct stat st;
-    return stat(folder, &st) == 0 ? st.st_dev : 0;
+    return stat(dir, &st) == 0 ? st.st_dev : 0;
 }
 
 bool dev_mount_is_there(const struct dev_cluster *c)
 {
     char parent[DEV_PATH_MAX + 4], cluster[CLUSTER_TEXT_MAX];
     (void)snprintf(parent, sizeof parent, "%s/..", c->mount);
-    return cluster_of_path(c->mount, cluster) == 0 && strcmp(cluster, c->folder) == 0 &&
+    return cluster_of_path(c->mount, cluster) == 0 && strcmp(cluster, c->dir) == 0 &&
            device_of(c->mount) != device_of(parent);
 }
 
@@ -192,7 +192,7 @@ int dev_daemon_start(const struct dev_cluster *c, struct dev_daemon d, struct er
             return status;
     }
     if (d.kind == DEV_MOUNT && stat(c->mount, &st) != 0 && errno == ENOTCONN &&
-        folder_has_cairn(c->mount))
+        dir_has_cairn(c->mount))
         (void)umount2(c->mount, MNT_DETACH); /* what a mount that died has left */
     describe(c, d, &s);
     s.before = d.kind == DEV_MOUNT ? device_of(c->mount) : 0;

@@ -1,4 +1,4 @@
-/* This machine as a server: files, folders, daemons. */
+/* This machine as a server: files, directories, daemons. */
 #include "tools/host.h"
 
 #include <arpa/inet.h>
@@ -16,11 +16,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/net/sock.h"
 #include "tools/launch.h"
 
-#define FILES CLIENT_FOLDER_DEFAULT
+#define FILES CLIENT_DIR_DEFAULT
 #define DATA  "/var/lib/cairn"
 #define LIST  DATA "/metaservers"
 #define KEY   DATA "/key" /* the daemons may not write in /etc */
@@ -126,11 +126,11 @@ void host_at(const struct host *h, unsigned port, char ret_text[CLIENT_ADDRESS_S
 
 /* ---- files ---- */
 
-static int make_folder(const struct host *h, const char *path, mode_t mode, struct err_text *why)
+static int make_dir(const struct host *h, const char *path, mode_t mode, struct err_text *why)
 {
     if (mkdir(path, mode) == 0 ? chown(path, h->user, h->group) == 0 : errno == EEXIST)
         return 0;
-    return err_set(ERR_IO, why, "cannot make the folder %.180s: %s", path, strerror(errno));
+    return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", path, strerror(errno));
 }
 
 static int make_files(struct err_text *why)
@@ -159,7 +159,7 @@ int host_take_key(const struct host *h, const struct key *key, struct err_text *
     struct key there;
     int status = make_files(why);
     if (status == 0 && h)
-        status = make_folder(h, DATA, 0755, why);
+        status = make_dir(h, DATA, 0755, why);
     bool is_there = key_read(path, &there, NULL) == 0 && memcmp(&there, key, sizeof there) == 0;
     if (status == 0 && !is_there) {
         (void)rename(path, h ? KEY ".before" : FILES "/key.before");
@@ -182,16 +182,16 @@ int host_write_list(const struct host *h, const struct client_cluster *cluster,
         at += (size_t)snprintf(text + at, sizeof text - at, "%s\n", cluster->address[i]);
     int status = make_files(why);
     if (status == 0 && h)
-        status = make_folder(h, DATA, 0755, why);
+        status = make_dir(h, DATA, 0755, why);
     if (status == 0)
-        status = folder_put_file(h ? LIST : FILES "/metaservers", text, why);
+        status = dir_put_file(h ? LIST : FILES "/metaservers", text, why);
     return status != 0 || !h ? status : link_to(LIST, FILES "/metaservers", why);
 }
 
 static int put_config(enum dev_kind kind, const char *text, struct err_text *why)
 {
     int status = make_files(why);
-    return status ? status : folder_put_file(configs[kind], text, why);
+    return status ? status : dir_put_file(configs[kind], text, why);
 }
 
 /* "" when there is none. */
@@ -204,7 +204,7 @@ static void read_config(enum dev_kind kind, char ret_text[TEXT_MAX])
     ret_text[size > 0 ? size : 0] = '\0';
 }
 
-/* *ret_joins: it does not begin a cluster when its folder is missing. */
+/* *ret_joins: it does not begin a cluster when its directory is missing. */
 static unsigned read_meta(bool *ret_joins)
 {
     char text[TEXT_MAX];
@@ -233,12 +233,12 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
                    "/m%u\njoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n",
                    number, number, joins ? "yes" : "no", listen,
                    (h->disk_count ? h->disk_count : 1) + 1);
-    int status = make_folder(h, DATA, 0755, why);
+    int status = make_dir(h, DATA, 0755, why);
     return status ? status : put_config(DEV_META, text, why);
 }
 
-/* A folder below the mount point: when the disk is not mounted, it is missing. */
-static void chunk_folder(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
+/* A directory below the mount point: when the disk is not mounted, it is missing. */
+static void chunk_dir(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
 {
     const char *disk = h->disk_count ? h->disks[index] : "";
     size_t size = strlen(disk);
@@ -264,7 +264,7 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
     read_config(DEV_CHUNK, text);
     *ret_named = *text != '\0';
     for (unsigned i = 0; i < h->disk_count; i++) {
-        chunk_folder(h, i, path);
+        chunk_dir(h, i, path);
         (void)snprintf(line, sizeof line, " = %s\n", path);
         *ret_named = *ret_named && strstr(text, line);
     }
@@ -287,7 +287,7 @@ int host_write_chunk(const struct host *h, struct err_text *why)
     int status = find_disks(h, &is_named, why);
     if (status != 0 || is_named)
         return status;
-    status = make_folder(h, DATA, 0755, why);
+    status = make_dir(h, DATA, 0755, why);
     /* Then another address after a start of the machine does no harm. */
     bool is_v6 = h->address[0] == '[';
     if (h->is_named)
@@ -299,8 +299,8 @@ int host_write_chunk(const struct host *h, struct err_text *why)
                                  "= " LIST "\n[node]\nname = %s\n",
                                  listen, h->name);
     for (unsigned i = 0; status == 0 && i < (h->disk_count ? h->disk_count : 1); i++) {
-        chunk_folder(h, i, path);
-        status = make_folder(h, path, 0750, why);
+        chunk_dir(h, i, path);
+        status = make_dir(h, path, 0750, why);
         if (h->disk_count < 2)
             at += (size_t)snprintf(text + at, sizeof text - at, "data = %s\n", path);
         else
@@ -315,7 +315,7 @@ int host_write_chunk(const struct host *h, struct err_text *why)
 bool host_has_chunks(const struct host *h)
 {
     char path[HOST_PATH_MAX], label[HOST_PATH_MAX + 8];
-    chunk_folder(h, 0, path);
+    chunk_dir(h, 0, path);
     (void)snprintf(label, sizeof label, "%s/label", path);
     return access(label, F_OK) == 0;
 }
@@ -416,7 +416,7 @@ int host_set_aside(const struct host *h, const char *ending, struct err_text *wh
     if (status == 0)
         status = host_stop(h, DEV_META, why);
     for (unsigned i = 0; status == 0 && i < h->disk_count; i++) {
-        chunk_folder(h, i, path);
+        chunk_dir(h, i, path);
         status = set_aside(path, ending, why);
     }
     for (unsigned i = 0; status == 0 && i < sizeof names / sizeof names[0]; i++)

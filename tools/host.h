@@ -17,7 +17,7 @@ struct host {
     char name[65];                   /* of the chunkserver: the machine's */
     char address[HOST_ADDRESS_SIZE]; /* where the others reach it, without a port: 10.0.0.11 */
     bool is_named;                   /* by --address: it is listened on alone */
-    const char *const *disks;        /* mount points; none: a folder below /var/lib/cairn */
+    const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
     unsigned disk_count;
     uid_t user; /* who runs the daemons: "cairn" when there is such a user, else root */
     gid_t group;
@@ -34,11 +34,11 @@ int host_key(struct key *ret_key, struct err_text *why);
 /* For the daemons alone, which may replace it. Of a client `h` is NULL, and it is root's. */
 int host_take_key(const struct host *h, const struct key *key, struct err_text *why);
 /* Of the metaservers, for the tools and the chunkserver, which keeps it up to date below its own
- * folder. Of a client `h` is NULL, and the file in /etc/cairn is all. */
+ * directory. Of a client `h` is NULL, and the file in /etc/cairn is all. */
 int host_write_list(const struct host *h, const struct client_cluster *cluster,
                     struct err_text *why);
 /* Configurations. What is there of the same server is left as it is: somebody may have added to it.
- * `joins`: it waits to be added; else a folder that is missing begins a new cluster. */
+ * `joins`: it waits to be added; else a directory that is missing begins a new cluster. */
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why);
 int host_write_chunk(const struct host *h, struct err_text *why);
 /* Of this machine's metaserver, by its configuration; 0 = there is none. */
@@ -51,13 +51,13 @@ bool host_has_chunks(const struct host *h);
 /* By systemd, and then at each boot; else as `cairn dev` does. DEV_META or DEV_CHUNK. */
 int host_start(const struct host *h, enum dev_kind kind, struct err_text *why);
 int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why);
-/* Stops both and gives all files and folders the ending `.ending`. Nothing is removed. */
+/* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */
 int host_set_aside(const struct host *h, const char *ending, struct err_text *why);
 
 /* ---- a client ---- */
 
-/* Mounts the cluster of /etc/cairn there, unless one is; the folder is made when it is missing.
+/* Mounts the cluster of /etc/cairn there, unless one is; the directory is made when it is missing.
  * *ret_at_boot: a line of /etc/fstab does it from now on. */
-int host_mount(const char *folder, bool *ret_at_boot, struct err_text *why);
+int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why);
 
 #endif

@@ -57,7 +57,7 @@ static int check_member(const struct key *key, uint32_t node, const char *addres
 {
     struct members all;
     struct err_text why = {""};
-    int status = members_fetch(CLIENT_FOLDER_DEFAULT, &all, &why), code = EXIT_GOOD;
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why), code = EXIT_GOOD;
     if (status != 0 || !all.leader)
         code = complain_text(EXIT_NO_LEADER, "no metaserver leads: %s\n  try: cairn meta ls",
                              why.text);
@@ -76,7 +76,7 @@ static int leave_old_address(const struct host *h, const char *address)
     struct err_text why = {""};
     uint32_t own = host_meta_number();
     bool is_dead = false;
-    int status = members_fetch(CLIENT_FOLDER_DEFAULT, &all, &why);
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why);
     if (status != 0 || !all.leader) { /* ours may be what the others wait for */
         members_release(&all);
         if (own != 0)
@@ -87,7 +87,7 @@ static int leave_old_address(const struct host *h, const char *address)
         is_dead |= all.items[i].node == own && !all.items[i].is_up &&
                    strcmp(all.items[i].address, address) != 0;
     members_release(&all);
-    return is_dead ? meta_remove(CLIENT_FOLDER_DEFAULT, own, VOTE_S) : EXIT_GOOD;
+    return is_dead ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S) : EXIT_GOOD;
 }
 
 int enter_metadata(const struct host *h, const struct key *key)
@@ -100,9 +100,10 @@ int enter_metadata(const struct host *h, const struct key *key)
     int code = leave_old_address(h, address);
     if (code != EXIT_GOOD)
         return code;
-    /* Not the number of one that was removed: its folder and its configuration are still here. */
+    /* Not the number of one that was removed: its directory and its configuration are still here.
+     */
     int status =
-        meta_enlist(CLIENT_FOLDER_DEFAULT, address, META_WANTED, host_meta_number(), &node, &why);
+        meta_enlist(CLIENT_DIR_DEFAULT, address, META_WANTED, host_meta_number(), &node, &why);
     if (status == 0 && node == 0)
         return EXIT_GOOD;
     if (status == 0)
@@ -116,7 +117,7 @@ int enter_metadata(const struct host *h, const struct key *key)
         return code;
     enter_say("metadata", "m%u  %s%s", node, address,
               votes ? "" : "   votes as soon as there is a third");
-    return votes ? meta_promote_all(CLIENT_FOLDER_DEFAULT, VOTE_S) : EXIT_GOOD;
+    return votes ? meta_promote_all(CLIENT_DIR_DEFAULT, VOTE_S) : EXIT_GOOD;
 }
 
 /* ---- chunks ---- */
@@ -170,7 +171,7 @@ int enter_check_name(const struct host *h)
     struct blocking_client *client;
     struct survey s = {.up = 0};
     struct err_text why = {""};
-    int code = connect_admin(CLIENT_FOLDER_DEFAULT, &client);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
     int status = look(client, h, &s, &why);
@@ -221,7 +222,7 @@ int enter_chunks(const struct host *h, const struct key *key)
     int status = host_start(h, DEV_CHUNK, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    int code = connect_admin(CLIENT_FOLDER_DEFAULT, &client);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
     uint64_t end = loop_now_ms() + ENTER_MS;

@@ -7,17 +7,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "tools/host.h"
 
 #define TABLE "/etc/fstab"
 
 extern char **environ;
 
-static int run_mount(const char *folder, struct err_text *why)
+static int run_mount(const char *dir, struct err_text *why)
 {
     char program[DEV_PATH_MAX + 64];
-    const char *const argv[] = {"cairn-mount", CLIENT_FOLDER_DEFAULT, folder, NULL};
+    const char *const argv[] = {"cairn-mount", CLIENT_DIR_DEFAULT, dir, NULL};
     pid_t pid;
     int status = 0;
     dev_program_path(DEV_MOUNT, program);
@@ -29,16 +29,16 @@ static int run_mount(const char *folder, struct err_text *why)
         return 0;
     return err_set(
         ERR_IO, why,
-        "it is not mounted; the key is here, so next time: sudo cairn mount " CLIENT_FOLDER_DEFAULT
+        "it is not mounted; the key is here, so next time: sudo cairn mount " CLIENT_DIR_DEFAULT
         " %.150s",
-        folder);
+        dir);
 }
 
 /* Only where mount(8) knows what to do with the line. The cluster may boot at the same time. */
-static bool is_at_boot(const char *folder)
+static bool is_at_boot(const char *dir)
 {
-    struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_FOLDER_DEFAULT,
-                         .mnt_dir = (char *)(uintptr_t)folder,
+    struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_DIR_DEFAULT,
+                         .mnt_dir = (char *)(uintptr_t)dir,
                          .mnt_type = (char *)(uintptr_t) "cairn",
                          .mnt_opts = (char *)(uintptr_t) "_netdev,nofail,retry=80"};
     const struct mntent *line;
@@ -53,7 +53,7 @@ static bool is_at_boot(const char *folder)
         is_good = fseek(table, 0, SEEK_END) == 0 && fputc('\n', table) != EOF;
     rewind(table);
     while (!is_there && (line = getmntent(table)))
-        if (strcmp(line->mnt_dir, folder) == 0) {
+        if (strcmp(line->mnt_dir, dir) == 0) {
             is_there = true;
             is_good = strcmp(line->mnt_type, own.mnt_type) == 0;
         }
@@ -62,11 +62,11 @@ static bool is_at_boot(const char *folder)
     return endmntent(table) == 1 && is_good;
 }
 
-int host_mount(const char *folder, bool *ret_at_boot, struct err_text *why)
+int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
 {
-    if (mkdir(folder, 0755) != 0 && errno != EEXIST)
-        return err_set(ERR_IO, why, "cannot make the folder %.180s: %s", folder, strerror(errno));
-    int status = folder_has_cairn(folder) ? 0 : run_mount(folder, why);
-    *ret_at_boot = status == 0 && is_at_boot(folder);
+    if (mkdir(dir, 0755) != 0 && errno != EEXIST)
+        return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", dir, strerror(errno));
+    int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
+    *ret_at_boot = status == 0 && is_at_boot(dir);
     return status;
 }

@@ -71,7 +71,7 @@ json_t *json_of_space(uint8_t level, uint64_t bytes_free, struct slice place)
     if (level >= SPACE_UNHEARD)
         return json_null();
     return json_pack("{s:s s:o s:o}", "level", space_level_name(level), "bytes_free",
-                     json_of_number(bytes_free), "folder",
+                     json_of_number(bytes_free), "directory",
                      place.size ? json_of_slice(place) : json_null());
 }
 

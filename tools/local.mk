@@ -51,7 +51,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/entry.c %D%/copy/entry.h \
     %D%/copy/file.c \
     %D%/copy/filter.c %D%/copy/filter.h \
-    %D%/copy/folder.c \
+    %D%/copy/directory.c \
     %D%/copy/jobs.c \
     %D%/copy/links.c \
     %D%/copy/local.c %D%/copy/local.h \

@@ -5,38 +5,39 @@
 #include "config.h"
 #include "tools/commands.h"
 
-#define DIRECTORY_OPTION                                                          \
-    {                                                                             \
-        "dir", 'd', OPTION_VALUE, "FOLDER", "the cluster's folder (or CAIRN_DEV)" \
+#define DIRECTORY_OPTION                                                                \
+    {                                                                                   \
+        "dir", 'd', OPTION_VALUE, "DIRECTORY", "the cluster's directory (or CAIRN_DEV)" \
     }
 
 static const struct command dev_commands[] = {
     {.name = "up",
      .run = command_dev_up,
-     .usage = "--dir FOLDER [--mount FOLDER] [--meta N] [--chunk N] [--targets N] [--replicas N]",
+     .usage =
+         "--dir DIRECTORY [--mount DIRECTORY] [--meta N] [--chunk N] [--targets N] [--replicas N]",
      .summary = "make and start a cluster, or start what is down of one",
      .examples = "cairn dev up --dir ~/cairn-dev --mount ~/cairn",
      .options = {DIRECTORY_OPTION,
-                 {"mount", 'm', OPTION_VALUE, "FOLDER", "mount it there"},
+                 {"mount", 'm', OPTION_VALUE, "DIRECTORY", "mount it there"},
                  {"meta", 0, OPTION_VALUE, "N", "metaservers: 1, 3, 5 or 7 (default 3)"},
                  {"chunk", 0, OPTION_VALUE, "N", "chunkservers (default 4)"},
                  {"targets", 0, OPTION_VALUE, "N", "disks of each chunkserver (default 1)"},
                  {"replicas", 0, OPTION_VALUE, "N", "replicas of every file (default 2)"}}},
     {.name = "down",
      .run = command_dev_down,
-     .usage = "--dir FOLDER",
+     .usage = "--dir DIRECTORY",
      .summary = "unmount and stop everything cleanly",
      .examples = "cairn dev down --dir ~/cairn-dev",
      .options = {DIRECTORY_OPTION}},
     {.name = "status",
      .run = command_dev_status,
-     .usage = "--dir FOLDER [-o json]",
+     .usage = "--dir DIRECTORY [-o json]",
      .summary = "the processes of the cluster",
      .examples = "cairn dev status --dir ~/cairn-dev",
      .options = {DIRECTORY_OPTION, OPTION_OUTPUT}},
     {.name = "kill",
      .run = command_dev_kill,
-     .usage = "--dir FOLDER NAME...",
+     .usage = "--dir DIRECTORY NAME...",
      .summary = "kill -9: leader, m2, c1, mount or all",
      .examples = "cairn dev kill --dir ~/cairn-dev leader",
      .words_min = 1,
@@ -44,7 +45,7 @@ static const struct command dev_commands[] = {
      .options = {DIRECTORY_OPTION}},
     {.name = "start",
      .run = command_dev_start,
-     .usage = "--dir FOLDER NAME...",
+     .usage = "--dir DIRECTORY NAME...",
      .summary = "start daemons again: m2, c1, mount or all",
      .examples = "cairn dev start --dir ~/cairn-dev c1",
      .words_min = 1,
@@ -52,13 +53,13 @@ static const struct command dev_commands[] = {
      .options = {DIRECTORY_OPTION}},
     {.name = "add-meta",
      .run = command_dev_add_meta,
-     .usage = "--dir FOLDER",
+     .usage = "--dir DIRECTORY",
      .summary = "one metaserver more, while everything runs",
      .examples = "cairn dev add-meta --dir ~/cairn-dev",
      .options = {DIRECTORY_OPTION}},
     {.name = "remove-meta",
      .run = command_dev_remove_meta,
-     .usage = "--dir FOLDER NAME",
+     .usage = "--dir DIRECTORY NAME",
      .summary = "one metaserver less: it leaves the cluster and stops",
      .examples = "cairn dev remove-meta --dir ~/cairn-dev m2",
      .words_min = 1,
@@ -66,13 +67,13 @@ static const struct command dev_commands[] = {
      .options = {DIRECTORY_OPTION}},
     {.name = "add-chunk",
      .run = command_dev_add_chunk,
-     .usage = "--dir FOLDER",
+     .usage = "--dir DIRECTORY",
      .summary = "one chunkserver more, while everything runs",
      .examples = "cairn dev add-chunk --dir ~/cairn-dev\n",
      .options = {DIRECTORY_OPTION}},
     {.name = "remove-chunk",
      .run = command_dev_remove_chunk,
-     .usage = "--dir FOLDER NAME",
+     .usage = "--dir DIRECTORY NAME",
      .summary = "one chunkserver less, that was drained: it stops and is forgotten",
      .examples = "cairn dev remove-chunk --dir ~/cairn-dev c3\n",
      .words_min = 1,
@@ -314,8 +315,8 @@ static const struct command meta_commands[] = {
                  {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 30)"}}},
     {.name = "recover",
      .run = command_meta_recover,
-     .usage = "--force-new-cluster (--config FILE | --dir FOLDER NODE)",
-     .summary = "the majority is lost for good: make one folder a cluster of its own",
+     .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
+     .summary = "the majority is lost for good: make one directory a cluster of its own",
      .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
                  "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
      .words_max = 1,
@@ -347,13 +348,13 @@ static const struct command replicas_commands[] = {
      .run = command_replicas_set,
      .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
      .summary =
-         "replicas of what is made in a folder from now on; of a file, by a job that copies it",
+         "replicas of what is made in a directory from now on; of a file, by a job that copies it",
      .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
                  "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
      .words_min = 2,
      .words_max = 64,
      .options = {OPTION_CLUSTER,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "and of all that is in the folder"},
+                 {"recursive", 'r', OPTION_SWITCH, NULL, "and of all that is in the directory"},
                  {"bwlimit", 0, OPTION_VALUE, "RATE", "copy no faster (example: 150M)"},
                  {"wait", 0, OPTION_SWITCH, NULL, "until all is done, with progress"}}},
     {.name = "get",
@@ -383,16 +384,17 @@ static const struct command replicas_commands[] = {
         "quiet", 'q', OPTION_SWITCH, NULL, "only errors"                                       \
     }
 
-#define HOST_OPTIONS                                                                             \
-    {"disk", 0, OPTION_LIST, "FOLDER", "where a disk for contents is mounted; may be repeated"}, \
-    {                                                                                            \
-        "address", 0, OPTION_VALUE, "HOST", "where the other servers reach this machine"         \
+#define HOST_OPTIONS                                                                     \
+    {"disk", 0, OPTION_LIST, "DIRECTORY",                                                \
+     "where a disk for contents is mounted; may be repeated"},                           \
+    {                                                                                    \
+        "address", 0, OPTION_VALUE, "HOST", "where the other servers reach this machine" \
     }
 
 static const struct command cluster_commands[] = {
     {.name = "init",
      .run = command_cluster_init,
-     .usage = "[--disk FOLDER]... [--address HOST]",
+     .usage = "[--disk DIRECTORY]... [--address HOST]",
      .summary = "make this machine the first server of a new cluster; prints how others join",
      .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
      .options = {HOST_OPTIONS}},
@@ -402,7 +404,7 @@ static const struct command cluster_commands[] = {
 static const struct command client_commands[] = {
     {.name = "add",
      .run = command_client_add,
-     .usage = "NAME [--only FOLDER] [--read-only] [--squash-root] [--admin] [--print-key]",
+     .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--print-key]",
      .summary = "a key for one more host; prints what to type there",
      .examples = "sudo cairn client add web1\n"
                  "sudo cairn client add nas --only /backup\n"
@@ -410,7 +412,8 @@ static const struct command client_commands[] = {
      .words_min = 1,
      .words_max = 1,
      .options = {OPTION_CLUSTER,
-                 {"only", 0, OPTION_VALUE, "FOLDER", "it may use this folder alone, e.g. /backup"},
+                 {"only", 0, OPTION_VALUE, "DIRECTORY",
+                  "it may use this directory alone, e.g. /backup"},
                  {"read-only", 0, OPTION_SWITCH, NULL, "it may change nothing"},
                  {"squash-root", 0, OPTION_SWITCH, NULL, "its root counts as nobody (65534)"},
                  {"admin", 0, OPTION_SWITCH, NULL, "it may change the cluster, too"},
@@ -455,7 +458,7 @@ static const struct command commands[] = {
      .options = {{NULL}}},
     {.name = "join",
      .run = command_join,
-     .usage = "LINE|- [FOLDER] [--disk FOLDER]... [--address HOST]",
+     .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--address HOST]",
      .summary = "make this machine a server, or a client with a mount: the line says which",
      .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - /mnt/cairn\n",
      .words_min = 1,
@@ -491,7 +494,7 @@ static const struct command commands[] = {
                  {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 3600)"}}},
     {.name = "mount",
      .run = command_mount,
-     .usage = "CLUSTER FOLDER [-o OPTIONS]",
+     .usage = "CLUSTER DIRECTORY [-o OPTIONS]",
      .summary = "mount a cluster",
      .examples = "cairn mount ~/cairn-dev /mnt/cairn\ncairn mount 127.0.0.1:7001,127.0.0.1:7002 "
                  "/mnt/cairn -o timeout=30s",
@@ -500,7 +503,7 @@ static const struct command commands[] = {
      .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "see cairn-mount --help"}}},
     {.name = "umount",
      .run = command_umount,
-     .usage = "[--force] FOLDER",
+     .usage = "[--force] DIRECTORY",
      .summary = "unmount",
      .examples = "cairn umount /mnt/cairn",
      .words_min = 1,
@@ -517,7 +520,7 @@ static const struct command commands[] = {
      .options = {OPTION_CLUSTER,
                  OPTION_OUTPUT,
                  {"long", 'l', OPTION_SWITCH, NULL, "with mode, owner, size, time"},
-                 {"recursive", 'R', OPTION_SWITCH, NULL, "folders too"}}},
+                 {"recursive", 'R', OPTION_SWITCH, NULL, "directories too"}}},
     {.name = "stat",
      .run = command_stat,
      .usage = "PATH... [-o json]",
@@ -537,7 +540,7 @@ static const struct command commands[] = {
     {.name = "mkdir",
      .run = command_mkdir,
      .usage = "[-p] PATH...",
-     .summary = "make folders",
+     .summary = "make directories",
      .examples = "cairn mkdir -p cairn:/a/b",
      .words_min = 1,
      .words_max = 64,
@@ -546,12 +549,12 @@ static const struct command commands[] = {
     {.name = "rm",
      .run = command_rm,
      .usage = "[-r] [-f] PATH...",
-     .summary = "remove files and folders",
+     .summary = "remove files and directories",
      .examples = "cairn rm -r cairn:/old",
      .words_min = 1,
      .words_max = 64,
      .options = {OPTION_CLUSTER,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "folders with what is in them"},
+                 {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
                  {"force", 'f', OPTION_SWITCH, NULL, "what is not there is no error"}}},
     {.name = "mv",
      .run = command_mv,
@@ -562,7 +565,7 @@ static const struct command commands[] = {
      .words_max = 2,
      .options = {OPTION_CLUSTER}},
     {.name = "replicas",
-     .summary = "how many replicas folders and files have",
+     .summary = "how many replicas directories and files have",
      .subcommands = replicas_commands},
     {.name = "cp",
      .run = command_cp,
@@ -575,7 +578,7 @@ static const struct command commands[] = {
      .words_min = 2,
      .words_max = 4096,
      .options = {COPY_OPTIONS,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "folders with what is in them"},
+                 {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
                  {"ignore-existing", 0, OPTION_SWITCH, NULL, "only what is not there yet"},
                  {"update", 'u', OPTION_SWITCH, NULL, "not over what is newer"}}},
     {.name = "sync",

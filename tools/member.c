@@ -243,7 +243,7 @@ int members_of(const struct arguments *a, struct members *ret_members)
         return complain_text(EXIT_USAGE, "%s", why.text);
     return complain_text((enum exit_code)exit_of(status),
                          "no metaserver of %s answers (%s): %s\n  start them: their services, or "
-                         "cairn dev start --dir FOLDER all",
+                         "cairn dev start --dir DIRECTORY all",
                          cluster, why.text, err_text(status));
 }
 

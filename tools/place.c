@@ -12,11 +12,11 @@
 
 #include "common/base/xalloc.h"
 
-int place_join(const char *folder, const char *name, char ret_path[PATH_MAX])
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX])
 {
-    size_t size = strlen(folder);
-    bool slash = size == 0 || folder[size - 1] != '/';
-    int length = snprintf(ret_path, PATH_MAX, "%s%s%s", folder, slash ? "/" : "", name);
+    size_t size = strlen(dir);
+    bool slash = size == 0 || dir[size - 1] != '/';
+    int length = snprintf(ret_path, PATH_MAX, "%s%s%s", dir, slash ? "/" : "", name);
     return length > 0 && length < PATH_MAX ? 0 : -ERR_NAME_TOO_LONG;
 }
 
@@ -31,13 +31,13 @@ bool place_is_dots(const char *word)
     return (dots == 1 || dots == 2) && (dots == size || path[size - 1 - dots] == '/');
 }
 
-bool place_wants_folder(const char *word)
+bool place_wants_dir(const char *word)
 {
     size_t size = strlen(word);
     return size > 0 && word[size - 1] == '/';
 }
 
-int place_split(const char *path, char ret_folder[PATH_MAX], const char **ret_name)
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name)
 {
     size_t size = strlen(path);
     while (size > 0 && path[size - 1] == '/')
@@ -47,15 +47,15 @@ int place_split(const char *path, char ret_folder[PATH_MAX], const char **ret_na
         at--;
     if (size == at || size >= PATH_MAX || place_is_dots(path))
         return -ERR_INVALID;
-    memcpy(ret_folder, path, size);
-    ret_folder[size] = '\0';
-    *ret_name = ret_folder + at;
+    memcpy(ret_dir, path, size);
+    ret_dir[size] = '\0';
+    *ret_name = ret_dir + at;
     if (at > 0)
-        ret_folder[at - 1] = '\0';
+        ret_dir[at - 1] = '\0';
     return 0;
 }
 
-/* A folder that is mounted a second time (mount --bind) has its file system's device, too, but a
+/* A directory that is mounted a second time (mount --bind) has its file system's device, too, but a
  * mount of its own; kernels before 5.8 do not tell it. */
 struct mount_id {
     uint64_t mount, inode;
@@ -100,19 +100,20 @@ static int strip_mount(const char *real, char ret_path[PATH_MAX])
     return 0;
 }
 
-/* The folder that holds the last name, which may be missing yet, or a link that is meant itself. */
-static bool folder_of(const char *text, const char **ret_name, char folder[PATH_MAX],
-                      char ret_real[PATH_MAX])
+/* The directory that holds the last name, which may be missing yet, or a link that is meant itself.
+ */
+static bool dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
+                   char ret_real[PATH_MAX])
 {
-    if (place_split(text, folder, ret_name) != 0)
+    if (place_split(text, dir, ret_name) != 0)
         return false;
-    bool is_bare = *ret_name == folder; /* there is nothing in front of the name */
-    return realpath(is_bare ? "." : *folder ? folder : "/", ret_real) != NULL;
+    bool is_bare = *ret_name == dir; /* there is nothing in front of the name */
+    return realpath(is_bare ? "." : *dir ? dir : "/", ret_real) != NULL;
 }
 
 int place_parse(const char *text, struct place *ret_place)
 {
-    char real[PATH_MAX], folder[PATH_MAX], inside[PATH_MAX];
+    char real[PATH_MAX], dir[PATH_MAX], inside[PATH_MAX];
     const char *name = NULL;
     struct stat st, above;
     *ret_place = (struct place){.is_remote = strncmp(text, "cairn:", 6) == 0};
@@ -122,7 +123,7 @@ int place_parse(const char *text, struct place *ret_place)
     }
     if (snprintf(ret_place->path, PATH_MAX, "%s", text) >= PATH_MAX)
         return -ERR_NAME_TOO_LONG;
-    /* The root of the mount, and names like "..", have no folder inside that could tell. */
+    /* The root of the mount, and names like "..", have no directory inside that could tell. */
     bool is_there = lstat(text, &st) == 0;
     if (is_there && !S_ISLNK(st.st_mode) && realpath(text, real) &&
         cluster_of_path(real, ret_place->cluster) == 0) {
@@ -130,7 +131,7 @@ int place_parse(const char *text, struct place *ret_place)
         return strip_mount(real, ret_place->path);
     }
     /* Links, devices and what may not be read have no attributes to tell. */
-    if (!folder_of(text, &name, folder, real) || cluster_of_path(real, ret_place->cluster) != 0 ||
+    if (!dir_of(text, &name, dir, real) || cluster_of_path(real, ret_place->cluster) != 0 ||
         (is_there && (stat(real, &above) != 0 || above.st_dev != st.st_dev))) {
         *ret_place->cluster = '\0';
         return 0;
@@ -147,7 +148,7 @@ enum { LINKS_MAX = 40 }; /* as the kernel */
 static int link_meaning(struct blocking_client *b, const char *cluster, const char *link,
                         uint64_t inode, char ret_path[PATH_MAX])
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
     struct bytes text = {0};
     struct place place = {0};
@@ -161,9 +162,9 @@ static int link_meaning(struct blocking_client *b, const char *cluster, const ch
         if (status == 0)
             (void)snprintf(ret_path, PATH_MAX, "%s", place.path);
     } else if (status == 0) {
-        status = place_split(link, folder, &name);
+        status = place_split(link, dir, &name);
         if (status == 0)
-            status = place_join(folder, target, ret_path);
+            status = place_join(dir, target, ret_path);
     }
     bytes_release(&text);
     return status;

@@ -13,18 +13,19 @@ struct place {
 };
 
 /* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
- * links in the folders of a mounted path are followed by the kernel. -ERR_CROSS_DEVICE: only a part
- * of the cluster is mounted there (mount --bind), so that its path in the cluster is not known. */
+ * links in the directories of a mounted path are followed by the kernel. -ERR_CROSS_DEVICE: only a
+ * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not
+ * known. */
 int place_parse(const char *text, struct place *ret_place);
 /* Whether the last name of a word is "." or "..": no entry that could be made, moved or removed. */
 bool place_is_dots(const char *word);
-/* Whether it ends in "/": then only a folder can be meant. */
-bool place_wants_folder(const char *word);
+/* Whether it ends in "/": then only a directory can be meant. */
+bool place_wants_dir(const char *word);
 /* Splits the last name off a remote path. "/" has none, nor have "/a/." and "/a/..": -ERR_INVALID.
  */
-int place_split(const char *path, char ret_folder[PATH_MAX], const char **ret_name);
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name);
 /* Appends "/name"; -ERR_NAME_TOO_LONG. */
-int place_join(const char *folder, const char *name, char ret_path[PATH_MAX]);
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
 /* What a path in the cluster means when links at its end are followed. An absolute link is followed
  * where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. */
 int place_follow(struct blocking_client *b, const char *cluster, const char *path,

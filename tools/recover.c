@@ -1,4 +1,4 @@
-/* Reads what a metaserver's folder holds. */
+/* Reads what a metaserver's directory holds. */
 #include "tools/recover.h"
 
 #include <stdio.h>

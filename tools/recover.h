@@ -1,4 +1,4 @@
-/* What a metaserver's folder holds, as `cairn-metaserver --force-new-cluster yes` tells it
+/* What a metaserver's directory holds, as `cairn-metaserver --force-new-cluster yes` tells it
  * (metaserver/recover.c), and the confirmation of a recovery. Pure. */
 #ifndef CAIRN_TOOLS_RECOVER_H
 #define CAIRN_TOOLS_RECOVER_H

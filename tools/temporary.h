@@ -32,8 +32,8 @@ bool temporary_is_left(const char *name, const struct run_id *self,
                        bool (*is_running)(const struct run_id *), int64_t changed_ns,
                        int64_t now_ns);
 
-/* The mark of a folder that a copy of `source` makes: while it is there, the same copy again goes
- * on in the folder, and does not put a second one into it. */
+/* The mark of a directory that a copy of `source` makes: while it is there, the same copy again
+ * goes on in the directory, and does not put a second one into it. */
 void temporary_mark(const char *source, char ret_name[TEMPORARY_SIZE]);
 bool temporary_is_mark(const char *name);
 

@@ -26,7 +26,7 @@ void guests_take(struct guests *g, const struct msg_heartbeat_r *m);
 bool guests_have(const struct guests *g, uint64_t session);
 /* May `client` do this with a file by its session? 0; -ERR_BUSY: the session is newer than the
  * list; -ERR_NO_SESSION: it has ended, or is another client's; -ERR_REFUSED: the file is outside of
- * its one folder; -ERR_READ_ONLY. */
+ * its one directory; -ERR_READ_ONLY. */
 int guests_check(const struct guests *g, uint64_t session, const struct uuid *client,
                  uint64_t inode, bool writes);
 

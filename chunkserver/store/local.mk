@@ -1,4 +1,4 @@
-# chunkserver/store: one target, a disk folder of chunk files. Sees common/base and LMDB.
+# chunkserver/store: one target, a disk directory of chunk files. Sees common/base and LMDB.
 noinst_LIBRARIES += %D%/libstore.a
 %C%_libstore_a_SOURCES = \
     %D%/store.c %D%/store.h \

@@ -155,18 +155,18 @@ static bool may_be_there(const char *name)
 static int check_empty(int root, const char *path, struct err_text *why)
 {
     int fd = openat(root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *folder = fd < 0 ? NULL : fdopendir(fd);
-    if (!folder)
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    if (!dir)
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     struct dirent *d;
     int status = 0;
-    while (status == 0 && (errno = 0, d = readdir(folder)) != NULL)
+    while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
         if (!may_be_there(d->d_name))
             status = err_set(ERR_CONFIG, why, "%s is not empty (%s): not made a target", path,
                              d->d_name);
     if (status == 0 && errno != 0)
         status = err_set(ERR_IO, why, "%s cannot be read: %s", path, strerror(errno));
-    (void)closedir(folder);
+    (void)closedir(dir);
     return status;
 }
 
@@ -280,7 +280,8 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     int error = names_resume(s);
     if (error != 0)
         return err_set((enum err)(-err_from_errno(error)), why,
-                       "the folders of the chunks cannot be read, or moved: %s", strerror(error));
+                       "the directories of the chunks cannot be read, or moved: %s",
+                       strerror(error));
     /* After a failed flush, what was in memory only may be gone as after a power cut. */
     bool kept_all = (s->label.clean || memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0) &&
                     !label_tells_failure(s->label_fd, s->label.incarnation);
@@ -493,17 +494,17 @@ int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
 {
     uint32_t count = 0;
     int fd = openat(s->trash, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *folder = fd < 0 ? NULL : fdopendir(fd);
-    if (!folder)
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    if (!dir)
         return err_from_errno(errno);
-    for (struct dirent *d; count < STORE_PURGE_MAX && (d = readdir(folder));) {
+    for (struct dirent *d; count < STORE_PURGE_MAX && (d = readdir(dir));) {
         char *end;
         unsigned long long entered_s = strtoull(d->d_name, &end, 10);
         if (end != d->d_name && *end == '.' && entered_s < before_s &&
             unlinkat(s->trash, d->d_name, 0) == 0)
             count++;
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     *ret_count = count;
     return 0;
 }

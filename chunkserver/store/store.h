@@ -1,4 +1,4 @@
-/* One target: a disk folder of chunk files, with block CRCs, versions and an index.
+/* One target: a disk directory of chunk files, with block CRCs, versions and an index.
  *
  * Layout on disk, byte by byte: docs/reference/disk-formats.md. What survives what:
  *   - after store_sync (or a write with STORE_WRITE_SYNC) returned 0, the chunk as of that call
@@ -44,9 +44,10 @@ struct store;
 /* ---- open and close ---- */
 
 struct store_options {
-    struct uuid cluster;        /* the folder must belong to it */
-    const struct uuid *target;  /* the folder must have this uuid; NULL: any (a new one at init) */
-    bool init;                  /* make a new target; refused when there already is one */
+    struct uuid cluster; /* the directory must belong to it */
+    const struct uuid
+        *target; /* the directory must have this uuid; NULL: any (a new one at init) */
+    bool init;   /* make a new target; refused when there already is one */
     uint32_t reserve_per_mille; /* kept free: writes that allocate are refused below; default 50 */
     const char *boot_id;        /* text that changes with each boot of the machine */
     uint32_t open_chunks_max;   /* bound of cached headers and open files; 0 = 1024 */
@@ -69,16 +70,15 @@ struct store_info {
     enum store_start start;
 };
 
-/* Opens `path`. The folder is locked against other processes until store_close.
+/* Opens `path`. The directory is locked against other processes until store_close.
  * Refuses, each with its own text in `why` (may be NULL):
  *   -ERR_CONFIG           no label and no init: a missing or unmounted disk (hazards D16, D17); or
- *                         no such folder, or the folder is not empty although init was asked for
- *   -ERR_NOT_EMPTY_STATE  init, but the folder already is a target
- *   -ERR_WRONG_CLUSTER    label of another cluster or another target
- *   -ERR_VERSION          label of an unknown format version
+ *                         no such directory, or the directory is not empty although init was asked
+ * for -ERR_NOT_EMPTY_STATE  init, but the directory already is a target -ERR_WRONG_CLUSTER    label
+ * of another cluster or another target -ERR_VERSION          label of an unknown format version
  *   -ERR_CORRUPT          both copies of the label are damaged
  *   -ERR_BUSY             locked by another process
- *   -ERR_IO               a folder cannot be read to its end: its chunks would be missing
+ *   -ERR_IO               a directory cannot be read to its end: its chunks would be missing
  * `ret_info` may be NULL. May take long after a power cut (every header is read). What an earlier
  * process has written is durable on return. */
 int store_open(const char *path, const struct store_options *options, struct store **ret_store,
@@ -149,7 +149,7 @@ enum store_write_flags {
 
 struct store_write {
     struct chunk_id id;
-    uint32_t shard; /* both name the folder of a chunk that is created; otherwise ignored */
+    uint32_t shard; /* both name the directory of a chunk that is created; otherwise ignored */
     uint8_t copies; /* the n of the shard's table, 1..STORE_COPIES_MAX */
     unsigned flags; /* enum store_write_flags */
     struct chunk_version version; /* stored with the data; the caller orders versions */
@@ -230,8 +230,8 @@ int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count);
 
 /* ---- durability ---- */
 
-/* Makes all earlier writes to the chunk durable, its name in the folder included (hazard D29). Free
- * when nothing was written since the last flush. */
+/* Makes all earlier writes to the chunk durable, its name in the directory included (hazard D29).
+ * Free when nothing was written since the last flush. */
 int store_sync(struct store *s, const struct chunk_id *id);
 
 /* The same for all chunks of a shard that this process has written to. */
@@ -442,7 +442,7 @@ bool store_has_inode(struct store *s, const struct chunk_id *id);
     C(blocks_accepted, "suspect blocks taken as they were")          \
     C(blocks_repaired, "blocks replaced from a peer")                \
     C(flushes, "files flushed")                                      \
-    C(folder_flushes, "flushes of a folder")                         \
+    C(dir_flushes, "flushes of a directory")                         \
     C(disk_syncs, "flushes of the whole disk")                       \
     C(intent_syncs, "flushes of the intent log")                     \
     C(checkpoints, "times the intent log was retired")               \

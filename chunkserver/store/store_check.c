@@ -130,7 +130,7 @@ static int visit_file(void *context, const struct store_entry *found)
     if (status == -ERR_LOST_CHUNK)
         fault(k, &found->id, "a file that the index does not know");
     else if (status == 0 && (e.shard != found->shard || e.copies != found->copies))
-        fault(k, &found->id, "the file is in another folder than the index says");
+        fault(k, &found->id, "the file is in another directory than the index says");
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 

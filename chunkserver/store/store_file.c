@@ -106,21 +106,21 @@ static int make_plan(struct store *s, struct chunk *c, struct plan *p,
     return status;
 }
 
-int store_make_folder(struct store *s, const char *name)
+int store_make_dir(struct store *s, const char *name)
 {
-    char folder[FILE_NAME_SIZE];
-    memcpy(folder, name, 6);
-    folder[6] = '\0';
-    if (mkdirat(s->root, folder, 0700) != 0 && errno != EEXIST)
+    char dir[FILE_NAME_SIZE];
+    memcpy(dir, name, 6);
+    dir[6] = '\0';
+    if (mkdirat(s->root, dir, 0700) != 0 && errno != EEXIST)
         return store_write_error(s, "mkdir of a shard", errno);
-    return fsync(s->root) == 0 ? 0 : store_fail(s, "flush of the target's folder", errno);
+    return fsync(s->root) == 0 ? 0 : store_fail(s, "flush of the target's directory", errno);
 }
 
 static int open_new(struct store *s, const char *name, int *ret_fd)
 {
     int flags = O_RDWR | O_CREAT | O_EXCL, error = names_open(s, name, flags, ret_fd);
     if (error == ENOENT) {
-        int status = store_make_folder(s, name);
+        int status = store_make_dir(s, name);
         if (status != 0)
             return status;
         error = names_open(s, name, flags, ret_fd);
@@ -227,7 +227,7 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     return chunk_write_header(s, c, range);
 }
 
-/* A chunk is in one shard for ever: what lies in another one's folder is not it (D14). */
+/* A chunk is in one shard for ever: what lies in another one's directory is not it (D14). */
 static int put_away_stray(struct store *s, struct chunk *c, const struct store_write *w)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .copies = c->header.copies};

@@ -166,7 +166,7 @@ void store_import_abort(struct store_import *take_import)
 static int take_place(struct store *s, struct chunk *c, struct store_import *im)
 {
     struct chunk *made = &im->chunk;
-    if (c->state == CHUNK_ABSENT) /* the intent names its folder */
+    if (c->state == CHUNK_ABSENT) /* the intent names its directory */
         c->header = (struct chunk_header){
             .id = c->id, .shard = made->header.shard, .copies = made->header.copies};
     c->intent_generation = 0;
@@ -197,7 +197,7 @@ int store_import_end(struct store_import *take_import)
     struct store_entry e;
     struct chunk *c;
     int status = store_intent_room(s);
-    /* What lies in another shard's folder is not this chunk (D14). */
+    /* What lies in another shard's directory is not this chunk (D14). */
     if (status == 0 && store_stat(s, &h->id, &e) == 0 &&
         (e.shard != h->shard || e.copies != h->copies))
         status = store_delete(s, &h->id, true);

@@ -1,4 +1,4 @@
-/* The index: chunk -> folder, version, length, in LMDB without synchronous writes. It only saves
+/* The index: chunk -> directory, version, length, in LMDB without synchronous writes. It only saves
  * reading all headers at start; the files are the truth. Three tables:
  *   chunks    id (16 bytes, big-endian)                -> version, length, shard, copies, flags
  *   shards    copies, shard, id (19 bytes, big-endian) -> nothing; the order of listings
@@ -131,7 +131,7 @@ static void allocate_ahead(struct store_index *x)
         x->bytes_allocated = wanted + INDEX_AHEAD_BYTES;
 }
 
-/* The environment is opened by path; /proc gives one for the folder that is locked, whatever has
+/* The environment is opened by path; /proc gives one for the directory that is locked, whatever has
  * been mounted over its name since. */
 int index_open(struct store *s)
 {

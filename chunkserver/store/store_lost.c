@@ -188,8 +188,8 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
     if (fdatasync(fd) != 0)
         return store_fail(s, "flush of a chunk", errno);
     error = names_from_trash(s, made, name);
-    if (error == ENOENT) { /* its folder is gone, too */
-        int status = store_make_folder(s, name);
+    if (error == ENOENT) { /* its directory is gone, too */
+        int status = store_make_dir(s, name);
         if (status != 0)
             return status;
         error = names_from_trash(s, made, name);

@@ -2,10 +2,10 @@
  *
  * When the inode of a file is bad (a sector of the disk, or its checksum), it can be neither opened
  * nor renamed nor removed, only a check of the file system can do that; and its name is taken. Then
- * all others of its folder move into a new one of the same name, and the old one, with the bad name
- * in it, goes to trash/ as bad.SECONDS.FOLDER.CHUNK. While they move the old one is called FOLDER~;
- * a start goes on with that. Other bad inodes of that folder leave a file that says nothing but
- * that there was a chunk.
+ * all others of its directory move into a new one of the same name, and the old one, with the bad
+ * name in it, goes to trash/ as bad.SECONDS.DIRECTORY.CHUNK. While they move the old one is called
+ * DIRECTORY~; a start goes on with that. Other bad inodes of that directory leave a file that says
+ * nothing but that there was a chunk.
  *
  * A block of trash/ itself may be bad: then it takes no names, or not all. That is as if it had no
  * room, and no reason to move anything. */
@@ -22,11 +22,11 @@
 #include "common/base/banned.h"
 
 enum {
-    FOLDER_SIZE = 6,
+    DIR_SIZE = 6,
     MARK_SIZE = 1,
-    ASIDE_NAME_SIZE = FOLDER_SIZE + 2,
-    MOVE_FILES = 64,      /* free ones that a move wants: the folder, and marks */
-    MOVE_BYTES = 2 << 20, /* beside the folder's own size */
+    ASIDE_NAME_SIZE = DIR_SIZE + 2,
+    MOVE_FILES = 64,      /* free ones that a move wants: the directory, and marks */
+    MOVE_BYTES = 2 << 20, /* beside the directory's own size */
 };
 
 static void lock_shared(struct store *s)
@@ -64,9 +64,9 @@ static int leave_mark(int to, const char *name)
 /* Until a look finds nothing that can be moved. `wanted`: the name that shall be free then. */
 static int move_all(int from, int to, const char *wanted)
 {
-    DIR *folder = fdopendir(from);
-    int error = folder ? 0 : errno;
-    if (!folder) {
+    DIR *dir = fdopendir(from);
+    int error = dir ? 0 : errno;
+    if (!dir) {
         (void)close(from);
         return error;
     }
@@ -74,11 +74,11 @@ static int move_all(int from, int to, const char *wanted)
         struct dirent *d;
         struct chunk_id id;
         has_moved = false;
-        rewinddir(folder);
-        while (error == 0 && (errno = 0, d = readdir(folder)) != NULL) {
+        rewinddir(dir);
+        while (error == 0 && (errno = 0, d = readdir(dir)) != NULL) {
             if (chunk_id_parse(d->d_name, &id) != 0)
                 continue;
-            if (renameat(dirfd(folder), d->d_name, to, d->d_name) == 0)
+            if (renameat(dirfd(dir), d->d_name, to, d->d_name) == 0)
                 has_moved = true;
             else if (errno != EIO && errno != EUCLEAN && errno != EBADMSG)
                 error = errno;
@@ -88,7 +88,7 @@ static int move_all(int from, int to, const char *wanted)
         if (error == 0)
             error = errno;
     }
-    (void)closedir(folder);
+    (void)closedir(dir);
     return error;
 }
 
@@ -101,16 +101,16 @@ static int put_aside(struct store *s, const char *aside, const char *gone)
     return errno;
 }
 
-/* From FOLDER~ on. `name`: of the chunk that it is about, for people. */
+/* From DIRECTORY~ on. `name`: of the chunk that it is about, for people. */
 static int finish_move(struct store *s, const char *aside, const char *name, const char *wanted)
 {
-    char folder[FOLDER_SIZE + 1], gone[TRASH_NAME_SIZE];
-    memcpy(folder, aside, FOLDER_SIZE);
-    folder[FOLDER_SIZE] = '\0';
+    char dir[DIR_SIZE + 1], gone[TRASH_NAME_SIZE];
+    memcpy(dir, aside, DIR_SIZE);
+    dir[DIR_SIZE] = '\0';
     store_trash_name("bad.", name, gone);
-    if (mkdirat(s->root, folder, 0700) != 0 && errno != EEXIST)
+    if (mkdirat(s->root, dir, 0700) != 0 && errno != EEXIST)
         return errno;
-    int to = openat(s->root, folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int to = openat(s->root, dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int from = to < 0 ? -1 : openat(s->root, aside, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int error = from < 0 ? errno : move_all(from, to, wanted);
     if (error == 0 && fsync(to) != 0)
@@ -125,11 +125,11 @@ static int finish_move(struct store *s, const char *aside, const char *name, con
 }
 
 /* A move that ends halfway for lack of room takes the target out. */
-static bool has_room(struct store *s, const char *folder)
+static bool has_room(struct store *s, const char *dir)
 {
     struct statvfs disk;
     struct stat st;
-    if (fstatvfs(s->root, &disk) != 0 || fstatat(s->root, folder, &st, 0) != 0)
+    if (fstatvfs(s->root, &disk) != 0 || fstatat(s->root, dir, &st, 0) != 0)
         return false;
     return (disk.f_files == 0 || disk.f_favail >= MOVE_FILES) &&
            disk.f_bavail * disk.f_frsize >= (uint64_t)st.st_size + MOVE_BYTES;
@@ -148,19 +148,19 @@ static bool is_moved(struct store *s, const char *name)
  * the error. */
 static int free_name(struct store *s, const char *name, bool marked, int error)
 {
-    char folder[FOLDER_SIZE + 1], aside[ASIDE_NAME_SIZE];
+    char dir[DIR_SIZE + 1], aside[ASIDE_NAME_SIZE];
     if (!names_is_bad_inode(s, error))
         return error;
-    memcpy(folder, name, FOLDER_SIZE);
-    folder[FOLDER_SIZE] = '\0';
-    (void)snprintf(aside, sizeof aside, "%s~", folder);
+    memcpy(dir, name, DIR_SIZE);
+    dir[DIR_SIZE] = '\0';
+    (void)snprintf(aside, sizeof aside, "%s~", dir);
     CHECK(pthread_rwlock_wrlock(&s->names) == 0);
     if (is_moved(s, name)) {
         error = marked || unlinkat(s->root, name, 0) == 0 || errno == ENOENT ? 0 : errno;
-    } else if (!has_room(s, folder)) {
+    } else if (!has_room(s, dir)) {
         error = ENOSPC;
-    } else if (renameat(s->root, folder, s->root, aside) == 0) {
-        error = finish_move(s, aside, name, marked ? "" : name + FOLDER_SIZE + 1);
+    } else if (renameat(s->root, dir, s->root, aside) == 0) {
+        error = finish_move(s, aside, name, marked ? "" : name + DIR_SIZE + 1);
         if (error != 0) /* half of the shard is out of reach: the next start goes on */
             (void)store_fail(s, "moving chunks away from a bad inode", error);
     }
@@ -172,8 +172,8 @@ static int free_name(struct store *s, const char *name, bool marked, int error)
 static bool is_aside(const char *name)
 {
     static const char digits[] = "0123456789abcdef";
-    return strlen(name) == FOLDER_SIZE + 1 && name[1] == '-' && name[FOLDER_SIZE] == '~' &&
-           strspn(name, digits) == 1 && strspn(name + 2, digits) == FOLDER_SIZE - 2;
+    return strlen(name) == DIR_SIZE + 1 && name[1] == '-' && name[DIR_SIZE] == '~' &&
+           strspn(name, digits) == 1 && strspn(name + 2, digits) == DIR_SIZE - 2;
 }
 
 int names_resume(struct store *s)

@@ -189,7 +189,7 @@ struct store {
     struct store_index index;
     struct cache cache;
     struct store_sizes sizes;
-    pthread_rwlock_t names;   /* written while a whole folder of chunks moves; taken last */
+    pthread_rwlock_t names;   /* written while a whole directory of chunks moves; taken last */
     pthread_mutex_t flushing; /* by syncfs; see struct chunk */
     pthread_mutex_t chores;   /* checkpoint and emptying the cache: one at a time */
     atomic_uint_fast64_t now_ms;
@@ -220,8 +220,8 @@ int store_write_error(struct store *s, const char *what, int errno_value);
 bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
-/* Makes the folder that a chunk file is to lie in; its name is durable. */
-int store_make_folder(struct store *s, const char *name);
+/* Makes the directory that a chunk file is to lie in; its name is durable. */
+int store_make_dir(struct store *s, const char *name);
 /* What a file is called in trash/; "2-03ff/..." is its name here. Without `prefix` it is purged. */
 #define TRASH_KEPT "kept."
 void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_NAME_SIZE]);
@@ -368,7 +368,7 @@ bool names_is_bad_trash(struct store *s, const char *name, int error);
 /* At a start: goes on with what a process was in the middle of. */
 int names_resume(struct store *s);
 
-/* store_recover.c; `why` says which folder cannot be read, where that is the reason */
+/* store_recover.c; `why` says which directory cannot be read, where that is the reason */
 int store_recover(struct store *s, bool index_trusted, bool log_whole, enum store_start *ret_start,
                   struct err_text *why);
 /* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */

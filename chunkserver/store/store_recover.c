@@ -14,7 +14,7 @@
 #include "chunkserver/store/store_private.h"
 #include "common/base/banned.h"
 
-enum { BATCH = 256, FOLDER_NAME_SIZE = 6 };
+enum { BATCH = 256, DIR_NAME_SIZE = 6 };
 
 struct recovery {
     struct store *store;
@@ -32,14 +32,14 @@ static int hex_value(char ch)
     return ch >= 'a' && ch <= 'f' ? ch - 'a' + 10 : -1;
 }
 
-/* "2-03ff"; anything else in the target's folder is not a shard. */
-static bool parse_folder(const char *name, struct store_entry *e)
+/* "2-03ff"; anything else in the target's directory is not a shard. */
+static bool parse_dir(const char *name, struct store_entry *e)
 {
-    if (strlen(name) != FOLDER_NAME_SIZE || name[1] != '-' || hex_value(name[0]) <= 0)
+    if (strlen(name) != DIR_NAME_SIZE || name[1] != '-' || hex_value(name[0]) <= 0)
         return false;
     e->copies = (uint8_t)hex_value(name[0]);
     e->shard = 0;
-    for (unsigned i = 2; i < FOLDER_NAME_SIZE; i++) {
+    for (unsigned i = 2; i < DIR_NAME_SIZE; i++) {
         int digit = hex_value(name[i]);
         if (digit < 0)
             return false;
@@ -50,38 +50,38 @@ static bool parse_folder(const char *name, struct store_entry *e)
 
 static int unreadable(const char *name, int errno_value, struct err_text *why)
 {
-    return err_set((enum err)(-err_from_errno(errno_value)), why, "folder %s cannot be read: %s",
+    return err_set((enum err)(-err_from_errno(errno_value)), why, "directory %s cannot be read: %s",
                    name, strerror(errno_value));
 }
 
 /* NULL with errno. */
-static DIR *open_folder(const struct store *s, const char *name)
+static DIR *open_dir(const struct store *s, const char *name)
 {
     int fd = openat(s->root, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *folder = fd < 0 ? NULL : fdopendir(fd);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     int error = errno;
-    if (!folder && fd >= 0)
+    if (!dir && fd >= 0)
         (void)close(fd);
     errno = error;
-    return folder;
+    return dir;
 }
 
 /* What comes behind a name that cannot be read must not pass for chunks that were never there (D8).
  */
-static int walk_folder(struct store *s, const char *name, struct store_entry *e, store_visit *visit,
-                       void *context, struct err_text *why)
+static int walk_dir(struct store *s, const char *name, struct store_entry *e, store_visit *visit,
+                    void *context, struct err_text *why)
 {
     struct dirent *d;
     int status = 0;
-    DIR *folder = open_folder(s, name);
-    if (!folder)
+    DIR *dir = open_dir(s, name);
+    if (!dir)
         return unreadable(name, errno, why);
-    while (status == 0 && (errno = 0, d = readdir(folder)) != NULL)
+    while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
         if (chunk_id_parse(d->d_name, &e->id) == 0)
             status = visit(context, e);
     if (status == 0 && errno != 0)
         status = unreadable(name, errno, why);
-    (void)closedir(folder);
+    (void)closedir(dir);
     return status;
 }
 
@@ -89,13 +89,13 @@ int store_walk(struct store *s, store_visit *visit, void *context, struct err_te
 {
     struct dirent *d;
     int status = 0;
-    DIR *root = open_folder(s, ".");
+    DIR *root = open_dir(s, ".");
     if (!root)
         return unreadable(".", errno, why);
     while (status == 0 && (errno = 0, d = readdir(root)) != NULL) {
         struct store_entry e = {.length = 0};
-        if (parse_folder(d->d_name, &e))
-            status = walk_folder(s, d->d_name, &e, visit, context, why);
+        if (parse_dir(d->d_name, &e))
+            status = walk_dir(s, d->d_name, &e, visit, context, why);
     }
     if (status == 0 && errno != 0)
         status = unreadable(".", errno, why);
@@ -143,7 +143,7 @@ static int settle_tail(struct recovery *r, int fd, const struct chunk_header *h)
     return 0;
 }
 
-/* Its header is whole and says another folder than the one it lies in. */
+/* Its header is whole and says another directory than the one it lies in. */
 static bool is_misplaced(int fd, const struct store_entry *e)
 {
     uint8_t page[HEADER_SIZE];
@@ -232,7 +232,7 @@ static int visit_file(void *context, const struct store_entry *found)
     if (error != 0)
         return error == ENOENT ? add(r, &e, false) : err_from_errno(error);
     if (is_misplaced(fd, &e)) {
-        /* It must not pass for the one in the right folder; where trash/ does not take it, it is
+        /* It must not pass for the one in the right directory; where trash/ does not take it, it is
          * nothing that the index knows. */
         (void)close(fd);
         int status = store_quarantine(r->store, name);
@@ -345,7 +345,7 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         status = write_batch(r);
     /* The label is about to call these generations clean. */
     if (status == 0 && r->unclean && syncfs(s->root) != 0) {
-        (void)store_fail(s, "flush of the folder", errno); /* what a killed process left, too */
+        (void)store_fail(s, "flush of the directory", errno); /* what a killed process left, too */
         status = -ERR_IO;
     }
     if (status == 0 && r->unclean)

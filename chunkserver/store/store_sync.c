@@ -13,7 +13,7 @@
 struct flush_goal {
     uint64_t write_count;
     bool dirty, name_dirty;
-    uint8_t copies; /* this and the shard: the folder of a name that is dirty */
+    uint8_t copies; /* this and the shard: the directory of a name that is dirty */
     uint32_t shard;
 };
 
@@ -68,7 +68,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     return error == 0 ? 0 : store_fail(s, "flush of a chunk", error);
 }
 
-static int sync_folder(struct store *s, const struct flush_goal *goal)
+static int sync_dir(struct store *s, const struct flush_goal *goal)
 {
     struct store_entry e = {.shard = goal->shard, .copies = goal->copies};
     char name[FILE_NAME_SIZE];
@@ -80,9 +80,9 @@ static int sync_folder(struct store *s, const struct flush_goal *goal)
     if (error == 0) {
         error = fsync(fd) == 0 ? 0 : errno;
         (void)close(fd);
-        COUNT(s, folder_flushes);
+        COUNT(s, dir_flushes);
     }
-    return error == 0 ? 0 : store_fail(s, "flush of a folder", error);
+    return error == 0 ? 0 : store_fail(s, "flush of a directory", error);
 }
 
 /* The chunk is referenced, not locked. */
@@ -92,14 +92,14 @@ int chunk_flush(struct store *s, struct chunk *c)
     lock_mutex(&c->flushing);
     int status = flush_data(s, c, &goal);
     if (status == 0 && goal.name_dirty)
-        status = sync_folder(s, &goal);
+        status = sync_dir(s, &goal);
     if (status == 0)
         reached(s, c, &goal);
     unlock_mutex(&c->flushing);
     return status;
 }
 
-/* Each folder once, after the files. Nothing counts as flushed before its name is, too. */
+/* Each directory once, after the files. Nothing counts as flushed before its name is, too. */
 static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal *goals,
                       uint32_t count)
 {
@@ -112,7 +112,7 @@ static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal 
     for (uint32_t i = 0; i < count && status == 0; i++) {
         if (!goals[i].name_dirty)
             continue;
-        status = sync_folder(s, &goals[i]);
+        status = sync_dir(s, &goals[i]);
         for (uint32_t j = count; j-- > i;)
             if (goals[j].shard == goals[i].shard && goals[j].copies == goals[i].copies)
                 goals[j].name_dirty = false;

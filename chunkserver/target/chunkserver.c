@@ -29,34 +29,34 @@ int64_t clock_now_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* ---- the folder ---- */
+/* ---- the directory ---- */
 
 /* Missing: made. Empty: becomes a target. Anything else has to be one already (D16, D17). With
  * keep_out neither is done: what should be a target is most likely not mounted. */
-static int folder_prepare(const char *path, bool keep_out, bool *ret_init, struct err_text *why)
+static int dir_prepare(const char *path, bool keep_out, bool *ret_init, struct err_text *why)
 {
     if (!keep_out && mkdir(path, 0755) != 0 && errno != EEXIST)
-        return err_set(ERR_CONFIG, why, "data folder %.150s cannot be made: %s", path,
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be made: %s", path,
                        strerror(errno));
-    DIR *folder = opendir(path);
-    if (!folder && keep_out && errno == ENOENT)
-        return err_set(ERR_NO_ENTRY, why, "data folder %.150s does not exist", path);
-    if (!folder)
-        return err_set(ERR_CONFIG, why, "data folder %.150s cannot be read: %s", path,
+    DIR *dir = opendir(path);
+    if (!dir && keep_out && errno == ENOENT)
+        return err_set(ERR_NO_ENTRY, why, "data directory %.150s does not exist", path);
+    if (!dir)
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be read: %s", path,
                        strerror(errno));
     bool empty = true;
     struct dirent *e;
-    while ((errno = 0, e = readdir(folder)) != NULL)
+    while ((errno = 0, e = readdir(dir)) != NULL)
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
             strcmp(e->d_name, "lost+found") != 0)
             empty = false;
     int error = errno;
-    (void)closedir(folder);
+    (void)closedir(dir);
     if (error != 0)
-        return err_set(ERR_CONFIG, why, "data folder %.150s cannot be read: %s", path,
+        return err_set(ERR_CONFIG, why, "data directory %.150s cannot be read: %s", path,
                        strerror(error));
     if (empty && keep_out)
-        return err_set(ERR_NO_ENTRY, why, "data folder %.150s is empty", path);
+        return err_set(ERR_NO_ENTRY, why, "data directory %.150s is empty", path);
     *ret_init = empty;
     return 0;
 }
@@ -77,23 +77,23 @@ static int store_refused(const struct chunkserver_config *config, int status, st
     const char *advice = "check the disk";
     struct err_text reason = *why;
     if (status == -ERR_BUSY)
-        advice = "stop it, or give this server a folder of its own (data in [node])";
+        advice = "stop it, or give this server a directory of its own (data in [node])";
     else if (status == -ERR_WRONG_CLUSTER)
         advice = "check cluster and data in [node]";
     else if (status == -ERR_CONFIG)
-        advice = "mount the disk, or give an empty folder to make a new target";
+        advice = "mount the disk, or give an empty directory to make a new target";
     else if (status == -ERR_VERSION)
         advice = "a newer program wrote it; use that one";
-    return err_set((enum err) - status, why, "data folder %.80s: %.100s: %s", config->data,
+    return err_set((enum err) - status, why, "data directory %.80s: %.100s: %s", config->data,
                    reason.text[0] ? reason.text : err_text(status), advice);
 }
 
-static int folder_open(const struct chunkserver_config *config, struct store **ret_store,
-                       struct store_info *ret_info, struct err_text *why)
+static int dir_open(const struct chunkserver_config *config, struct store **ret_store,
+                    struct store_info *ret_info, struct err_text *why)
 {
     char boot_id[BOOT_ID_SIZE];
     bool init = false;
-    int status = folder_prepare(config->data, config->keep_out, &init, why);
+    int status = dir_prepare(config->data, config->keep_out, &init, why);
     if (status != 0)
         return status;
     boot_id_read(boot_id);
@@ -113,12 +113,12 @@ static int store_start(struct chunkserver *cs, struct err_text *why)
     struct store_entry entry;
     struct store_cursor cursor = {0};
     uint32_t count = 0;
-    int status = folder_open(&cs->config, &cs->store, &cs->info, why);
+    int status = dir_open(&cs->config, &cs->store, &cs->info, why);
     if (status != 0)
         return status;
     cs->data_fd = open(cs->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (cs->data_fd < 0)
-        return err_set(ERR_IO, why, "data folder %.150s: %s", cs->config.data, strerror(errno));
+        return err_set(ERR_IO, why, "data directory %.150s: %s", cs->config.data, strerror(errno));
     status = store_suspects(cs->store, &cursor, &entry, 1, &count);
     cs->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];
@@ -136,18 +136,19 @@ int chunkserver_make_target(const struct chunkserver_config *config, struct uuid
     struct store_info info;
     bool init = false;
     *why = (struct err_text){""};
-    int status = folder_prepare(config->data, false, &init, why);
+    int status = dir_prepare(config->data, false, &init, why);
     if (status == 0 && !init)
         status = err_set(ERR_NOT_EMPTY_STATE, why,
-                         "data folder %.150s is not empty: nothing was changed", config->data);
+                         "data directory %.150s is not empty: nothing was changed", config->data);
     if (status == 0)
-        status = folder_open(config, &store, &info, why);
+        status = dir_open(config, &store, &info, why);
     if (status != 0)
         return status;
     *ret_target = info.target;
     status = store_close(store);
-    return status == 0 ? 0
-                       : err_set(ERR_IO, why, "data folder %.150s cannot be written", config->data);
+    return status == 0
+               ? 0
+               : err_set(ERR_IO, why, "data directory %.150s cannot be written", config->data);
 }
 
 /* ---- life ---- */

@@ -21,7 +21,7 @@ enum { CHUNKSERVER_METASERVERS_MAX = 16 };
 struct chunkserver_config {
     const char *name; /* c1; for people */
     const char *host; /* failure domain: zone/rack/host */
-    const char *data; /* folder of the store; made when absent or empty */
+    const char *data; /* directory of the store; made when absent or empty */
     const char *listen;
     const char *address; /* that others are told; NULL = the one it listens on */
     struct uuid cluster;
@@ -32,7 +32,7 @@ struct chunkserver_config {
     const char *metaserver_file; /* is kept up to date with what the leader says; NULL = none */
     uint32_t reserve_per_mille;
     unsigned worker_count;      /* 0 = 16 */
-    bool keep_out;              /* a folder without a label is not made a target */
+    bool keep_out;              /* a directory without a label is not made a target */
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
     uint32_t stray_grace_ms;    /* what has left is kept so long; 0 = 60 s */
@@ -54,8 +54,8 @@ typedef void chunkserver_end_fn(void *arg, enum chunkserver_end end);
 struct chunkserver;
 
 /* Opens the store, listens, begins to register. Errors with a text that says what to do:
- * -ERR_CONFIG, -ERR_WRONG_CLUSTER, -ERR_BUSY (folder locked), -ERR_ADDRESS_IN_USE, with keep_out
- * -ERR_NO_ENTRY for a folder without a label, ... Blocks on the disk, perhaps for minutes. */
+ * -ERR_CONFIG, -ERR_WRONG_CLUSTER, -ERR_BUSY (directory locked), -ERR_ADDRESS_IN_USE, with keep_out
+ * -ERR_NO_ENTRY for a directory without a label, ... Blocks on the disk, perhaps for minutes. */
 int chunkserver_create(struct loop *loop, const struct chunkserver_config *config,
                        chunkserver_end_fn *ended, void *arg, struct chunkserver **ret_server,
                        struct err_text *why);
@@ -88,10 +88,10 @@ uint32_t chunkserver_target(const struct chunkserver *cs); /* 0 until registered
 bool chunkserver_has_lease(const struct chunkserver *cs);
 struct store *chunkserver_store(struct chunkserver *cs);
 const struct uuid *chunkserver_uuid(const struct chunkserver *cs); /* of the target */
-/* The device number of the folder's file system. */
+/* The device number of the directory's file system. */
 uint64_t chunkserver_device(const struct chunkserver *cs);
 
-/* Makes the folder config->data, missing or empty, a new target of the cluster. Blocks.
+/* Makes the directory config->data, missing or empty, a new target of the cluster. Blocks.
  * -ERR_NOT_EMPTY_STATE when it is something else, a target for example. */
 int chunkserver_make_target(const struct chunkserver_config *config, struct uuid *ret_target,
                             struct err_text *why);

@@ -13,10 +13,10 @@
  * elsewhere. Too much costs nothing: the file keeps its size. */
 enum { BYTES_PER_READER = 64, BYTES_HEADER = 4096, LOCK_MODE = 0600 };
 
-int lmdb_lock_reserve(const char *folder, unsigned readers)
+int lmdb_lock_reserve(const char *dir, unsigned readers)
 {
     char path[PATH_MAX];
-    if (snprintf(path, sizeof path, "%s/lock.mdb", folder) >= (int)sizeof path)
+    if (snprintf(path, sizeof path, "%s/lock.mdb", dir) >= (int)sizeof path)
         return -ERR_IO;
     int file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, LOCK_MODE);
     if (file < 0)

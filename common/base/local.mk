@@ -11,7 +11,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/conf.c %D%/conf.h \
     %D%/descriptors.c %D%/descriptors.h \
     %D%/err.c %D%/err.h %D%/err.tbl \
-    %D%/folder.c %D%/folder.h \
+    %D%/dir.c %D%/dir.h \
     %D%/list.h \
     %D%/lmdb_lock.c %D%/lmdb_lock.h \
     %D%/log.c %D%/log.h \

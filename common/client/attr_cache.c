@@ -39,7 +39,7 @@ struct name_entry {
 
 enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
 
-/* In name_entry.inode: a name of a whole folder that is being changed. */
+/* In name_entry.inode: a name of a whole directory that is being changed. */
 #define NAME_UNSURE UINT64_MAX
 
 void attr_cache_init(struct attr_cache *cache, unsigned entries_max, uint64_t seed)
@@ -167,17 +167,17 @@ uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms)
 
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms)
 {
-    struct attr_entry *folder = believed(cache, parent, now_ms);
+    struct attr_entry *dir = believed(cache, parent, now_ms);
     struct attr_entry *e = believed(cache, inode, now_ms);
-    bool is_lent = (parent == 0 || folder) && (inode == 0 || (e && is_known(e)));
-    if (folder && e && e->calm_ms < folder->calm_ms)
-        e->calm_ms = folder->calm_ms; /* who changes names there will soon change this one */
-    if (!is_lent || now_ms < cache->calm_ms || (folder && now_ms < folder->calm_ms) ||
+    bool is_lent = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
+    if (dir && e && e->calm_ms < dir->calm_ms)
+        e->calm_ms = dir->calm_ms; /* who changes names there will soon change this one */
+    if (!is_lent || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
         (e && now_ms < e->calm_ms))
         return false;
     cache->shown_ms = now_ms + ATTR_SHOWN_MS + ATTR_LATE_MS;
-    if (folder)
-        folder->shown_ms = cache->shown_ms;
+    if (dir)
+        dir->shown_ms = cache->shown_ms;
     if (e)
         e->shown_ms = cache->shown_ms;
     return true;
@@ -254,45 +254,45 @@ static struct slice name_key(uint64_t parent, struct slice name, uint8_t *space)
     return slice_of(space, 8 + name.size);
 }
 
-static bool is_whole(const struct attr_cache *cache, const struct attr_entry *folder)
+static bool is_whole(const struct attr_cache *cache, const struct attr_entry *dir)
 {
-    return is_lent(cache, folder) && folder->whole == folder->lease;
+    return is_lent(cache, dir) && dir->whole == dir->lease;
 }
 
-void attr_cache_is_new(struct attr_cache *cache, uint64_t folder, uint64_t lent_at)
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t lent_at)
 {
-    struct attr_entry *e = attr_find(cache, folder);
+    struct attr_entry *e = attr_find(cache, dir);
     if (!is_lent(cache, e) || lent_at == 0 || lent_at < e->names_changed)
         return;
     e->whole = e->lease;
     e->present = 0;
 }
 
-bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t folder)
+bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir)
 {
-    const struct attr_entry *e = attr_find(cache, folder);
+    const struct attr_entry *e = attr_find(cache, dir);
     return is_whole(cache, e) && e->present == 0;
 }
 
-bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t folder, uint64_t moment)
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uint64_t moment)
 {
-    const struct attr_entry *e = attr_find(cache, folder);
+    const struct attr_entry *e = attr_find(cache, dir);
     return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
 }
 
-/* The one used longest ago goes. If it led somewhere, its folder is not known whole any more. */
+/* The one used longest ago goes. If it led somewhere, its directory is not known whole any more. */
 static void name_evict(struct attr_cache *cache)
 {
     struct name_entry *e = CONTAINER_OF(cache->names_used.previous, struct name_entry, node);
     uint64_t parent;
     memcpy(&parent, e->key, 8);
-    struct attr_entry *folder = attr_find(cache, parent);
-    if (folder && e->inode != 0)
-        folder->whole = 0;
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir && e->inode != 0)
+        dir->whole = 0;
     name_remove(cache, e);
 }
 
-static void name_set(struct attr_cache *cache, struct attr_entry *folder, struct slice key,
+static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct slice key,
                      uint64_t inode)
 {
     struct name_entry *e = map_get_bytes(&cache->names, key);
@@ -305,23 +305,23 @@ static void name_set(struct attr_cache *cache, struct attr_entry *folder, struct
         list_prepend(&cache->names_used, &e->node);
         CHECK(map_put_bytes(&cache->names, key, e) == NULL);
     }
-    bool was_there = e->lease == folder->lease && e->inode != 0;
-    folder->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
+    bool was_there = e->lease == dir->lease && e->inode != 0;
+    dir->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
     e->inode = inode;
-    e->lease = folder->lease;
+    e->lease = dir->lease;
 }
 
 enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
                                 uint64_t now_ms, uint64_t *ret_inode)
 {
     uint8_t space[NAME_KEY_MAX];
-    const struct attr_entry *folder = believed(cache, parent, now_ms);
-    if (!folder || name.size > NAME_LENGTH_MAX)
+    const struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || name.size > NAME_LENGTH_MAX)
         return NAME_UNKNOWN;
     struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, name, space));
     *ret_inode = 0;
-    if (!e || e->lease != folder->lease)
-        return is_whole(cache, folder) ? NAME_ABSENT : NAME_UNKNOWN;
+    if (!e || e->lease != dir->lease)
+        return is_whole(cache, dir) ? NAME_ABSENT : NAME_UNKNOWN;
     if (e->inode == NAME_UNSURE)
         return NAME_UNKNOWN;
     list_remove(&e->node);
@@ -330,12 +330,12 @@ enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struc
     return e->inode != 0 ? NAME_KNOWN : NAME_ABSENT;
 }
 
-/* Of a whole folder a name without an entry is known not to be there. */
-static void name_drop(struct attr_cache *cache, struct attr_entry *folder, struct slice key)
+/* Of a whole directory a name without an entry is known not to be there. */
+static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct slice key)
 {
     struct name_entry *e = map_get_bytes(&cache->names, key);
-    if (is_whole(cache, folder))
-        name_set(cache, folder, key, NAME_UNSURE);
+    if (is_whole(cache, dir))
+        name_set(cache, dir, key, NAME_UNSURE);
     else if (e)
         name_remove(cache, e);
 }
@@ -344,23 +344,23 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
                          uint64_t inode, uint64_t lent_at)
 {
     uint8_t space[NAME_KEY_MAX];
-    struct attr_entry *folder = attr_find(cache, parent);
+    struct attr_entry *dir = attr_find(cache, parent);
     if (name.size > NAME_LENGTH_MAX)
         return;
     struct slice key = name_key(parent, name, space);
-    if (!is_lent(cache, folder) || lent_at == 0 || lent_at < folder->names_changed)
-        name_drop(cache, folder, key);
+    if (!is_lent(cache, dir) || lent_at == 0 || lent_at < dir->names_changed)
+        name_drop(cache, dir, key);
     else
-        name_set(cache, folder, key, inode);
+        name_set(cache, dir, key, inode);
 }
 
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name)
 {
     uint8_t space[NAME_KEY_MAX];
-    struct attr_entry *folder = attr_get(cache, parent);
-    folder->names_changed = ++cache->moment;
+    struct attr_entry *dir = attr_get(cache, parent);
+    dir->names_changed = ++cache->moment;
     if (name.size <= NAME_LENGTH_MAX)
-        name_drop(cache, folder, name_key(parent, name, space));
+        name_drop(cache, dir, name_key(parent, name, space));
 }
 
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent)
@@ -373,27 +373,27 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
 
 void attr_cache_found(struct attr_cache *cache, uint64_t parent)
 {
-    struct attr_entry *folder = attr_find(cache, parent);
-    if (folder && folder->found < UINT32_MAX)
-        folder->found++;
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir && dir->found < UINT32_MAX)
+        dir->found++;
 }
 
 uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
                           uint64_t *ret_cookie)
 {
-    struct attr_entry *folder = believed(cache, parent, now_ms);
-    if (!folder || is_whole(cache, folder) || now_ms < folder->calm_ms ||
-        folder->cookie == LISTED || folder->found < ((uint64_t)2 << folder->guesses) - 1)
+    struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || is_whole(cache, dir) || now_ms < dir->calm_ms || dir->cookie == LISTED ||
+        dir->found < ((uint64_t)2 << dir->guesses) - 1)
         return 0;
-    uint32_t doublings = folder->guesses < GUESS_DOUBLINGS ? folder->guesses : GUESS_DOUBLINGS;
-    folder->guesses++;
-    *ret_cookie = folder->cookie;
+    uint32_t doublings = dir->guesses < GUESS_DOUBLINGS ? dir->guesses : GUESS_DOUBLINGS;
+    dir->guesses++;
+    *ret_cookie = dir->cookie;
     return GUESS_BYTES << doublings;
 }
 
 void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end)
 {
-    struct attr_entry *folder = attr_find(cache, parent);
-    if (folder)
-        folder->cookie = is_end ? LISTED : cookie;
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir)
+        dir->cookie = is_end ? LISTED : cookie;
 }

@@ -79,23 +79,24 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
                          uint64_t inode, uint64_t lent_at);
 /* An own change of that name leaves. */
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name);
-/* The folder has just been made. If it is lent, and no name in it was changed since that was asked
- * for, nothing is in it. From then on it is known whole, for as long as it is lent and no name of
- * it was thrown out: what has no entry is not there. */
-void attr_cache_is_new(struct attr_cache *cache, uint64_t folder, uint64_t lent_at);
+/* The directory has just been made. If it is lent, and no name in it was changed since that was
+ * asked for, nothing is in it. From then on it is known whole, for as long as it is lent and no
+ * name of it was thrown out: what has no entry is not there. */
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t lent_at);
 /* False: something is, or may be. */
-bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t folder);
-/* The folder is known whole, and no own change of it, or of a name in it, came after `moment`. */
-bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t folder, uint64_t moment);
+bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir);
+/* The directory is known whole, and no own change of it, or of a name in it, came after `moment`.
+ */
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uint64_t moment);
 /* Another number after each own change of names in the directory. */
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent);
 
 /* git asks for each name by itself, and one list would answer many. */
-/* The leader has found a name in the folder. */
+/* The leader has found a name in the directory. */
 void attr_cache_found(struct attr_cache *cache, uint64_t parent);
 /* The leader is asked for one more. Returns how many bytes of the list behind `*ret_cookie` are
  * worth fetching with it; 0 = none. That is so with the 2nd, 4th, 8th ... name: a few names of a
- * large folder cost little. Never of a folder that another client changes. */
+ * large directory cost little. Never of a directory that another client changes. */
 uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
                           uint64_t *ret_cookie);
 /* That part has come, up to `cookie`. */

@@ -22,7 +22,7 @@ enum { WHY_SIZE = 2048, GOODBYE_MS = 2000 };
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
 #define READ_AHEAD_BYTES   ((uint64_t)64 << 20)
 #define LATE_NS_MAX        ((int64_t)10 * 1000000000) /* longer than an answer takes */
-#define LIST_FILE          CLIENT_FOLDER_DEFAULT "/metaservers"
+#define LIST_FILE          CLIENT_DIR_DEFAULT "/metaservers"
 
 /* ---- create ---- */
 
@@ -62,7 +62,7 @@ static void on_unkept(void *arg, const char *why)
 static bool keeps_list(const struct client *c)
 {
     struct stat st;
-    return strcmp(c->cluster_text, CLIENT_FOLDER_DEFAULT) == 0 && lstat(LIST_FILE, &st) == 0 &&
+    return strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0 && lstat(LIST_FILE, &st) == 0 &&
            S_ISREG(st.st_mode);
 }
 

@@ -67,11 +67,11 @@ struct client_cluster {
     char key_file[CLIENT_PATH_MAX]; /* where it was read; "" = nowhere */
 };
 
-/* What `cairn join` writes. A client that is begun with this folder keeps its list of metaservers
- * up to date, so that the next start finds them. */
-#define CLIENT_FOLDER_DEFAULT "/etc/cairn"
+/* What `cairn join` writes. A client that is begun with this directory keeps its list of
+ * metaservers up to date, so that the next start finds them. */
+#define CLIENT_DIR_DEFAULT "/etc/cairn"
 
-/* `text` is a folder with the files `metaservers`, one host:port per line, and `key`. Or it is
+/* `text` is a directory with the files `metaservers`, one host:port per line, and `key`. Or it is
  * "host:port,host:port,...", with the key in CAIRN_KEY, or in the file that CAIRN_KEY_FILE names,
  * or else in /etc/cairn/key. A host without a port gets 7001. -ERR_CONFIG with the reason. */
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster,
@@ -161,7 +161,7 @@ struct client_caller {
     const uint32_t *groups; /* supplementary, all of them: at most GROUPS_MAX */
     unsigned group_count;
     uint32_t umask; /* for new names, whose modes are passed as they were asked for: the umask
-                       counts only where the folder has no default ACL */
+                       counts only where the directory has no default ACL */
     uint8_t flags;  /* enum caller_flags; 0 for tools, and where client_is_squashed */
 };
 

@@ -1,4 +1,4 @@
-/* Reads what a person writes to name a cluster: addresses, or the folder of a local one. */
+/* Reads what a person writes to name a cluster: addresses, or the directory of a local one. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,14 +48,14 @@ static int add_all(struct client_cluster *cluster, const char *text, struct err_
     return status;
 }
 
-static int read_folder(const char *folder, struct client_cluster *cluster, struct err_text *why)
+static int read_dir(const char *dir, struct client_cluster *cluster, struct err_text *why)
 {
     char path[CLIENT_PATH_MAX], text[CLIENT_ADDRESSES_MAX * CLIENT_ADDRESS_SIZE];
-    if ((size_t)snprintf(path, sizeof path, "%s/metaservers", folder) >= sizeof path)
-        return err_set(ERR_CONFIG, why, "path too long: %.60s...", folder);
+    if ((size_t)snprintf(path, sizeof path, "%s/metaservers", dir) >= sizeof path)
+        return err_set(ERR_CONFIG, why, "path too long: %.60s...", dir);
     FILE *file = fopen(path, "re");
     if (!file)
-        return err_set(ERR_CONFIG, why, "%s: %s; is it the folder of `cairn dev up`?", path,
+        return err_set(ERR_CONFIG, why, "%s: %s; is it the directory of `cairn dev up`?", path,
                        strerror(errno));
     size_t size = fread(text, 1, sizeof text - 1, file);
     fclose(file);
@@ -63,19 +63,19 @@ static int read_folder(const char *folder, struct client_cluster *cluster, struc
     return add_all(cluster, text, why);
 }
 
-static int read_key(const char *folder, struct client_cluster *cluster, struct err_text *why)
+static int read_key(const char *dir, struct client_cluster *cluster, struct err_text *why)
 {
     char path[CLIENT_PATH_MAX] = KEY_FILE_DEFAULT;
     const char *named = getenv("CAIRN_KEY_FILE"), *line = getenv("CAIRN_KEY");
     struct err_text problem = {""};
-    if (!folder && line && *line) { /* of a container: cairn client add --print-key */
+    if (!dir && line && *line) { /* of a container: cairn client add --print-key */
         const char *slash = strrchr(line, '/');
         return key_parse(slash ? slash + 1 : line, &cluster->key, &problem) == 0
                    ? 0
                    : err_set(ERR_CONFIG, why, "what CAIRN_KEY holds %s", problem.text);
     }
-    if (folder)
-        (void)snprintf(path, sizeof path, "%s/key", folder);
+    if (dir)
+        (void)snprintf(path, sizeof path, "%s/key", dir);
     else if (named && *named)
         (void)snprintf(path, sizeof path, "%s", named);
     (void)snprintf(cluster->key_file, sizeof cluster->key_file, "%s", path);
@@ -91,16 +91,16 @@ int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, s
     int status;
     if (text == NULL || *text == 0)
         return err_set(ERR_CONFIG, why, "no cluster was named");
-    bool is_folder = strchr(text, '/') || (stat(text, &st) == 0 && S_ISDIR(st.st_mode));
-    if (is_folder)
-        status = read_folder(text, &cluster, why);
+    bool is_dir = strchr(text, '/') || (stat(text, &st) == 0 && S_ISDIR(st.st_mode));
+    if (is_dir)
+        status = read_dir(text, &cluster, why);
     else
         status = add_all(&cluster, text, why);
     if (status != 0)
         return status;
     if (cluster.count == 0)
         return err_set(ERR_CONFIG, why, "no address in \"%.100s\"", text);
-    status = read_key(is_folder ? text : NULL, &cluster, why);
+    status = read_key(is_dir ? text : NULL, &cluster, why);
     if (status != 0)
         return status;
     *ret_cluster = cluster;

@@ -73,7 +73,7 @@ static void number(struct meta_call *call)
     store_u64(call->body.data + AT_LOWEST, lowest_unanswered(c));
 }
 
-/* ---- the root of a client that is bound to one folder ---- */
+/* ---- the root of a client that is bound to one directory ---- */
 
 static bool put_root(void *arg, uint64_t *inode)
 {
@@ -202,8 +202,8 @@ static void begin(struct meta_call *call)
 
 /* ---- behind what was answered before it was told (queue.h) ---- */
 
-/* `rm -r` lists each folder while the removals of the one before are on their way. What has changed
- * of the files in such a folder is put right when the list is here (own_is_newer). */
+/* `rm -r` lists each directory while the removals of the one before are on their way. What has
+ * changed of the files in such a directory is put right when the list is here (own_is_newer). */
 static bool is_told(void *arg, uint64_t *inode)
 {
     const struct client *c = arg;

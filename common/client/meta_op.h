@@ -47,8 +47,9 @@ void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
 /* A change of ours that may take the inode's last name, and says that it is closed here, is not
  * answered yet. */
 bool meta_is_removing(struct client *c, uint64_t inode);
-/* meta_read.c: fetches a part of the folder's list for the cache, if attr_cache_guess says so. */
-void meta_guess_list(struct client *c, uint64_t folder);
+/* meta_read.c: fetches a part of the directory's list for the cache, if attr_cache_guess says so.
+ */
+void meta_guess_list(struct client *c, uint64_t dir);
 /* meta_open.c: opens that waited for one. */
 void opens_go_on(struct client *c);
 /* Of one that ends another way. */

@@ -218,7 +218,7 @@ void file_closed(const struct client_file *f)
 
 /* ---- create ---- */
 
-/* The folder stays as it is. */
+/* The directory stays as it is. */
 static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;

@@ -34,7 +34,7 @@ struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg)
 }
 
 /* Before a change leaves: others may see it before we hear of it, so what it changes is not known
- * until then. (Of its folders only the names: who walks through one needs its mode.) */
+ * until then. (Of its directories only the names: who walks through one needs its mode.) */
 static void change_name(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode = 0;
@@ -45,17 +45,17 @@ static void change_name(struct client *c, uint64_t parent, struct slice name)
     attr_cache_name_change(&c->cache, parent, name);
 }
 
-/* What the answer says about a folder that was named in the request. When a change of ours may have
- * happened and nothing is lent, times and links of the folder are not known, nor is the name. */
-static void answer_folder(struct meta_op *op, uint64_t folder, struct slice name,
-                          bool may_have_changed)
+/* What the answer says about a directory that was named in the request. When a change of ours may
+ * have happened and nothing is lent, times and links of the directory are not known, nor is the
+ * name. */
+static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool may_have_changed)
 {
     struct attr_cache *cache = &op->c->cache;
-    if (folder != 0 && op->lent_at != 0)
-        attr_cache_lend(cache, folder);
-    else if (folder != 0 && may_have_changed) {
-        attr_cache_change(cache, folder);
-        attr_cache_name_put(cache, folder, name, 0, 0);
+    if (dir != 0 && op->lent_at != 0)
+        attr_cache_lend(cache, dir);
+    else if (dir != 0 && may_have_changed) {
+        attr_cache_change(cache, dir);
+        attr_cache_name_put(cache, dir, name, 0, 0);
     }
 }
 
@@ -73,8 +73,8 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
     bool is_refused = reply && reply->is_remote && reply->status != 0;
     bool is_lent = reply && reply->is_lent && op->c->session.lent != 0;
     op->lent_at = is_lent ? op->asked_at : 0;
-    answer_folder(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
-    answer_folder(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
+    answer_dir(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
+    answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
     op->finish(op, status, reply);
     meta_op_free(op);
     opens_go_on(c);

@@ -95,14 +95,14 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 
-void meta_guess_list(struct client *c, uint64_t folder)
+void meta_guess_list(struct client *c, uint64_t dir)
 {
-    struct msg_meta_readdir m = {.inode = folder, .is_guess = 1};
-    m.bytes_max = attr_cache_guess(&c->cache, folder, client_lease_ms(), &m.cookie);
+    struct msg_meta_readdir m = {.inode = dir, .is_guess = 1};
+    m.bytes_max = attr_cache_guess(&c->cache, dir, client_lease_ms(), &m.cookie);
     if (m.bytes_max == 0)
         return;
     struct meta_op *op = meta_op_new(c, finish_readdir, NULL);
-    op->parent = folder;
+    op->parent = dir;
     encode_meta_readdir(&op->call.body, &m);
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }

@@ -68,16 +68,16 @@ static bool provide_number(struct client *c)
     return own->next != own->end;
 }
 
-/* The folder that a client is bound to is the root here, and has another number. */
+/* The directory that a client is bound to is the root here, and has another number. */
 static uint64_t take_number(struct client *c, uint64_t parent)
 {
-    uint64_t folder = parent == ROOT_INODE ? c->session.root : parent;
-    return (uint64_t)export_of(folder) << EXPORT_SHIFT | c->own.next++;
+    uint64_t dir = parent == ROOT_INODE ? c->session.root : parent;
+    return (uint64_t)export_of(dir) << EXPORT_SHIFT | c->own.next++;
 }
 
-/* While somebody lists a folder in which we make one file after the other, each new one would hold
- * him up again. And where a file lies follows from its number: only the leader knows those that
- * lead past a full disk. */
+/* While somebody lists a directory in which we make one file after the other, each new one would
+ * hold him up again. And where a file lies follows from its number: only the leader knows those
+ * that lead past a full disk. */
 uint64_t own_number(struct client *c, uint64_t parent)
 {
     bool must_be_calm = own_is_awaited(c) || loop_now_ms() < c->own.calm_ms;
@@ -100,17 +100,17 @@ static bool is_somebody_else(const struct client *c, const struct client_caller 
 }
 
 /* NULL: the leader must decide. */
-static const struct wire_attr *folder_of(struct client *c, const struct client_caller *who,
-                                         uint64_t parent)
+static const struct wire_attr *dir_of(struct client *c, const struct client_caller *who,
+                                      uint64_t parent)
 {
-    const struct wire_attr *folder =
+    const struct wire_attr *dir =
         may_answer(c) && own_has(c, parent) ? client_known_attr(c, parent) : NULL;
-    bool is_plain = folder && S_ISDIR(folder->mode) && folder->nlink > 0 && folder->extras == 0;
+    bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && dir->extras == 0;
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
-    bool is_owner = who->uid == folder->uid && (folder->mode & 0300) == 0300;
-    bool is_checked = (who->flags & CALLER_CHECKED) && !(folder->mode & S_ISVTX);
-    return who->uid == 0 || is_owner || is_checked ? folder : NULL;
+    bool is_owner = who->uid == dir->uid && (dir->mode & 0300) == 0300;
+    bool is_checked = (who->flags & CALLER_CHECKED) && !(dir->mode & S_ISVTX);
+    return who->uid == 0 || is_owner || is_checked ? dir : NULL;
 }
 
 static bool is_free(struct client *c, uint64_t parent, struct slice name)
@@ -120,7 +120,7 @@ static bool is_free(struct client *c, uint64_t parent, struct slice name)
            attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_ABSENT;
 }
 
-/* Of folders a sync hears of all that is lost (client_has_lost). */
+/* Of directories a sync hears of all that is lost (client_has_lost). */
 static uint64_t file_of(const struct wire_attr *attr)
 {
     return S_ISREG(attr->mode) ? attr->inode : 0;
@@ -147,7 +147,7 @@ static void set_name(struct client *c, uint64_t parent, struct slice name, uint6
     attr_cache_name_put(&c->cache, parent, name, inode, c->cache.moment);
 }
 
-static void folder_changed(struct client *c, uint64_t inode, int links)
+static void dir_changed(struct client *c, uint64_t inode, int links)
 {
     const struct wire_attr *known = client_known_attr(c, inode);
     if (!known)
@@ -158,29 +158,29 @@ static void folder_changed(struct client *c, uint64_t inode, int links)
     know(c, &attr);
 }
 
-/* A new inode in the folder, as the state machine makes it. */
+/* A new inode in the directory, as the state machine makes it. */
 static struct wire_attr make(struct client *c, const struct client_caller *who,
-                             const struct wire_attr *folder, struct slice name, uint32_t mode)
+                             const struct wire_attr *dir, struct slice name, uint32_t mode)
 {
     int64_t now_ns = client_time_ns(c);
-    uint64_t parent = folder->inode;
-    uint32_t inherited = folder->mode & S_ISGID;
+    uint64_t parent = dir->inode;
+    uint32_t inherited = dir->mode & S_ISGID;
     struct wire_attr attr = {
         .inode = take_number(c, parent),
         .mode = S_ISDIR(mode) ? mode | inherited : mode,
         .nlink = S_ISDIR(mode) ? 2 : 1,
         .uid = who->uid,
-        .gid = inherited ? folder->gid : who->gid,
+        .gid = inherited ? dir->gid : who->gid,
         .atime_ns = now_ns,
         .mtime_ns = now_ns,
         .ctime_ns = now_ns,
-        .version = folder->version,
+        .version = dir->version,
         .chunk_generation = S_ISREG(mode) ? c->own.generation : 0,
-        .copies = folder->copies,
+        .copies = dir->copies,
     };
     know(c, &attr);
     set_name(c, parent, name, attr.inode);
-    folder_changed(c, parent, S_ISDIR(mode) ? 1 : 0);
+    dir_changed(c, parent, S_ISDIR(mode) ? 1 : 0);
     return attr;
 }
 
@@ -189,12 +189,12 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
 bool own_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *folder = folder_of(c, who, parent);
+    const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    if (!folder || !is_free(c, parent, name) || !provide_number(c))
+    if (!dir || !is_free(c, parent, name) || !provide_number(c))
         return false;
     struct wire_attr attr =
-        make(c, who, folder, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
+        make(c, who, dir, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
     attr_cache_is_new(&c->cache, attr.inode, c->cache.moment);
     encode_meta_mkdir(&body, &(struct msg_meta_mkdir){.caller = meta_caller(who),
                                                       .parent = parent,
@@ -210,11 +210,11 @@ bool own_mkdir(struct client *c, const struct client_caller *who, uint64_t paren
 bool own_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
                  struct slice name, struct slice link_target, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *folder = folder_of(c, who, parent);
+    const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    if (!folder || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0)
+    if (!dir || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0)
         return false;
-    struct wire_attr attr = make(c, who, folder, name, S_IFLNK | 0777);
+    struct wire_attr attr = make(c, who, dir, name, S_IFLNK | 0777);
     attr.size = link_target.size;
     know(c, &attr);
     encode_meta_symlink(&body, &(struct msg_meta_symlink){.caller = meta_caller(who),
@@ -230,14 +230,14 @@ bool own_symlink(struct client *c, const struct client_caller *who, uint64_t par
 bool own_create(struct client *c, const struct client_caller *who, uint64_t parent,
                 struct slice name, uint32_t mode, uint32_t flags, client_open_fn *done, void *arg)
 {
-    const struct wire_attr *folder = folder_of(c, who, parent);
+    const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
     /* Files are being given back, and each new one would be ours: that would not end. */
-    if (c->session.gives_back || !folder || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
+    if (c->session.gives_back || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
         (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c))
         return false;
     struct wire_attr attr =
-        make(c, who, folder, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
+        make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
     struct client_file *f = file_get(c, attr.inode);
     f->attr = attr;
     CHECK(chunk_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
@@ -277,23 +277,23 @@ static const struct wire_attr *find_victim(struct client *c, uint64_t parent, st
 }
 
 bool own_remove(struct client *c, const struct client_caller *who, uint64_t parent,
-                struct slice name, bool is_folder, client_attr_fn *done, void *arg)
+                struct slice name, bool is_dir, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *known = folder_of(c, who, parent) ? find_victim(c, parent, name) : NULL;
+    const struct wire_attr *known = dir_of(c, who, parent) ? find_victim(c, parent, name) : NULL;
     struct bytes body = {0};
-    if (!known || (S_ISDIR(known->mode) != 0) != is_folder ||
-        (is_folder && !attr_cache_is_empty(&c->cache, known->inode)))
+    if (!known || (S_ISDIR(known->mode) != 0) != is_dir ||
+        (is_dir && !attr_cache_is_empty(&c->cache, known->inode)))
         return false;
     struct wire_attr attr = *known;
     attr.ctime_ns = client_time_ns(c);
     attr.nlink = 0;
     set_name(c, parent, name, 0);
-    folder_changed(c, parent, is_folder ? -1 : 0);
+    dir_changed(c, parent, is_dir ? -1 : 0);
     if (S_ISREG(attr.mode))
         forget(c, attr.inode);
     else
         know(c, &attr); /* somebody may have a descriptor */
-    if (is_folder)
+    if (is_dir)
         encode_meta_rmdir(&body, &(struct msg_meta_rmdir){
                                      .caller = meta_caller(who), .parent = parent, .name = name});
     else
@@ -301,7 +301,7 @@ bool own_remove(struct client *c, const struct client_caller *who, uint64_t pare
                                                             .parent = parent,
                                                             .name = name,
                                                             .closed = attr.inode});
-    queue_add(c, is_folder ? MSG_meta_rmdir : MSG_meta_unlink, &body, file_of(&attr), 0);
+    queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body, file_of(&attr), 0);
     done(arg, 0, &attr);
     return true;
 }
@@ -311,8 +311,8 @@ bool own_rename(struct client *c, const struct client_caller *who, uint64_t pare
                 struct slice name, uint64_t new_parent, struct slice new_name, client_attr_fn *done,
                 void *arg)
 {
-    bool may = export_of(parent) == export_of(new_parent) && folder_of(c, who, parent) &&
-               folder_of(c, who, new_parent);
+    bool may = export_of(parent) == export_of(new_parent) && dir_of(c, who, parent) &&
+               dir_of(c, who, new_parent);
     const struct wire_attr *known = may ? find_own(c, parent, name) : NULL;
     const struct wire_attr *old = known ? find_victim(c, new_parent, new_name) : NULL;
     struct bytes body = {0};
@@ -327,8 +327,8 @@ bool own_rename(struct client *c, const struct client_caller *who, uint64_t pare
     if (replaced != 0)
         forget(c, replaced);
     know(c, &attr);
-    folder_changed(c, parent, 0);
-    folder_changed(c, new_parent, 0);
+    dir_changed(c, parent, 0);
+    dir_changed(c, new_parent, 0);
     encode_meta_rename(&body, &(struct msg_meta_rename){.caller = meta_caller(who),
                                                         .parent = parent,
                                                         .name = name,

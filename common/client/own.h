@@ -21,9 +21,9 @@ bool own_mkdir(struct client *c, const struct client_caller *who, uint64_t paren
                struct slice name, uint32_t mode, client_attr_fn *done, void *arg);
 bool own_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
                  struct slice name, struct slice link_target, client_attr_fn *done, void *arg);
-/* A file's name, or that of an empty folder. */
+/* A file's name, or that of an empty directory. */
 bool own_remove(struct client *c, const struct client_caller *who, uint64_t parent,
-                struct slice name, bool is_folder, client_attr_fn *done, void *arg);
+                struct slice name, bool is_dir, client_attr_fn *done, void *arg);
 bool own_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                 struct slice name, uint64_t new_parent, struct slice new_name, client_attr_fn *done,
                 void *arg);

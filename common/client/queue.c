@@ -77,8 +77,8 @@ static void wake(struct client *c, int status)
     meta_calls_go_on(c);
 }
 
-/* Of a new file that is not in use nobody can hear: it is not there. A folder's sync tells of it.
- * Numbers rise. */
+/* Of a new file that is not in use nobody can hear: it is not there. A directory's sync tells of
+ * it. Numbers rise. */
 static bool has_hearer(struct client *c, uint64_t file, const struct many_answer *answer)
 {
     bool is_new = answer->made != 0 && number_of_inode(file) >= answer->made;

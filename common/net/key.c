@@ -302,14 +302,15 @@ int key_read_server(const char *path, struct key *ret_key, struct err_text *why)
     return 0;
 }
 
-/* A name that was given in a folder outlives a power cut when the folder is on the disk, too. */
-static bool sync_folder(const char *path)
+/* A name that was given in a directory outlives a power cut when the directory is on the disk, too.
+ */
+static bool sync_dir(const char *path)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *slash = strrchr(path, '/');
-    (void)snprintf(folder, sizeof folder, "%.*s", slash ? (int)(slash - path) + 1 : 1,
+    (void)snprintf(dir, sizeof dir, "%.*s", slash ? (int)(slash - path) + 1 : 1,
                    slash ? path : ".");
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool is_good = fd >= 0 && fsync(fd) == 0;
     int error = errno;
     if (fd >= 0)
@@ -329,7 +330,7 @@ static int write_keys(const char *path, const struct keys *keys,
     size_t size = strlen(text);
     int fd = open(whole, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool is_good = fd >= 0 && write(fd, text, size) == (ssize_t)size && fsync(fd) == 0 &&
-                   give_name(whole, path) == 0 && sync_folder(path);
+                   give_name(whole, path) == 0 && sync_dir(path);
     int error = errno;
     OPENSSL_cleanse(text, sizeof text);
     if (fd >= 0) {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/net/rpc_leader_internal.h"
 #include "common/wire/codec.h"
 #include "common/base/banned.h"
@@ -55,7 +55,7 @@ static void write_list(struct work *work)
 {
     struct leader_list *list = CONTAINER_OF(work, struct leader_list, work);
     struct rpc_leader *leader = CONTAINER_OF(list, struct rpc_leader, list);
-    work->status = folder_put_file(leader->options.list_file, list->text, &list->why);
+    work->status = dir_put_file(leader->options.list_file, list->text, &list->why);
 }
 
 static void on_written(struct work *work)

@@ -19,7 +19,7 @@ static void tell(const char *text)
     if (size == 0 || size >= sizeof address.sun_path)
         return;
     memcpy(address.sun_path, path, size);
-    if (path[0] == '@') /* a name that is in no folder */
+    if (path[0] == '@') /* a name that is in no directory */
         address.sun_path[0] = '\0';
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)

@@ -2,9 +2,9 @@
  *
  * A file with chunks: nobody may write to it (tickets.c); copies_begin gives its new chunks a
  * generation of their own; they are copied (copy_tasks.c); copies_end switches all of them in one
- * entry. Whatever goes wrong on the way, the file is as it was and waits for its next turn. Folders
- * and files without chunks change many in one entry. When a whole walk has found nothing, the job
- * is over. */
+ * entry. Whatever goes wrong on the way, the file is as it was and waits for its next turn.
+ * Directories and files without chunks change many in one entry. When a whole walk has found
+ * nothing, the job is over. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
 

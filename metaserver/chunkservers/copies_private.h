@@ -49,7 +49,7 @@ static inline bool moving_is_lost(const struct moving *f)
 /* HUNGRY: has chunks to give out. LOST: waits long; there may be very many. */
 enum moving_list { MOVING_ALL_ELSE, MOVING_HUNGRY, MOVING_LOST, MOVING_LISTS };
 
-/* Folders and files without chunks that one entry changes. */
+/* Directories and files without chunks that one entry changes. */
 struct changes {
     struct run *run;
     uint64_t term;

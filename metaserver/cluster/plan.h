@@ -43,8 +43,8 @@ struct cluster_view {
     const struct drain_view *drains; /* ascending targets */
     unsigned drain_count;
     unsigned unused; /* bit n: nothing needs the table of n copies, and it may go */
-    unsigned
-        wanted; /* bit n: files or folders have so many copies, or had; perhaps not formed yet */
+    unsigned wanted; /* bit n: files or directories have so many copies, or had; perhaps not formed
+                        yet */
     uint64_t now_ms;
     uint64_t leader_since_ms; /* when this leader had applied all entries of earlier terms */
 };

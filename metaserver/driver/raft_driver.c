@@ -353,7 +353,7 @@ static int start(struct raft_driver *d, struct err_text *why)
     if (!log_gather_holds(g, o->recovery->first_index, o->recovery->last_index)) {
         log_gather_release(g);
         return err_set(ERR_FAULTY_LOG, why, "%.160s: cannot read the log back",
-                       log_store_folder(o->log));
+                       log_store_dir(o->log));
     }
     event.start.term = vote.term;
     event.start.voted_for = vote.voted_for;
@@ -371,7 +371,7 @@ static int start(struct raft_driver *d, struct err_text *why)
     if (status != 0)
         return err_set(ERR_FAULTY_LOG, why,
                        "%.160s: log, checkpoint and database do not fit together: %s",
-                       log_store_folder(o->log), err_text(status));
+                       log_store_dir(o->log), err_text(status));
     return 0;
 }
 

@@ -122,15 +122,15 @@ int raft_driver_decode(struct slice body, unsigned version, struct raft_message 
     return 0;
 }
 
-/* Staying would look as if a copy more were there, and nobody would learn what only this folder
+/* Staying would look as if a copy more were there, and nobody would learn what only this directory
  * still has. */
 _Noreturn static void end_beside(const struct raft_driver *d, uint32_t leader)
 {
     log_error("meta.other_history",
-              "leader=m%u folder=%s: the leader lacks entries that were committed, so most "
+              "leader=m%u directory=%s: the leader lacks entries that were committed, so most "
               "metaservers were put back to an older state; what was acknowledged since is only "
               "here. Ending; see docs/guide/operations.md before anything is deleted",
-              leader, log_store_folder(d->options.log));
+              leader, log_store_dir(d->options.log));
     _exit(3);
 }
 

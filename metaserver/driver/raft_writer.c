@@ -16,8 +16,8 @@ void raft_driver_die(const struct raft_driver *d, const char *what, int status)
     int first = log_store_failure(d->options.log);
     log_error(
         "meta.disk_failed",
-        "what=\"%s\" error=%s folder=%s: ending, so that nothing is promised that is not kept",
-        what, err_name(first != 0 ? first : status), log_store_folder(d->options.log));
+        "what=\"%s\" error=%s directory=%s: ending, so that nothing is promised that is not kept",
+        what, err_name(first != 0 ? first : status), log_store_dir(d->options.log));
     d->options.ops->disk_failed(d->options.arg);
     _exit(3); /* at once: no handler may write any more */
 }
@@ -82,8 +82,8 @@ static void spare_done(struct work *work)
     if (log_store_failure(d->options.log) != 0)
         raft_driver_die(d, "log, a new segment", log_store_failure(d->options.log));
     if (work->status != 0 && work->status != -ERR_NO_SPACE && !d->is_stopping) {
-        log_warn("log.spare_failed", "error=%s folder=%s: tried again", err_name(work->status),
-                 log_store_folder(d->options.log));
+        log_warn("log.spare_failed", "error=%s directory=%s: tried again", err_name(work->status),
+                 log_store_dir(d->options.log));
         d->spare_at_ms = loop_now_ms() + SPACE_RETRY_MS;
     }
     /* Nothing is proposed while space is low, so no write would ever look again. */

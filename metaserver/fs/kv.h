@@ -66,16 +66,16 @@ struct kv_cursor {
 
 struct kv *kv_mem_create(void);
 
-/* Opens or makes `folder`/data.mdb; the folder exists. No synchronous writes: the Raft log is the
+/* Opens or makes `dir`/data.mdb; the directory exists. No synchronous writes: the Raft log is the
  * durable truth, and after a power cut this file must not be trusted (the driver's duty). map_bytes
  * reserves addresses, the file grows with its contents; the map doubles at the begin of a batch
  * that finds it three quarters full and no snapshot open, and a batch that does not fit is
  * -ERR_NO_SPACE. A driver that always has a snapshot open must reserve enough at once. Also
  * -ERR_IO, -ERR_CORRUPT, -ERR_VERSION. */
-int kv_lmdb_open(const char *folder, uint64_t map_bytes, struct kv **ret_kv);
+int kv_lmdb_open(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 /* For inspection: only views and cursors, nothing is written, not even a lock file. So the caller
  * sees to it that nobody writes meanwhile. map_bytes: at least the size of the file. */
-int kv_lmdb_open_read(const char *folder, uint64_t map_bytes, struct kv **ret_kv);
+int kv_lmdb_open_read(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 
 /* `end` is called, and must not return, when pages of any store do not fit together; without it the
  * process is aborted. For the whole process, before the first store is opened. */

@@ -83,8 +83,8 @@ static int error_of(int code)
 static int write_error_of(const struct lmdb *s, int code)
 {
     struct statvfs disk;
-    const char *folder = NULL;
-    if (code == EIO && mdb_env_get_path(s->env, &folder) == 0 && statvfs(folder, &disk) == 0 &&
+    const char *dir = NULL;
+    if (code == EIO && mdb_env_get_path(s->env, &dir) == 0 && statvfs(dir, &disk) == 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES)
         return -ERR_NO_SPACE;
     return error_of(code);
@@ -398,7 +398,7 @@ static void on_assertion(MDB_env *env, const char *text)
         damage_end();
 }
 
-static int open_store(const char *folder, uint64_t map_bytes, unsigned flags, struct kv **ret_kv)
+static int open_store(const char *dir, uint64_t map_bytes, unsigned flags, struct kv **ret_kv)
 {
     struct lmdb *s = xcalloc(1, sizeof *s);
     s->kv.ops = &lmdb_ops;
@@ -410,11 +410,11 @@ static int open_store(const char *folder, uint64_t map_bytes, unsigned flags, st
     (void)mdb_env_set_assert(s->env, on_assertion);
     status = error_of(mdb_env_set_maxreaders(s->env, READERS_MAX));
     if (status == 0 && !(flags & MDB_RDONLY))
-        status = lmdb_lock_reserve(folder, READERS_MAX);
+        status = lmdb_lock_reserve(dir, READERS_MAX);
     if (status == 0)
         status = error_of(mdb_env_set_mapsize(s->env, (size_t)map_bytes));
     if (status == 0)
-        status = error_of(mdb_env_open(s->env, folder, flags, FILE_MODE));
+        status = error_of(mdb_env_open(s->env, dir, flags, FILE_MODE));
     if (status == 0) {
         MDB_envinfo info; /* the file may be larger than asked */
         CHECK(mdb_env_info(s->env, &info) == 0);
@@ -432,15 +432,14 @@ static int open_store(const char *folder, uint64_t map_bytes, unsigned flags, st
     return 0;
 }
 
-int kv_lmdb_open(const char *folder, uint64_t map_bytes, struct kv **ret_kv)
+int kv_lmdb_open(const char *dir, uint64_t map_bytes, struct kv **ret_kv)
 {
     /* NOTLS: a snapshot belongs to its view, not to the thread that began it. */
-    return open_store(folder, map_bytes, MDB_NOSYNC | MDB_NOMETASYNC | MDB_NOTLS | MDB_NORDAHEAD,
+    return open_store(dir, map_bytes, MDB_NOSYNC | MDB_NOMETASYNC | MDB_NOTLS | MDB_NORDAHEAD,
                       ret_kv);
 }
 
-int kv_lmdb_open_read(const char *folder, uint64_t map_bytes, struct kv **ret_kv)
+int kv_lmdb_open_read(const char *dir, uint64_t map_bytes, struct kv **ret_kv)
 {
-    return open_store(folder, map_bytes, MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD,
-                      ret_kv);
+    return open_store(dir, map_bytes, MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD, ret_kv);
 }

@@ -124,7 +124,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     if (count >= FS_CLIENTS_MAX)
         return -ERR_LIMIT;
     c = (struct fs_client){.id = m->client, .rights = m->rights, .added_ns = o->now_ns};
-    status = m->path.size ? export_get(o, m->parent, m->folder, &c.root) : 0;
+    status = m->path.size ? export_get(o, m->parent, m->dir, &c.root) : 0;
     if (status || o->check_only)
         return status;
     memcpy(c.name, m->name.data, m->name.size);

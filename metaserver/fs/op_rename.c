@@ -182,7 +182,7 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     put_directories(o, r, -link, to_links);
 }
 
-/* L9: two clients that move folders at once could move them into each other. */
+/* L9: two clients that move directories at once could move them into each other. */
 static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename *m,
                                const struct rename *r)
 {

@@ -427,7 +427,7 @@ void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_
 
 /* What a job_start of JOB_COPIES asks for, checked (op_copies_job.c). */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret);
-/* What is made in its folder from now on is right. */
+/* What is made in its directory from now on is right. */
 void job_begin_copies(struct op *o, const struct job_copies *c);
 
 /* Adds what the change of a shard by this command made leave its target. */

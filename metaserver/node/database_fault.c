@@ -17,7 +17,7 @@ enum { PATH_SIZE = 4096 };
 
 /* What the handler needs: there is one metaserver in a process. */
 static struct {
-    char mark[PATH_SIZE], folder[PATH_SIZE];
+    char mark[PATH_SIZE], dir[PATH_SIZE];
 } fault;
 
 void meta_distrust_database(void)
@@ -31,7 +31,7 @@ static void end(const char *what)
     log_error("meta.database",
               "%s, in %s: ending; the next start builds it anew from checkpoint and "
               "log",
-              what, fault.folder);
+              what, fault.dir);
     _exit(3);
 }
 
@@ -57,8 +57,8 @@ void meta_catch_faults(const char *data)
 {
     struct sigaction action;
     int mark = snprintf(fault.mark, sizeof fault.mark, "%s/" META_MARK_NAME, data);
-    int folder = snprintf(fault.folder, sizeof fault.folder, "%s/database", data);
-    CHECK(mark < PATH_SIZE && folder < PATH_SIZE);
+    int dir = snprintf(fault.dir, sizeof fault.dir, "%s/database", data);
+    CHECK(mark < PATH_SIZE && dir < PATH_SIZE);
     kv_lmdb_catch_damage(meta_end_by_damage);
     memset(&action, 0, sizeof action);
     action.sa_handler = on_fault;

@@ -43,7 +43,7 @@ static enum kind kind_of(uint16_t code)
         return KIND_NEW;
     case MSG_meta_unlink:
     case MSG_meta_rmdir:
-    case MSG_client_add: /* it may close a folder */
+    case MSG_client_add: /* it may close a directory */
         return KIND_NAME;
     case MSG_meta_rename:
         return KIND_RENAME;
@@ -90,10 +90,9 @@ static void add_inode(struct lend_change *c, struct wire_in *in)
         add(c, inode);
 }
 
-/* The folder, and what the name means there. Whoever changes this name next waits until this change
- * is applied, so it means the same then. */
-static bool add_folder(struct metaserver *m, struct lend_change *c, unsigned which,
-                       struct wire_in *in)
+/* The directory, and what the name means there. Whoever changes this name next waits until this
+ * change is applied, so it means the same then. */
+static bool add_dir(struct metaserver *m, struct lend_change *c, unsigned which, struct wire_in *in)
 {
     uint64_t parent;
     struct slice name;
@@ -109,7 +108,7 @@ static bool add_folder(struct metaserver *m, struct lend_change *c, unsigned whi
 static void add_name(struct metaserver *m, struct lend_change *c, unsigned which,
                      struct wire_in *in)
 {
-    if (add_folder(m, c, which, in))
+    if (add_dir(m, c, which, in))
         add(c, c->found[which]);
 }
 
@@ -160,7 +159,7 @@ static void find_inodes(struct metaserver *m, struct lend_change *c, uint16_t co
         add_inode(c, &in);
         break;
     case KIND_CREATE: /* a file that is there does not change */
-        (void)add_folder(m, c, 0, &in);
+        (void)add_dir(m, c, 0, &in);
         break;
     case KIND_NAME:
         add_name(m, c, 0, &in);

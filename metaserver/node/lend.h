@@ -32,7 +32,7 @@ void lend_end(struct metaserver *m, struct lend_change *c);
 void lend_again(struct metaserver *m, struct lend_change *c);
 
 /* Appends the inodes, u64 each, that the answer tells of: those whose attributes are in it, and the
- * folders that the request names. Any thread. */
+ * directories that the request names. Any thread. */
 void lend_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
                struct bytes *out);
 /* Before a question is answered: when it came. */

@@ -1,5 +1,5 @@
-/* One metaserver at work on the replicated state: what the files of this folder share. Everything
- * lives on the loop's thread.
+/* One metaserver at work on the replicated state: what the files of this directory share.
+ * Everything lives on the loop's thread.
  *
  *   leader.c      is this the leader, and ready?  propose.c     envelopes, holders, answers
  *   apply.c       entries into the state          queries.c     queries on all cores
@@ -25,7 +25,7 @@
 #include "metaserver/driver/raft_driver.h"
 #include "metaserver/store/member_file.h"
 
-/* In the data folder: says whether the database may be trusted. */
+/* In the data directory: says whether the database may be trusted. */
 #define META_MARK_NAME "database.state"
 
 enum {
@@ -76,7 +76,7 @@ struct metaserver {
     bool is_answer_sent;  /* the open transaction's: it may be committed */
     struct loop_defer commit_hook;
     struct queries *queries;
-    char *database; /* folder */
+    char *database; /* directory */
     struct meta_results *results;
     struct raft_driver *driver;         /* NULL until it is known how to start: bootstrap.c */
     struct bootstrap *bootstrap;        /* NULL when that is known */
@@ -175,7 +175,7 @@ void meta_vouch_for_database(const struct metaserver *m);
 
 /* ---- database_fault.c ---- */
 /* Before meta_open: a page of the database that cannot be read (SIGBUS) ends the process with a
- * message, and the next start does not trust the database. `data`: the folder. */
+ * message, and the next start does not trust the database. `data`: the directory. */
 void meta_catch_faults(const char *data);
 /* The next start builds the database anew. For a process that ends; any thread. */
 void meta_distrust_database(void);

@@ -10,10 +10,10 @@
 #define METASERVER_OPTIONS(X)                                                                      \
     X(node, id, NUMBER, "1", 1, 1000, "number of this metaserver")                                 \
     X(node, key_file, TEXT, KEY_FILE_DEFAULT, 0, 0, "key of the cluster")                          \
-    X(node, data, TEXT, "", 0, 0, "folder of log, checkpoints and database")                       \
-    X(node, join, SWITCH, "no", 0, 1, "a new folder waits to be added: cairn meta add")            \
+    X(node, data, TEXT, "", 0, 0, "directory of log, checkpoints and database")                    \
+    X(node, join, SWITCH, "no", 0, 1, "a new directory waits to be added: cairn meta add")         \
     X(node, force_new_cluster, SWITCH, "no", 0, 1,                                                 \
-      "the majority is lost: make this folder a cluster of its own, and end")                      \
+      "the majority is lost: make this directory a cluster of its own, and end")                   \
     X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1, "confirms force_new_cluster")                 \
     X(node, log_file, TEXT, "", 0, 0, "where to log; empty = standard error")                      \
     X(node, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")                           \

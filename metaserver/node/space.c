@@ -22,7 +22,7 @@ enum {
     PEER_FRESH_MS = 3000,     /* what a peer said is worth so long */
     HAND_OVER_MS = 3000,      /* between two attempts */
     HAND_OVER_FOR_MS = 10000, /* so long a change is asked to come again rather than refused */
-    PLACE_SIZE = 256,         /* of a folder's name, for people */
+    PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* in log and database, of what a client has answered */
 };
 
@@ -48,7 +48,7 @@ struct space {
     /* As of the last look. */
     bool is_known;
     uint64_t left;
-    const char *place; /* the folder to make room in; "" = the limit is database_max */
+    const char *place; /* the directory to make room in; "" = the limit is database_max */
     struct space_peer peers[RAFT_MEMBERS_MAX]; /* those heard last, members or not any more */
     uint64_t hand_over_at_ms, low_since_ms;
 };

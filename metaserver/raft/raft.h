@@ -233,10 +233,11 @@ struct raft_event {
          * the one that the cluster begins with, the same on all its first members. Empty on a node
          * that is new.
          *
-         * joining: true on a node whose folder is new while the cluster is not, at each start until
-         * RAFT_JOINED was recorded. It takes the log, but gives no vote and counts nowhere, until
-         * the leader has vouched for it and it finds itself in a committed configuration. What
-         * that protects and what not is in docs/internals/raft.md, "A node without its past". */
+         * joining: true on a node whose directory is new while the cluster is not, at each start
+         * until RAFT_JOINED was recorded. It takes the log, but gives no vote and counts nowhere,
+         * until the leader has vouched for it and it finds itself in a committed configuration.
+         * What that protects and what not is in docs/internals/raft.md, "A node without its past".
+         */
         struct {
             uint64_t term;
             uint32_t voted_for; /* 0 = nobody */

@@ -14,7 +14,7 @@ enum { CHECKPOINT_NAME_SIZE = 80 };
 
 struct checkpoint_store {
     uint32_t magic;
-    int folder_fd;
+    int dir_fd;
     struct uuid cluster;
     uint32_t node;
     pthread_mutex_t lock; /* held over changes of names, and for `receiving` and `writing` */
@@ -30,8 +30,8 @@ int checkpoint_open_file(struct checkpoint_store *store, struct checkpoint_id id
 int checkpoint_scan(const struct checkpoint_store *store, int fd, struct checkpoint_id id,
                     checkpoint_consume *consume, void *arg, struct err_text *why);
 
-/* The end of every write and receive: sync, verify from the disk, rename, sync the folder, remove
- * what is too old. Closes fd; on an error the temporary file is removed. */
+/* The end of every write and receive: sync, verify from the disk, rename, sync the directory,
+ * remove what is too old. Closes fd; on an error the temporary file is removed. */
 int checkpoint_settle(struct checkpoint_store *store, int take_fd, struct checkpoint_id id,
                       struct err_text *why);
 

@@ -61,10 +61,10 @@ static unsigned infos_insert(struct checkpoint_info *infos, unsigned count,
 }
 
 /* How many of at most CHECKPOINT_LIST_MAX, or why they cannot be listed. */
-static int scan_folder(const struct checkpoint_store *store,
-                       struct checkpoint_info ret_infos[CHECKPOINT_LIST_MAX], bool remove_temporary)
+static int scan_dir(const struct checkpoint_store *store,
+                    struct checkpoint_info ret_infos[CHECKPOINT_LIST_MAX], bool remove_temporary)
 {
-    int fd = openat(store->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat(store->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *directory = fd < 0 ? NULL : fdopendir(fd);
     if (!directory) {
         int failed = errno;
@@ -82,10 +82,10 @@ static int scan_folder(const struct checkpoint_store *store,
             continue;
         if (temporary) {
             if (remove_temporary)
-                (void)unlinkat(store->folder_fd, d->d_name, 0);
+                (void)unlinkat(store->dir_fd, d->d_name, 0);
             continue;
         }
-        if (fstatat(store->folder_fd, d->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0)
+        if (fstatat(store->dir_fd, d->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0)
             continue;
         info.size_bytes = (uint64_t)status.st_size;
         info.written_s = status.st_mtime;
@@ -99,33 +99,32 @@ static int scan_folder(const struct checkpoint_store *store,
 static void remove_old(struct checkpoint_store *store)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX] = {0};
-    int count = scan_folder(store, infos, false);
+    int count = scan_dir(store, infos, false);
     for (int i = CHECKPOINT_KEEP_COUNT; i < count; i++) {
         char name[CHECKPOINT_NAME_SIZE];
         checkpoint_name(infos[i].id, false, name);
-        (void)log_file_remove(store->folder_fd, name);
+        (void)log_file_remove(store->dir_fd, name);
     }
 }
 
-int checkpoint_store_open(const char *folder, const struct uuid *cluster, uint32_t node,
+int checkpoint_store_open(const char *dir, const struct uuid *cluster, uint32_t node,
                           struct checkpoint_store **ret_store, struct err_text *why)
 {
-    if (mkdir(folder, 0700) != 0 && errno != EEXIST)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", folder,
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", dir,
                        strerror(errno));
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: %s", folder, strerror(errno));
+        return err_set((enum err) - err_from_errno(errno), why, "%s: %s", dir, strerror(errno));
     struct checkpoint_store *store = xcalloc(1, sizeof *store);
     *store = (struct checkpoint_store){
-        .magic = CHECKPOINT_STORE_MAGIC, .folder_fd = fd, .cluster = *cluster, .node = node};
+        .magic = CHECKPOINT_STORE_MAGIC, .dir_fd = fd, .cluster = *cluster, .node = node};
     CHECK(pthread_mutex_init(&store->lock, NULL) == 0);
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
-    int status = scan_folder(store, infos, true);
+    int status = scan_dir(store, infos, true);
     if (status < 0) {
         checkpoint_store_close(store);
-        return err_set((enum err) - status, why, "%s: cannot be listed: %s", folder,
-                       err_text(status));
+        return err_set((enum err) - status, why, "%s: cannot be listed: %s", dir, err_text(status));
     }
     remove_old(store);
     *ret_store = store;
@@ -138,7 +137,7 @@ void checkpoint_store_close(struct checkpoint_store *store)
         return;
     CHECK_OBJ(store, CHECKPOINT_STORE_MAGIC);
     CHECK(!store->receiving && !store->writing);
-    (void)close(store->folder_fd);
+    (void)close(store->dir_fd);
     CHECK(pthread_mutex_destroy(&store->lock) == 0);
     free(store);
 }
@@ -147,14 +146,14 @@ int checkpoint_store_list(struct checkpoint_store *store,
                           struct checkpoint_info ret_infos[CHECKPOINT_LIST_MAX])
 {
     CHECK_OBJ(store, CHECKPOINT_STORE_MAGIC);
-    return scan_folder(store, ret_infos, false);
+    return scan_dir(store, ret_infos, false);
 }
 
 int checkpoint_open_file(struct checkpoint_store *store, struct checkpoint_id id, int *ret_fd)
 {
     char name[CHECKPOINT_NAME_SIZE];
     checkpoint_name(id, false, name);
-    int fd = openat(store->folder_fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = openat(store->dir_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return err_from_errno(errno);
     *ret_fd = fd;
@@ -278,9 +277,9 @@ static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
     char name[CHECKPOINT_NAME_SIZE], temporary[CHECKPOINT_NAME_SIZE];
     checkpoint_name(id, false, name);
     checkpoint_name(id, true, temporary);
-    if (faccessat(store->folder_fd, name, F_OK, 0) == 0)
+    if (faccessat(store->dir_fd, name, F_OK, 0) == 0)
         return err_set(ERR_EXISTS, why, "%s: exists already", name);
-    int fd = openat(store->folder_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = openat(store->dir_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return err_set((enum err) - err_from_errno(errno), why, "%s: %s", temporary,
                        strerror(errno));
@@ -290,7 +289,7 @@ static int write_new(struct checkpoint_store *store, struct checkpoint_id id,
     free(w);
     if (result != 0) {
         (void)close(fd);
-        (void)log_file_remove(store->folder_fd, temporary);
+        (void)log_file_remove(store->dir_fd, temporary);
         return err_set((enum err) - result, why, "%s: cannot be written: %s", temporary,
                        err_text(result));
     }
@@ -324,9 +323,9 @@ int checkpoint_settle(struct checkpoint_store *store, int take_fd, struct checkp
     (void)close(take_fd);
     CHECK(pthread_mutex_lock(&store->lock) == 0);
     if (result == 0) {
-        result = log_file_rename(store->folder_fd, temporary, name);
+        result = log_file_rename(store->dir_fd, temporary, name);
         if (result != 0) {
-            (void)log_file_remove(store->folder_fd, name);
+            (void)log_file_remove(store->dir_fd, name);
             (void)err_set((enum err) - result, why, "%s: cannot be renamed: %s", temporary,
                           err_text(result));
         }
@@ -334,7 +333,7 @@ int checkpoint_settle(struct checkpoint_store *store, int take_fd, struct checkp
     if (result == 0)
         remove_old(store);
     else
-        (void)log_file_remove(store->folder_fd, temporary);
+        (void)log_file_remove(store->dir_fd, temporary);
     CHECK(pthread_mutex_unlock(&store->lock) == 0);
     return result;
 }
@@ -516,7 +515,7 @@ int checkpoint_store_remove(struct checkpoint_store *store, struct checkpoint_id
     CHECK_OBJ(store, CHECKPOINT_STORE_MAGIC);
     char name[CHECKPOINT_NAME_SIZE];
     checkpoint_name(id, false, name);
-    if (unlinkat(store->folder_fd, name, 0) != 0)
+    if (unlinkat(store->dir_fd, name, 0) != 0)
         return err_from_errno(errno);
-    return fsync(store->folder_fd) == 0 ? 0 : err_from_errno(errno);
+    return fsync(store->dir_fd) == 0 ? 0 : err_from_errno(errno);
 }

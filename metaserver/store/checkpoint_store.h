@@ -8,7 +8,8 @@
  * The two newest are kept: when one turns out damaged, load the older (and trim the log only behind
  * the older). Nothing here trusts a byte: any damage is -ERR_CORRUPT with the reason in `why`.
  *
- * The folder is inside the log store's folder, whose lock also covers it: open the log store first.
+ * The directory is inside the log store's directory, whose lock also covers it: open the log store
+ * first.
  *
  * THREADS. All calls block on the disk; meant for worker threads. The store itself is locked
  * inside, so calls may overlap; one writer, reader or receiver object belongs to one thread at a
@@ -43,15 +44,15 @@ struct checkpoint_info {
 
 struct checkpoint_store;
 
-/* Makes the folder if it is absent and removes temporary files that a crash left.
+/* Makes the directory if it is absent and removes temporary files that a crash left.
  * -ERR_ACCESS, -ERR_IO, ... */
-int checkpoint_store_open(const char *folder, const struct uuid *cluster, uint32_t node,
+int checkpoint_store_open(const char *dir, const struct uuid *cluster, uint32_t node,
                           struct checkpoint_store **ret_store, struct err_text *why);
 /* All readers and receivers must be gone. NULL is allowed. */
 void checkpoint_store_close(struct checkpoint_store *store);
 
 /* Newest first (highest index); returns how many of at most CHECKPOINT_LIST_MAX, or -ERR_IO, ...
- * when the folder cannot be read: that is not "none". By file name only: a listed file may still
+ * when the directory cannot be read: that is not "none". By file name only: a listed file may still
  * turn out damaged. */
 int checkpoint_store_list(struct checkpoint_store *store,
                           struct checkpoint_info ret_infos[CHECKPOINT_LIST_MAX]);
@@ -67,7 +68,7 @@ int checkpoint_put(struct checkpoint_writer *writer, const void *data, size_t si
 typedef int checkpoint_produce(void *arg, struct checkpoint_writer *writer);
 
 /* Writes, syncs, reads back from the disk and verifies, and only then gives the file its name and
- * syncs the folder; then removes what is older than the two newest. -ERR_BUSY: one is being
+ * syncs the directory; then removes what is older than the two newest. -ERR_BUSY: one is being
  * written. On any error no file with the final name remains. -ERR_EXISTS: there is one of this id
  * already. -ERR_NO_SPACE, -ERR_IO, -ERR_CORRUPT (read back differs), or the producer's. */
 int checkpoint_store_write(struct checkpoint_store *store, struct checkpoint_id id,
@@ -93,8 +94,8 @@ int checkpoint_store_verify(struct checkpoint_store *store, struct checkpoint_id
 /* Removes a checkpoint found damaged, so that it is not offered again. -ERR_NO_ENTRY, -ERR_IO. */
 int checkpoint_store_remove(struct checkpoint_store *store, struct checkpoint_id id);
 
-/* One file by itself, without its folder, cluster or lock; for inspection. Reads and checks all of
- * it; `consume` may be NULL. The facts are filled as far as it was good, also on an error. */
+/* One file by itself, without its directory, cluster or lock; for inspection. Reads and checks all
+ * of it; `consume` may be NULL. The facts are filled as far as it was good, also on an error. */
 struct checkpoint_facts {
     struct uuid cluster;
     uint32_t node, version; /* version 0: not even the header is good */

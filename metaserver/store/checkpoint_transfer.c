@@ -99,9 +99,9 @@ static int receive_file(struct checkpoint_store *store, struct checkpoint_id id,
     char name[CHECKPOINT_NAME_SIZE], temporary[CHECKPOINT_NAME_SIZE];
     checkpoint_name(id, false, name);
     checkpoint_name(id, true, temporary);
-    if (faccessat(store->folder_fd, name, F_OK, 0) == 0)
+    if (faccessat(store->dir_fd, name, F_OK, 0) == 0)
         return -ERR_EXISTS;
-    int fd = openat(store->folder_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = openat(store->dir_fd, temporary, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return errno == EEXIST ? -ERR_BUSY : err_from_errno(errno);
     *ret_fd = fd;
@@ -176,6 +176,6 @@ void checkpoint_receiver_abort(struct checkpoint_receiver *take_receiver)
     char temporary[CHECKPOINT_NAME_SIZE];
     checkpoint_name(take_receiver->id, true, temporary);
     (void)close(take_receiver->fd);
-    (void)log_file_remove(take_receiver->store->folder_fd, temporary);
+    (void)log_file_remove(take_receiver->store->dir_fd, temporary);
     receiver_free(take_receiver);
 }

@@ -1,4 +1,4 @@
-/* Files of a metadata log's folder. */
+/* Files of a metadata log's directory. */
 #include "metaserver/store/log_files.h"
 
 #include <dirent.h>
@@ -47,20 +47,20 @@ bool log_file_name_parse(const char *text, struct log_file_name *ret_name)
     return true;
 }
 
-int log_folder_open(const char *folder, bool create, int *ret_fd, struct err_text *why)
+int log_dir_open(const char *dir, bool create, int *ret_fd, struct err_text *why)
 {
-    if (create && mkdir(folder, 0700) != 0 && errno != EEXIST)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", folder,
+    if (create && mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return err_set((enum err) - err_from_errno(errno), why, "%s: cannot be made: %s", dir,
                        strerror(errno));
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return err_set((enum err) - err_from_errno(errno), why, "%s: %s", folder, strerror(errno));
+        return err_set((enum err) - err_from_errno(errno), why, "%s: %s", dir, strerror(errno));
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         int failed = errno;
         (void)close(fd);
         if (failed == EWOULDBLOCK)
-            return err_set(ERR_BUSY, why, "%s: in use by another process", folder);
-        return err_set((enum err) - err_from_errno(failed), why, "%s: cannot be locked: %s", folder,
+            return err_set(ERR_BUSY, why, "%s: in use by another process", dir);
+        return err_set((enum err) - err_from_errno(failed), why, "%s: cannot be locked: %s", dir,
                        strerror(failed));
     }
     *ret_fd = fd;
@@ -85,9 +85,9 @@ static bool ends_with(const char *text, const char *suffix)
     return size >= tail && strcmp(text + size - tail, suffix) == 0;
 }
 
-static int list_folder(int folder_fd, bool remove_temporary, struct log_listing *ret_listing)
+static int list_dir(int dir_fd, bool remove_temporary, struct log_listing *ret_listing)
 {
-    int fd = openat(folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *directory = fd < 0 ? NULL : fdopendir(fd);
     if (!directory) {
         int failed = errno;
@@ -101,7 +101,7 @@ static int list_folder(int folder_fd, bool remove_temporary, struct log_listing 
         struct log_file_name name;
         if (ends_with(d->d_name, temporary_suffix)) {
             if (remove_temporary)
-                (void)unlinkat(folder_fd, d->d_name, 0);
+                (void)unlinkat(dir_fd, d->d_name, 0);
         } else if (strcmp(d->d_name, "identity") == 0)
             l.identity = true;
         else if (strcmp(d->d_name, "vote") == 0)
@@ -124,14 +124,14 @@ static int list_folder(int folder_fd, bool remove_temporary, struct log_listing 
     return 0;
 }
 
-int log_folder_list(int folder_fd, struct log_listing *ret_listing)
+int log_dir_list(int dir_fd, struct log_listing *ret_listing)
 {
-    return list_folder(folder_fd, true, ret_listing);
+    return list_dir(dir_fd, true, ret_listing);
 }
 
-int log_folder_look(int folder_fd, struct log_listing *ret_listing)
+int log_dir_look(int dir_fd, struct log_listing *ret_listing)
 {
-    return list_folder(folder_fd, false, ret_listing);
+    return list_dir(dir_fd, false, ret_listing);
 }
 
 void log_listing_release(struct log_listing *listing)
@@ -209,9 +209,9 @@ static int write_zeros(int fd, uint64_t size)
     return result;
 }
 
-static int make_file(int folder_fd, const char *name, const void *data, uint64_t size)
+static int make_file(int dir_fd, const char *name, const void *data, uint64_t size)
 {
-    int fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = openat(dir_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) /* without descriptors nothing is known about the disk */
         return errno == EMFILE || errno == ENFILE ? -ERR_BUSY : err_from_errno(errno);
     int failed;
@@ -230,43 +230,43 @@ static int make_file(int folder_fd, const char *name, const void *data, uint64_t
     return result;
 }
 
-int log_file_rename(int folder_fd, const char *from, const char *to)
+int log_file_rename(int dir_fd, const char *from, const char *to)
 {
-    if (renameat(folder_fd, from, folder_fd, to) != 0 || fsync(folder_fd) != 0)
+    if (renameat(dir_fd, from, dir_fd, to) != 0 || fsync(dir_fd) != 0)
         return err_from_errno(errno);
     return 0;
 }
 
-int log_file_remove(int folder_fd, const char *name)
+int log_file_remove(int dir_fd, const char *name)
 {
-    return unlinkat(folder_fd, name, 0) == 0 || errno == ENOENT ? 0 : err_from_errno(errno);
+    return unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT ? 0 : err_from_errno(errno);
 }
 
-static int make_and_rename(int folder_fd, const char *name, const void *data, uint64_t size)
+static int make_and_rename(int dir_fd, const char *name, const void *data, uint64_t size)
 {
     char temporary[LOG_NAME_SIZE + sizeof temporary_suffix];
     (void)snprintf(temporary, sizeof temporary, "%s%s", name, temporary_suffix);
-    int result = make_file(folder_fd, temporary, data, size);
+    int result = make_file(dir_fd, temporary, data, size);
     if (result == 0)
-        result = log_file_rename(folder_fd, temporary, name);
+        result = log_file_rename(dir_fd, temporary, name);
     if (result != 0)
-        (void)log_file_remove(folder_fd, temporary);
+        (void)log_file_remove(dir_fd, temporary);
     return result;
 }
 
-int log_file_replace(int folder_fd, const char *name, const void *data, size_t size)
+int log_file_replace(int dir_fd, const char *name, const void *data, size_t size)
 {
-    return make_and_rename(folder_fd, name, data, size);
+    return make_and_rename(dir_fd, name, data, size);
 }
 
-int log_file_preallocate(int folder_fd, const char *name, uint64_t size)
+int log_file_preallocate(int dir_fd, const char *name, uint64_t size)
 {
-    return make_and_rename(folder_fd, name, NULL, size);
+    return make_and_rename(dir_fd, name, NULL, size);
 }
 
-int log_file_load(int folder_fd, const char *name, void *ret_data, size_t size, size_t *ret_size)
+int log_file_load(int dir_fd, const char *name, void *ret_data, size_t size, size_t *ret_size)
 {
-    int fd = openat(folder_fd, name, O_RDWR | O_CLOEXEC);
+    int fd = openat(dir_fd, name, O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return err_from_errno(errno);
     int result = drop_cache(fd);
@@ -319,18 +319,18 @@ static int identity_format(const struct log_identity *identity, unsigned version
            snprintf(ret_text + size, LOG_IDENTITY_SIZE_MAX - (size_t)size, "crc %08x\n", crc);
 }
 
-int log_identity_write(int folder_fd, const struct log_identity *identity)
+int log_identity_write(int dir_fd, const struct log_identity *identity)
 {
     char text[LOG_IDENTITY_SIZE_MAX];
     int size = identity_format(identity, LOG_FORMAT_VERSION, text);
-    return log_file_replace(folder_fd, "identity", text, (size_t)size);
+    return log_file_replace(dir_fd, "identity", text, (size_t)size);
 }
 
-int log_identity_read(int folder_fd, struct log_identity *ret_identity, struct err_text *why)
+int log_identity_read(int dir_fd, struct log_identity *ret_identity, struct err_text *why)
 {
     char text[LOG_IDENTITY_SIZE_MAX];
     size_t size = 0;
-    int result = log_file_load(folder_fd, "identity", text, sizeof text - 1, &size);
+    int result = log_file_load(dir_fd, "identity", text, sizeof text - 1, &size);
     if (result != 0)
         return err_set((enum err) - result, why, "identity: cannot be read: %s", err_text(result));
     return log_identity_parse(text, size, ret_identity, why);
@@ -359,7 +359,7 @@ int log_identity_parse(const void *bytes, size_t size, struct log_identity *ret_
     if (version != LOG_FORMAT_VERSION)
         return err_set(ERR_VERSION, why,
                        "it has format %u, this program knows %d, and nothing converts it: use the "
-                       "version of Cairn that made it, or move the data folder away",
+                       "version of Cairn that made it, or move the data directory away",
                        version, LOG_FORMAT_VERSION);
     if (identity.segment_size_bytes < LOG_SEGMENT_SIZE_MIN ||
         identity.segment_size_bytes % LOG_BLOCK_SIZE != 0 ||

@@ -1,5 +1,5 @@
-/* Files of a metadata log's folder: identity, lock, segments, spares, vote record, ballast. Knows
- * names, sizes and the order of syncs; nothing about entries. Any thread; blocks. */
+/* Files of a metadata log's directory: identity, lock, segments, spares, vote record, ballast.
+ * Knows names, sizes and the order of syncs; nothing about entries. Any thread; blocks. */
 #ifndef CAIRN_METASERVER_STORE_LOG_FILES_H
 #define CAIRN_METASERVER_STORE_LOG_FILES_H
 
@@ -27,8 +27,9 @@ enum { LOG_NAME_SIZE = 64, LOG_IDENTITY_SIZE_MAX = 512 };
 void log_file_name_format(const struct log_file_name *name, char ret_text[LOG_NAME_SIZE]);
 bool log_file_name_parse(const char *text, struct log_file_name *ret_name);
 
-/* Opens the folder (making it when `create`) and locks it: -ERR_BUSY when someone else holds it. */
-int log_folder_open(const char *folder, bool create, int *ret_fd, struct err_text *why);
+/* Opens the directory (making it when `create`) and locks it: -ERR_BUSY when someone else holds it.
+ */
+int log_dir_open(const char *dir, bool create, int *ret_fd, struct err_text *why);
 
 struct log_listing {
     struct log_file_name *segments, *spares; /* segments in ascending order */
@@ -36,27 +37,27 @@ struct log_listing {
     bool identity, vote, ballast;
 };
 /* Removes temporary files on the way. */
-int log_folder_list(int folder_fd, struct log_listing *ret_listing);
+int log_dir_list(int dir_fd, struct log_listing *ret_listing);
 /* The same without any change. */
-int log_folder_look(int folder_fd, struct log_listing *ret_listing);
+int log_dir_look(int dir_fd, struct log_listing *ret_listing);
 void log_listing_release(struct log_listing *listing);
 
-/* Writes a whole small file under a temporary name, syncs, renames, syncs the folder. */
-int log_file_replace(int folder_fd, const char *name, const void *data, size_t size);
+/* Writes a whole small file under a temporary name, syncs, renames, syncs the directory. */
+int log_file_replace(int dir_fd, const char *name, const void *data, size_t size);
 /* Reads at most `size` bytes after dropping the cached pages; *ret_size says how many there are. */
-int log_file_load(int folder_fd, const char *name, void *ret_data, size_t size, size_t *ret_size);
+int log_file_load(int dir_fd, const char *name, void *ret_data, size_t size, size_t *ret_size);
 
-int log_identity_write(int folder_fd, const struct log_identity *identity);
+int log_identity_write(int dir_fd, const struct log_identity *identity);
 /* -ERR_FAULTY_LOG, -ERR_VERSION, -ERR_IO. */
 int log_identity_parse(const void *bytes, size_t size, struct log_identity *ret_identity,
                        struct err_text *why);
-int log_identity_read(int folder_fd, struct log_identity *ret_identity, struct err_text *why);
+int log_identity_read(int dir_fd, struct log_identity *ret_identity, struct err_text *why);
 
 /* Makes `name` of `size` bytes, preallocated, written with zeros and synced. -ERR_NO_SPACE leaves
  * nothing behind. */
-int log_file_preallocate(int folder_fd, const char *name, uint64_t size);
-int log_file_rename(int folder_fd, const char *from, const char *to); /* and syncs the folder */
-int log_file_remove(int folder_fd, const char *name);                 /* absent is fine */
+int log_file_preallocate(int dir_fd, const char *name, uint64_t size);
+int log_file_rename(int dir_fd, const char *from, const char *to); /* and syncs the directory */
+int log_file_remove(int dir_fd, const char *name);                 /* absent is fine */
 
 /* Reads a whole segment from the disk, not from the cache; what cannot be read becomes
  * LOG_UNREADABLE bytes. *ret_whole: the file has the right size and no read failed. */

@@ -1,4 +1,4 @@
-/* Opens a log folder: makes a new one, or checks its identity and recovers what it holds. */
+/* Opens a log directory: makes a new one, or checks its identity and recovers what it holds. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -27,10 +27,10 @@ static void vote_image_first(const struct log_identity *identity, uint8_t *ret_i
     log_vote_pack(&record, ret_image);
 }
 
-/* The identity comes last: a crash before it leaves a folder that is made again from the start,
+/* The identity comes last: a crash before it leaves a directory that is made again from the start,
  * provided that the vote file found there was never used. */
-static int folder_format(struct log_store *store, const struct log_listing *listing,
-                         struct err_text *why)
+static int dir_format(struct log_store *store, const struct log_listing *listing,
+                      struct err_text *why)
 {
     struct log_identity identity = {.cluster = store->cluster,
                                     .node = store->node,
@@ -39,39 +39,39 @@ static int folder_format(struct log_store *store, const struct log_listing *list
     vote_image_first(&identity, first);
     if (listing->segment_count > 0)
         return err_set(ERR_NOT_EMPTY_STATE, why, "%s: holds log segments but no identity file",
-                       store->folder);
+                       store->dir);
     if (listing->vote) {
         size_t size;
-        int result = log_file_load(store->folder_fd, "vote", found, sizeof found, &size);
+        int result = log_file_load(store->dir_fd, "vote", found, sizeof found, &size);
         if (result != 0)
             return err_set((enum err) - result, why, "%s: the vote file cannot be read: %s",
-                           store->folder, err_text(result));
+                           store->dir, err_text(result));
         if (size != sizeof found || memcmp(first, found, sizeof found) != 0)
             return err_set(ERR_NOT_EMPTY_STATE, why, "%s: holds a vote file but no identity file",
-                           store->folder);
+                           store->dir);
     }
-    int result = log_file_replace(store->folder_fd, "vote", first, sizeof first);
+    int result = log_file_replace(store->dir_fd, "vote", first, sizeof first);
     if (result == 0)
-        result = log_identity_write(store->folder_fd, &identity);
+        result = log_identity_write(store->dir_fd, &identity);
     return result == 0 ? 0
                        : err_set((enum err) - result, why, "%s: cannot be formatted: %s",
-                                 store->folder, err_text(result));
+                                 store->dir, err_text(result));
 }
 
 static int identity_check(struct log_store *store, struct err_text *why)
 {
     struct log_identity identity;
     struct err_text inner = {""};
-    int result = log_identity_read(store->folder_fd, &identity, &inner);
+    int result = log_identity_read(store->dir_fd, &identity, &inner);
     if (result != 0)
-        return err_set((enum err) - result, why, "%s: %s", store->folder, inner.text);
+        return err_set((enum err) - result, why, "%s: %s", store->dir, inner.text);
     char cluster[UUID_TEXT_SIZE];
     uuid_format(&identity.cluster, cluster);
     if (memcmp(&identity.cluster, &store->cluster, sizeof identity.cluster) != 0)
-        return err_set(ERR_WRONG_CLUSTER, why, "%s: belongs to cluster %s", store->folder, cluster);
+        return err_set(ERR_WRONG_CLUSTER, why, "%s: belongs to cluster %s", store->dir, cluster);
     if (identity.node != store->node)
         return err_set(ERR_WRONG_CLUSTER, why, "%s: belongs to node %" PRIu32 ", not %" PRIu32,
-                       store->folder, identity.node, store->node);
+                       store->dir, identity.node, store->node);
     store->segment_size_bytes = identity.segment_size_bytes;
     return 0;
 }
@@ -80,26 +80,26 @@ static int vote_load(struct log_store *store, uint64_t *repaired_count, struct e
 {
     uint8_t image[LOG_VOTE_FILE_SIZE];
     size_t size = 0;
-    int result = log_file_load(store->folder_fd, "vote", image, sizeof image, &size);
+    int result = log_file_load(store->dir_fd, "vote", image, sizeof image, &size);
     if (result == -ERR_NO_ENTRY)
-        return err_set(ERR_FAULTY_LOG, why, "%s: the vote file is missing", store->folder);
+        return err_set(ERR_FAULTY_LOG, why, "%s: the vote file is missing", store->dir);
     if (result == 0 && size != sizeof image)
-        return err_set(ERR_FAULTY_LOG, why, "%s: the vote file has the wrong size", store->folder);
+        return err_set(ERR_FAULTY_LOG, why, "%s: the vote file has the wrong size", store->dir);
     if (result != 0)
-        return err_set((enum err) - result, why, "%s: the vote file cannot be read: %s",
-                       store->folder, err_text(result));
+        return err_set((enum err) - result, why, "%s: the vote file cannot be read: %s", store->dir,
+                       err_text(result));
     bool repaired;
     result = log_vote_unpack(image, &store->cluster, store->node, &store->record, &repaired, why);
     if (result != 0)
         return result;
     *repaired_count += repaired;
     store->vote = store->record.vote;
-    store->vote_fd = openat(store->folder_fd, "vote", O_RDWR | O_CLOEXEC);
+    store->vote_fd = openat(store->dir_fd, "vote", O_RDWR | O_CLOEXEC);
     if (store->vote_fd >= 0)
         return 0;
     result = err_from_errno(errno);
-    return err_set((enum err) - result, why, "%s: the vote file cannot be opened: %s",
-                   store->folder, err_text(result));
+    return err_set((enum err) - result, why, "%s: the vote file cannot be opened: %s", store->dir,
+                   err_text(result));
 }
 
 static int segment_open(struct log_store *store, const struct log_file_name *name,
@@ -109,7 +109,7 @@ static int segment_open(struct log_store *store, const struct log_file_name *nam
     log_file_name_format(name, text);
     struct log_segment *segment = xcalloc(1, sizeof *segment);
     *segment = (struct log_segment){.number = name->number, .first_batch = name->first_batch};
-    segment->fd = openat(store->folder_fd, text, O_RDWR | O_CLOEXEC);
+    segment->fd = openat(store->dir_fd, text, O_RDWR | O_CLOEXEC);
     if (segment->fd < 0) {
         int failed = errno;
         free(segment);
@@ -157,7 +157,7 @@ static int segments_load(struct log_store *store, const struct log_listing *list
         result = segment_open(store, &listing->segments[i], &recover, image, &whole);
         if (result != 0)
             (void)err_set((enum err) - result, why, "%s: segment %" PRIu64 " cannot be opened: %s",
-                          store->folder, listing->segments[i].number, err_text(result));
+                          store->dir, listing->segments[i].number, err_text(result));
     }
     if (result == 0) {
         log_recover_finish(&recover, store->record.segment_highest, ret_recovery);
@@ -179,26 +179,26 @@ static void spares_adopt(struct log_store *store, const struct log_listing *list
         } else {
             char text[LOG_NAME_SIZE];
             log_file_name_format(&listing->spares[i], text);
-            (void)log_file_remove(store->folder_fd, text);
+            (void)log_file_remove(store->dir_fd, text);
         }
     }
     store->ballast_present = listing->ballast;
 }
 
-static int folder_load(struct log_store *store, const struct log_store_options *options,
-                       struct log_recovery *ret_recovery, struct err_text *why)
+static int dir_load(struct log_store *store, const struct log_store_options *options,
+                    struct log_recovery *ret_recovery, struct err_text *why)
 {
     struct log_listing listing;
-    int result = log_folder_list(store->folder_fd, &listing);
+    int result = log_dir_list(store->dir_fd, &listing);
     if (result != 0)
-        return err_set((enum err) - result, why, "%s: cannot be listed: %s", store->folder,
+        return err_set((enum err) - result, why, "%s: cannot be listed: %s", store->dir,
                        err_text(result));
     if (!listing.identity && !options->create)
-        result = err_set(ERR_NO_ENTRY, why,
-                         "%s: not a metadata log (no identity file); is the disk mounted?",
-                         store->folder);
+        result =
+            err_set(ERR_NO_ENTRY, why,
+                    "%s: not a metadata log (no identity file); is the disk mounted?", store->dir);
     else if (!listing.identity)
-        result = folder_format(store, &listing, why);
+        result = dir_format(store, &listing, why);
     uint64_t repaired_count = 0;
     if (result == 0)
         result = identity_check(store, why);
@@ -222,14 +222,14 @@ static void mutexes_init(struct log_store *store)
     CHECK(pthread_mutex_init(&store->table_lock, NULL) == 0);
 }
 
-int log_store_open(const char *folder, const struct uuid *cluster, uint32_t node,
+int log_store_open(const char *dir, const struct uuid *cluster, uint32_t node,
                    const struct log_store_options *options, struct log_store **ret_store,
                    struct log_recovery *ret_recovery, struct err_text *why)
 {
     struct log_store *store = xcalloc(1, sizeof *store);
     *store = (struct log_store){.magic = LOG_STORE_MAGIC,
-                                .folder = strdup(folder),
-                                .folder_fd = -1,
+                                .dir = strdup(dir),
+                                .dir_fd = -1,
                                 .vote_fd = -1,
                                 .cluster = *cluster,
                                 .node = node,
@@ -239,15 +239,15 @@ int log_store_open(const char *folder, const struct uuid *cluster, uint32_t node
     size = size < LOG_SEGMENT_SIZE_MIN ? LOG_SEGMENT_SIZE_MIN : size;
     store->segment_size_bytes = (size + LOG_BLOCK_SIZE - 1) / LOG_BLOCK_SIZE * LOG_BLOCK_SIZE;
     struct log_recovery recovery;
-    int result = log_folder_open(folder, options->create, &store->folder_fd, why);
+    int result = log_dir_open(dir, options->create, &store->dir_fd, why);
     /* Names that a process made which died before it synced them, or by an error of that, are built
      * upon from now on. */
-    if (result == 0 && fsync(store->folder_fd) != 0) {
+    if (result == 0 && fsync(store->dir_fd) != 0) {
         result = err_from_errno(errno);
-        (void)err_set((enum err) - result, why, "%s: %s", folder, err_text(result));
+        (void)err_set((enum err) - result, why, "%s: %s", dir, err_text(result));
     }
     if (result == 0)
-        result = folder_load(store, options, &recovery, why);
+        result = dir_load(store, options, &recovery, why);
     if (result != 0) {
         log_store_close(store);
         return result;
@@ -272,8 +272,8 @@ void log_store_close(struct log_store *store)
     }
     if (store->vote_fd >= 0)
         (void)close(store->vote_fd);
-    if (store->folder_fd >= 0)
-        (void)close(store->folder_fd);
+    if (store->dir_fd >= 0)
+        (void)close(store->dir_fd);
     free(store->segments);
     free(store->extents.items);
     free(store->offsets);
@@ -283,6 +283,6 @@ void log_store_close(struct log_store *store)
     CHECK(pthread_mutex_destroy(&store->files_lock) == 0);
     CHECK(pthread_mutex_destroy(&store->table_lock) == 0);
     store->magic = 0;
-    free(store->folder);
+    free(store->dir);
     free(store);
 }

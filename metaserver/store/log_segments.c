@@ -13,7 +13,8 @@ static void spare_name(uint64_t number, char ret_text[LOG_NAME_SIZE])
     log_file_name_format(&(struct log_file_name){.spare = true, .number = number}, ret_text);
 }
 
-/* R19: the folder's failed sync is told once, and may be about the name of the segment in use. */
+/* R19: the directory's failed sync is told once, and may be about the name of the segment in use.
+ */
 static int made_or_failed(struct log_store *store, int result)
 {
     return result == -ERR_IO ? log_store_fail(store, result) : result;
@@ -32,7 +33,7 @@ int log_store_prepare_spare(struct log_store *store)
         return 0;
     char name[LOG_NAME_SIZE];
     spare_name(number, name);
-    int result = log_file_preallocate(store->folder_fd, name, store->segment_size_bytes);
+    int result = log_file_preallocate(store->dir_fd, name, store->segment_size_bytes);
     if (result != 0) {
         if (result == -ERR_NO_SPACE)
             atomic_store(&store->space_low, true);
@@ -44,7 +45,7 @@ int log_store_prepare_spare(struct log_store *store)
         store->spares[store->spare_count++] = number;
     unlock(&store->files_lock);
     atomic_store(&store->space_low, false);
-    return kept ? 0 : log_file_remove(store->folder_fd, name);
+    return kept ? 0 : log_file_remove(store->dir_fd, name);
 }
 
 static int take_spare(struct log_store *store, uint64_t *ret_number)
@@ -82,10 +83,10 @@ static int activate(struct log_store *store, uint64_t spare, struct log_segment 
     log_file_name_format(
         &(struct log_file_name){.number = segment->number, .first_batch = segment->first_batch},
         to);
-    int result = log_file_rename(store->folder_fd, from, to);
+    int result = log_file_rename(store->dir_fd, from, to);
     if (result != 0)
         return log_store_fail(store, result);
-    segment->fd = openat(store->folder_fd, to, O_RDWR | O_CLOEXEC);
+    segment->fd = openat(store->dir_fd, to, O_RDWR | O_CLOEXEC);
     if (segment->fd < 0)
         return log_store_fail(store, err_from_errno(errno));
     return record_highest(store, segment->number);
@@ -164,14 +165,14 @@ int log_store_recycle(struct log_store *store, uint64_t index, bool all)
         if (store->spare_count < LOG_SPARE_COUNT_MAX) {
             uint64_t number = store->spare_next++;
             spare_name(number, to);
-            result = log_file_rename(store->folder_fd, from, to);
+            result = log_file_rename(store->dir_fd, from, to);
             if (result == 0) {
                 store->spares[store->spare_count++] = number;
                 atomic_store(&store->space_low, false);
             }
         } else {
-            result = log_file_remove(store->folder_fd, from);
-            if (result == 0 && fsync(store->folder_fd) != 0)
+            result = log_file_remove(store->dir_fd, from);
+            if (result == 0 && fsync(store->dir_fd) != 0)
                 result = err_from_errno(errno);
         }
         (void)close(s->fd);
@@ -191,7 +192,7 @@ int log_store_trim(struct log_store *store, uint64_t index)
 int log_store_ballast_release(struct log_store *store)
 {
     lock(&store->files_lock);
-    int result = log_file_remove(store->folder_fd, "ballast");
+    int result = log_file_remove(store->dir_fd, "ballast");
     if (result == 0)
         store->ballast_present = false;
     unlock(&store->files_lock);
@@ -206,7 +207,7 @@ int log_store_ballast_restore(struct log_store *store)
     if (!is_needed)
         return 0;
     /* Outside the lock: a change of segment must not wait for it. */
-    int result = log_file_preallocate(store->folder_fd, "ballast", store->ballast_size_bytes);
+    int result = log_file_preallocate(store->dir_fd, "ballast", store->ballast_size_bytes);
     lock(&store->files_lock);
     store->ballast_present = result == 0;
     unlock(&store->files_lock);

@@ -391,9 +391,9 @@ void log_store_vote(const struct log_store *store, struct log_vote *ret_vote)
     unlock(&s->table_lock);
 }
 
-const char *log_store_folder(const struct log_store *store)
+const char *log_store_dir(const struct log_store *store)
 {
-    return store->folder;
+    return store->dir;
 }
 
 int log_store_failure(const struct log_store *store)

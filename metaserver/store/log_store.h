@@ -1,9 +1,9 @@
-/* The durable Raft log of one metaserver: entries, term and vote, identity of the folder.
+/* The durable Raft log of one metaserver: entries, term and vote, identity of the directory.
  *
- * A folder belongs to one node of one cluster and to one process at a time (flock on the folder).
- * Layout and bytes: docs/reference/disk-formats.md. In short: the log is a row of segments of fixed
- * size, preallocated and written once before use, so that an append changes no file size and needs
- * one pwrite and one fdatasync per batch, however many entries the batch holds.
+ * A directory belongs to one node of one cluster and to one process at a time (flock on the
+ * directory). Layout and bytes: docs/reference/disk-formats.md. In short: the log is a row of
+ * segments of fixed size, preallocated and written once before use, so that an append changes no
+ * file size and needs one pwrite and one fdatasync per batch, however many entries the batch holds.
  *
  * WHAT IS DURABLE. log_store_append only gathers (it copies, the caller's entries may go at once);
  * log_store_sync writes all that was gathered as ONE batch and returns after its fdatasync. What
@@ -66,11 +66,12 @@ struct log_sink {
 };
 
 struct log_store_options {
-    /* Read only when the folder is made; an existing folder keeps its own. Rounded up to 4 KiB. */
+    /* Read only when the directory is made; an existing directory keeps its own. Rounded up to 4
+     * KiB. */
     uint64_t segment_size_bytes;
     uint64_t ballast_size_bytes; /* 0 = none */
-    /* An empty or absent folder becomes a new, empty log. Without it such a folder is refused with
-     * -ERR_NO_ENTRY: a disk that failed to mount must not look like a new node (D17). */
+    /* An empty or absent directory becomes a new, empty log. Without it such a directory is refused
+     * with -ERR_NO_ENTRY: a disk that failed to mount must not look like a new node (D17). */
     bool create;
     struct log_sink sink; /* called before log_store_open returns, also when it fails */
 };
@@ -111,11 +112,11 @@ struct log_vote {
 
 struct log_store;
 
-/* Opens or makes the log in `folder` and recovers it. ret_recovery may be NULL.
+/* Opens or makes the log in `dir` and recovers it. ret_recovery may be NULL.
  *
  * A faulty log is NOT an error of open: look at ret_recovery->verdict.
  *   -ERR_NO_ENTRY       nothing there and options->create is false
- *   -ERR_WRONG_CLUSTER  the folder belongs to another cluster or node
+ *   -ERR_WRONG_CLUSTER  the directory belongs to another cluster or node
  *   -ERR_BUSY           another process has it open
  *   -ERR_VERSION        made by a newer format
  *   -ERR_NOT_EMPTY_STATE  log files without an identity
@@ -123,7 +124,7 @@ struct log_store;
  *                       part; `why` says which file (R18)
  *   -ERR_NO_SPACE, -ERR_IO, -ERR_ACCESS, ... from the system
  * `why` (may be NULL) receives a text for a person. */
-int log_store_open(const char *folder, const struct uuid *cluster, uint32_t node,
+int log_store_open(const char *dir, const struct uuid *cluster, uint32_t node,
                    const struct log_store_options *options, struct log_store **ret_store,
                    struct log_recovery *ret_recovery, struct err_text *why);
 
@@ -131,7 +132,8 @@ int log_store_open(const char *folder, const struct uuid *cluster, uint32_t node
  * allowed. */
 void log_store_close(struct log_store *store);
 
-/* The largest data of one entry in this folder: LOG_ENTRY_SIZE_MAX, or less with small segments. */
+/* The largest data of one entry in this directory: LOG_ENTRY_SIZE_MAX, or less with small segments.
+ */
 size_t log_store_entry_size_max(const struct log_store *store);
 
 /* --- entries: writer thread --- */
@@ -194,8 +196,8 @@ void log_store_vote(const struct log_store *store, struct log_vote *ret_vote); /
 /* Makes the spare segment if it is missing (tens of ms of writing: for a worker thread, after any
  * sync; cheap when there is nothing to do). Without it a change of segment makes its own and the
  * sync that needs it takes longer. -ERR_NO_SPACE and -ERR_BUSY (no descriptors) are harmless to the
- * log. -ERR_IO is kept (R19): a failed sync of the folder is told once, and may be about the name
- * of a segment in use. */
+ * log. -ERR_IO is kept (R19): a failed sync of the directory is told once, and may be about the
+ * name of a segment in use. */
 int log_store_prepare_spare(struct log_store *store);
 
 /* True while no spare segment exists and the last attempt to make one failed for lack of space:
@@ -203,7 +205,7 @@ int log_store_prepare_spare(struct log_store *store);
 bool log_store_space_low(const struct log_store *store);
 /* The error by which the disk failed for good, 0 = none (R19). Any thread, and so the next one. */
 int log_store_failure(const struct log_store *store);
-const char *log_store_folder(const struct log_store *store); /* borrowed */
+const char *log_store_dir(const struct log_store *store); /* borrowed */
 
 /* Gives the ballast file's space back to the file system / takes it again. Restore: -ERR_NO_SPACE,
  * -ERR_IO as above; one thread at a time, and it takes tens of ms of writing. */

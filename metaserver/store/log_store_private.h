@@ -1,8 +1,8 @@
 /* The log store's object, shared by its files (and by its tests, to make disks fail).
  *
  * LOCKS, in the order they are taken: vote_lock (the vote record and its file), files_lock (names
- * in the folder, spares), table_lock (all that readers look at; never held over the disk). Fields
- * without a lock belong to the writer thread. */
+ * in the directory, spares), table_lock (all that readers look at; never held over the disk).
+ * Fields without a lock belong to the writer thread. */
 #ifndef CAIRN_METASERVER_STORE_LOG_STORE_PRIVATE_H
 #define CAIRN_METASERVER_STORE_LOG_STORE_PRIVATE_H
 
@@ -30,8 +30,8 @@ struct log_segment {
 
 struct log_store {
     uint32_t magic;
-    char *folder;
-    int folder_fd;
+    char *dir;
+    int dir_fd;
     struct uuid cluster;
     uint32_t node;
     uint64_t segment_size_bytes, ballast_size_bytes;

@@ -1,4 +1,4 @@
-/* The file `member`, and the rule by which a new folder founds, or joins. */
+/* The file `member`, and the rule by which a new directory founds, or joins. */
 #include "metaserver/store/member_file.h"
 
 #include <errno.h>
@@ -88,20 +88,20 @@ int member_file_unpack(struct slice bytes, const struct uuid *cluster, uint32_t 
 
 /* ---- the file ---- */
 
-static int open_folder(const char *folder)
+static int open_dir(const char *dir)
 {
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd < 0 ? err_from_errno(errno) : fd;
 }
 
-int member_file_load(const char *folder, const struct uuid *cluster, uint32_t node,
+int member_file_load(const char *dir, const struct uuid *cluster, uint32_t node,
                      struct member_file *ret_file, struct err_text *why)
 {
     uint8_t bytes[MEMBER_FILE_BYTES_MAX + 1];
     size_t size = 0;
-    int fd = open_folder(folder);
+    int fd = open_dir(dir);
     if (fd < 0)
-        return err_set((enum err) - fd, why, "%.180s: %s", folder, err_text(fd));
+        return err_set((enum err) - fd, why, "%.180s: %s", dir, err_text(fd));
     int status = faccessat(fd, MEMBER_FILE_NAME, F_OK, 0) == 0
                      ? log_file_load(fd, MEMBER_FILE_NAME, bytes, sizeof bytes, &size)
                      : err_from_errno(errno);
@@ -112,11 +112,12 @@ int member_file_load(const char *folder, const struct uuid *cluster, uint32_t no
         return status;
     if (status != -ERR_CORRUPT && status != -ERR_WRONG_CLUSTER && status != -ERR_VERSION)
         return err_set((enum err) - status, why, "%.120s/" MEMBER_FILE_NAME ": cannot be read: %s",
-                       folder, err_text(status));
+                       dir, err_text(status));
     return err_set((enum err) - status, why,
-                   "%.120s/" MEMBER_FILE_NAME ": %s; nothing was changed. Move the folder away and "
+                   "%.120s/" MEMBER_FILE_NAME
+                   ": %s; nothing was changed. Move the directory away and "
                    "start again: the other metaservers refill it",
-                   folder, err_text(status));
+                   dir, err_text(status));
 }
 
 bool member_file_is_unfinished(const char *name)
@@ -124,12 +125,12 @@ bool member_file_is_unfinished(const char *name)
     return strcmp(name, MEMBER_FILE_NAME ".tmp") == 0; /* as log_file_replace names it */
 }
 
-int member_file_store(const char *folder, const struct uuid *cluster, uint32_t node,
+int member_file_store(const char *dir, const struct uuid *cluster, uint32_t node,
                       const struct member_file *s)
 {
     uint8_t bytes[MEMBER_FILE_BYTES_MAX];
     size_t size = member_file_pack(s, cluster, node, bytes);
-    int fd = open_folder(folder);
+    int fd = open_dir(dir);
     if (fd < 0)
         return fd;
     int status = log_file_replace(fd, MEMBER_FILE_NAME, bytes, size);

@@ -1,9 +1,10 @@
-/* What a data folder may take part in: whether it has promised anything yet, whether it may vote.
+/* What a data directory may take part in: whether it has promised anything yet, whether it may
+ * vote.
  *
  * One small file, `member` (docs/reference/disk-formats.md), replaced whole and synced before
- * anybody is told. It outlives everything else in the folder: a wiped disk has none, so it begins
- * as NEW with another life. Pure except for member_file_load and member_file_store, which block;
- * any thread. */
+ * anybody is told. It outlives everything else in the directory: a wiped disk has none, so it
+ * begins as NEW with another life. Pure except for member_file_load and member_file_store, which
+ * block; any thread. */
 #ifndef CAIRN_METASERVER_STORE_MEMBER_FILE_H
 #define CAIRN_METASERVER_STORE_MEMBER_FILE_H
 
@@ -16,7 +17,7 @@
 #include "metaserver/raft/raft.h"
 
 enum member_state {
-    MEMBER_NEW = 1, /* raft has never run in this folder: nothing was promised */
+    MEMBER_NEW = 1, /* raft has never run in this directory: nothing was promised */
     MEMBER_JOINING, /* it takes the log but gives no vote: raft.h, start.joining */
     MEMBER_FULL,    /* it has its whole past */
 };
@@ -28,7 +29,7 @@ struct member_life {
 
 struct member_file {
     enum member_state state;
-    uint64_t life; /* of this folder, by chance when it was made; never 0 */
+    uint64_t life; /* of this directory, by chance when it was made; never 0 */
     /* How the cluster began; empty when this node does not know. The lives are those of its first
      * members at that moment: whoever still has that life has promised nothing before it. */
     struct raft_config first;
@@ -45,12 +46,12 @@ int member_file_unpack(struct slice bytes, const struct uuid *cluster, uint32_t 
                        struct member_file *ret_file);
 
 /* -ERR_NO_ENTRY when there is none, those of member_file_unpack, -ERR_IO. */
-int member_file_load(const char *folder, const struct uuid *cluster, uint32_t node,
+int member_file_load(const char *dir, const struct uuid *cluster, uint32_t node,
                      struct member_file *ret_file, struct err_text *why);
 /* The name of what a member_file_store that was killed leaves behind. */
 bool member_file_is_unfinished(const char *name);
 /* Durable when it returns 0. */
-int member_file_store(const char *folder, const struct uuid *cluster, uint32_t node,
+int member_file_store(const char *dir, const struct uuid *cluster, uint32_t node,
                       const struct member_file *s);
 
 /* What another metaserver says about itself in this round of questions, or that it did not. */
@@ -67,7 +68,7 @@ enum bootstrap_verdict {
     BOOTSTRAP_JOIN,  /* there is a cluster, and it does not know this life */
 };
 
-/* The rule for a NEW folder: founded is only when all first members were NEW at one moment. Two
+/* The rule for a NEW directory: founded is only when all first members were NEW at one moment. Two
  * rounds of equal answers prove that such a moment lay between them, because a life is NEW once.
  * Whoever is found NEW later, in a life that the founders did not see, joins. `first` are the first
  * members as this node was told, `answers` are of all of them but itself. On FOUND and JOIN `s` is

@@ -1,7 +1,7 @@
 #!/bin/bash
 # How long a cluster takes to serve and to be whole again after everything was killed (docs/internals/authority.md): with all chunkservers,
 # and with one of four away. Prints; never fails on time.
-# usage: cold-start.sh [BUILD-FOLDER]      FILES=200000
+# usage: cold-start.sh [BUILD-DIRECTORY]      FILES=200000
 set -eu
 cairn=$(cd "${1:-$(dirname "$0")/../../build/release}" && pwd)/tools/cairn
 FILES=${FILES:-200000}

@@ -17,9 +17,9 @@ python3 - "$work/small" "$files" <<'P'
 import os, random, sys
 random.seed(1)
 for file in range(int(sys.argv[2])):
-    folder = "%s/d%d" % (sys.argv[1], file // 100)
-    os.makedirs(folder, exist_ok=True)
-    with open("%s/f%d" % (folder, file), "wb") as out:
+    directory = "%s/d%d" % (sys.argv[1], file // 100)
+    os.makedirs(directory, exist_ok=True)
+    with open("%s/f%d" % (directory, file), "wb") as out:
         out.write(os.urandom(random.randrange(1024, 8192)))
 P
 for i in $(seq "$large"); do head -c "$((mib / large))M" /dev/urandom > "$work/large/$i"; done

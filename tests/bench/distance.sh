@@ -33,7 +33,7 @@ job() {
         printf "%4s ms  %-26s %6.1f s %7.0f a second   each: %5.2f log entries, %5.1f wake-ups%s\n", trip, name, ms / 1000, n * 1000 / ms, entries / n, wake_ups / n,
             (trip >= 10 ? sprintf(", the time of %.2f round trips", ms / trip / n) : "") }'
 }
-# create THREADS: all in one folder.
+# create THREADS: all in one directory.
 create() {
     mkdir "$at/create$1" && seq "$files" | sed "s|^|$at/create$1/|" | xargs -P "$1" -n $((files / $1)) sh -c 'for f; do : > "$f"; done' sh
 }

@@ -1,4 +1,5 @@
-/* Speed and size of the state machine on LMDB: fs-bench FOLDER [FILES]. FOLDER is new and empty. */
+/* Speed and size of the state machine on LMDB: fs-bench DIRECTORY [FILES]. DIRECTORY is new and
+ * empty. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -137,7 +138,7 @@ int main(int argc, char **argv)
     uint64_t files = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
     uint64_t single = files / 10;
     if (argc < 2 || files < DIRECTORY_FILES || kv_lmdb_open(argv[1], 64ull << 30, &kv) != 0) {
-        fprintf(stderr, "fs-bench FOLDER [FILES >= 1000]\n");
+        fprintf(stderr, "fs-bench DIRECTORY [FILES >= 1000]\n");
         return 2;
     }
     uint64_t *directories = calloc(files / DIRECTORY_FILES + 1, sizeof *directories);

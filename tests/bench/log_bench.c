@@ -1,9 +1,9 @@
 /* How fast the metadata log makes entries durable: batches of 1, 16 and 64 entries of 256 bytes.
  *
- *   log-bench FOLDER [SECONDS]
+ *   log-bench DIRECTORY [SECONDS]
  *
- * FOLDER must be on the disk to be measured and is made new. Under `strace -c -f` the counts show
- * one pwrite64 and one fdatasync per batch. */
+ * DIRECTORY must be on the disk to be measured and is made new. Under `strace -c -f` the counts
+ * show one pwrite64 and one fdatasync per batch. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,7 +58,7 @@ static int run(struct log_store *store, unsigned batch, double seconds)
 int main(int argc, char **argv)
 {
     if (argc < 2) {
-        fprintf(stderr, "usage: %s FOLDER [SECONDS]\n", argv[0]);
+        fprintf(stderr, "usage: %s DIRECTORY [SECONDS]\n", argv[0]);
         return 2;
     }
     double seconds = argc > 2 ? strtod(argv[2], NULL) : 3;

@@ -48,7 +48,7 @@ create() { "$client" $addresses "$(pids)" create "$1" "$2" "${3:-$SECONDS_EACH}"
 distrust() { sed -i 's/boot=[^ ]*/boot=other/' "$dir/m$1/database.state"; }
 
 # The database in the page cache: others on the machine may have emptied it.
-warm() { for folder; do cat "$folder/data.mdb" > /dev/null; done; }
+warm() { for directory; do cat "$directory/data.mdb" > /dev/null; done; }
 part_load() {
     if [ ! -e "$dir/loaded" ]; then
         rm -rf "$dir"; mkdir -p "$dir"

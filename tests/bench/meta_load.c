@@ -1,9 +1,9 @@
 /* Fills metaservers with many small files past FUSE and network, and asks the state machine in
  * process. For tests/bench/meta.sh:
- *   meta-load load FOLDER FILES PEERS  FOLDER/database and FOLDER/checkpoints with that many files
- *   meta-load node FOLDER ID PEERS     what else a metaserver has in FOLDER/mID: a log that goes on
- *                                      behind that checkpoint
- *   meta-load query FOLDER FILES THREADS SECONDS    look-ups and getattrs, random, on views */
+ *   meta-load load DIRECTORY FILES PEERS  DIRECTORY/database and DIRECTORY/checkpoints with that
+ * many files meta-load node DIRECTORY ID PEERS     what else a metaserver has in DIRECTORY/mID: a
+ * log that goes on behind that checkpoint meta-load query DIRECTORY FILES THREADS SECONDS look-ups
+ * and getattrs, random, on views */
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -36,18 +36,18 @@ static double now_s(clockid_t clock)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-static void path_of(char ret_path[PATH_SIZE], const char *folder, const char *name)
+static void path_of(char ret_path[PATH_SIZE], const char *dir, const char *name)
 {
-    int size = snprintf(ret_path, PATH_SIZE, "%s/%s", folder, name);
+    int size = snprintf(ret_path, PATH_SIZE, "%s/%s", dir, name);
     CHECK(size > 0 && size < PATH_SIZE);
 }
 
-static struct fs *open_state(const char *folder)
+static struct fs *open_state(const char *dir)
 {
     char path[PATH_SIZE];
     struct kv *kv;
     struct fs *fs;
-    path_of(path, folder, "database");
+    path_of(path, dir, "database");
     CHECK(mkdir(path, 0750) == 0 || errno == EEXIST);
     CHECK(kv_lmdb_open(path, 64ull << 30, &kv) == 0);
     CHECK(fs_open(kv, &fs) == 0);
@@ -140,7 +140,7 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     return status;
 }
 
-static void write_checkpoint(struct load *l, const char *folder, const char *peers)
+static void write_checkpoint(struct load *l, const char *dir, const char *peers)
 {
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
     struct raft_config members = founded_config(peers);
@@ -151,7 +151,7 @@ static void write_checkpoint(struct load *l, const char *folder, const char *pee
     struct fs_view *view;
     struct fs_snapshot *snapshot;
     struct err_text why = {""};
-    path_of(path, folder, "checkpoints");
+    path_of(path, dir, "checkpoints");
     CHECK(uuid_parse(META_CLUSTER, &cluster) == 0);
     CHECK(checkpoint_store_open(path, &cluster, 1, &store, &why) == 0);
     CHECK(fs_view_begin(l->fs, &view) == 0);
@@ -164,15 +164,15 @@ static void write_checkpoint(struct load *l, const char *folder, const char *pee
     checkpoint_store_close(store);
 }
 
-static int load(const char *folder, uint64_t files, const char *peers)
+static int load(const char *dir, uint64_t files, const char *peers)
 {
     struct load l = {0};
     struct fs_status status;
-    CHECK(mkdir(folder, 0750) == 0 || errno == EEXIST);
-    l.fs = open_state(folder);
+    CHECK(mkdir(dir, 0750) == 0 || errno == EEXIST);
+    l.fs = open_state(dir);
     fs_get_status(l.fs, &status);
     if (status.applied_index != 0)
-        return fprintf(stderr, "meta-load: %s/database is not empty\n", folder), 1;
+        return fprintf(stderr, "meta-load: %s/database is not empty\n", dir), 1;
     begin_cluster(&l);
     double cpu = now_s(CLOCK_PROCESS_CPUTIME_ID);
     for (uint64_t i = 0; i < files;) {
@@ -191,7 +191,7 @@ static int load(const char *folder, uint64_t files, const char *peers)
     printf("database                                %.1f bytes per file\n",
            (double)status.store_bytes / (double)files);
     cpu = now_s(CLOCK_PROCESS_CPUTIME_ID);
-    write_checkpoint(&l, folder, peers);
+    write_checkpoint(&l, dir, peers);
     printf("checkpoint, written and verified        %.1f CPU-s\n",
            now_s(CLOCK_PROCESS_CPUTIME_ID) - cpu);
     fs_close(l.fs);
@@ -202,7 +202,7 @@ static int load(const char *folder, uint64_t files, const char *peers)
 
 /* ---- a node ---- */
 
-static int node(const char *folder, uint32_t id, const char *peers)
+static int node(const char *dir, uint32_t id, const char *peers)
 {
     char path[PATH_SIZE];
     struct uuid cluster;
@@ -210,10 +210,10 @@ static int node(const char *folder, uint32_t id, const char *peers)
     struct log_store *log;
     struct fs_status status;
     struct err_text why = {""};
-    struct fs *fs = open_state(folder);
+    struct fs *fs = open_state(dir);
     fs_get_status(fs, &status);
     fs_close(fs);
-    int size = snprintf(path, sizeof path, "%s/m%u/log", folder, id);
+    int size = snprintf(path, sizeof path, "%s/m%u/log", dir, id);
     CHECK(size > 0 && size < PATH_SIZE && uuid_parse(META_CLUSTER, &cluster) == 0);
     log_store_options_defaults(&options);
     options.create = true;
@@ -299,9 +299,9 @@ static void ask_all(struct fs *fs, uint64_t files, enum asked what, unsigned thr
     free(askers);
 }
 
-static int query(const char *folder, uint64_t files, unsigned threads, double seconds)
+static int query(const char *dir, uint64_t files, unsigned threads, double seconds)
 {
-    struct fs *fs = open_state(folder);
+    struct fs *fs = open_state(dir);
     for (enum asked what = ASK_LOOKUP; what < ASK_KINDS; what++)
         ask_all(fs, files, what, threads, seconds);
     fs_close(fs);
@@ -318,7 +318,9 @@ int main(int argc, char **argv)
     if (strcmp(what, "query") == 0 && argc == 6)
         return query(argv[2], strtoull(argv[3], NULL, 10), (unsigned)strtoul(argv[4], NULL, 10),
                      strtod(argv[5], NULL));
-    fprintf(stderr, "meta-load load FOLDER FILES PEERS | node FOLDER ID PEERS | query FOLDER FILES "
-                    "THREADS SECONDS\n");
+    fprintf(
+        stderr,
+        "meta-load load DIRECTORY FILES PEERS | node DIRECTORY ID PEERS | query DIRECTORY FILES "
+        "THREADS SECONDS\n");
     return 2;
 }

@@ -4,7 +4,7 @@
 
 usage: scale.py BUILD [PART...]
   fill      makes a cluster of 5 chunkservers with 2 copies and writes FILES files of GIB in all
-  drain     one server leaves while clients write and read; its folder is deleted, everything is compared
+  drain     one server leaves while clients write and read; its directory is deleted, everything is compared
   faults    another one leaves while the leader and a chunkserver are killed; a third drain is cancelled
   join      a new server gets its share
   repair    a server dies for good: the rate of its copies against two `cp` of the same bytes
@@ -81,18 +81,18 @@ def pool_of():
     return random.Random(SEED).randbytes(POOL_SIZE)
 
 
-def write_files(folder, first, count, mean, part):
+def write_files(directory, first, count, mean, part):
     pool = pool_of()
     for number in range(first + part, first + count, WRITERS):
-        with open(f'{folder}/{number // 1000}/{number}', 'wb', buffering=0) as f:
+        with open(f'{directory}/{number // 1000}/{number}', 'wb', buffering=0) as f:
             f.write(contents(pool, number, 0, size_of(number, mean)))
 
 
-def compare_files(folder, first, count, mean, part, wrong):
+def compare_files(directory, first, count, mean, part, wrong):
     pool = pool_of()
     for number in range(first + part, first + count, WRITERS):
         try:
-            with open(f'{folder}/{number // 1000}/{number}', 'rb', buffering=0) as f:
+            with open(f'{directory}/{number // 1000}/{number}', 'rb', buffering=0) as f:
                 good = f.read() == contents(pool, number, 0, size_of(number, mean))
         except OSError as error:
             good = False
@@ -111,17 +111,17 @@ def in_parts(function, *arguments):
     return all(p.exitcode == 0 for p in parts)
 
 
-def write_tree(folder, first, count, mean):
+def write_tree(directory, first, count, mean):
     for n in range(first // 1000, (first + count - 1) // 1000 + 1):
-        os.makedirs(f'{folder}/{n}', exist_ok=True)
-    good = in_parts(write_files, folder, first, count, mean)
-    return good and subprocess.run(['sync', '-f', folder]).returncode == 0
+        os.makedirs(f'{directory}/{n}', exist_ok=True)
+    good = in_parts(write_files, directory, first, count, mean)
+    return good and subprocess.run(['sync', '-f', directory]).returncode == 0
 
 
-def compare_tree(text, folder, first, count, mean):
+def compare_tree(text, directory, first, count, mean):
     wrong = multiprocessing.Value('i', 0)
     cold()
-    good = in_parts(compare_files, folder, first, count, mean, wrong)
+    good = in_parts(compare_files, directory, first, count, mean, wrong)
     check(good and wrong.value == 0, f'{text}: {count} files read back equal', f'{wrong.value} are not')
 
 
@@ -141,8 +141,8 @@ class Clients:
     PACE_S, SIZE = 0.02, 64 << 10
 
     def __init__(self, name):
-        self.folder, self.pool, self.chance = f'{M}/{name}', pool_of(), random.Random(SEED)
-        os.makedirs(self.folder, exist_ok=True)
+        self.directory, self.pool, self.chance = f'{M}/{name}', pool_of(), random.Random(SEED)
+        os.makedirs(self.directory, exist_ok=True)
         self.times, self.errors, self.written, self.stop = {'write+fsync': [], 'read': []}, [], {}, False
         self.threads = [threading.Thread(target=self.run, args=(kind,)) for kind in self.times]
         for t in self.threads:
@@ -162,7 +162,7 @@ class Clients:
             self.times[kind].append((began, time.monotonic() - began))
 
     def write(self, number):
-        with open(f'{self.folder}/{number % 500}', 'wb', buffering=0) as f:
+        with open(f'{self.directory}/{number % 500}', 'wb', buffering=0) as f:
             f.write(contents(self.pool, number % 500, number, self.SIZE))
             os.fsync(f.fileno())
         self.written[number % 500] = number
@@ -178,9 +178,9 @@ class Clients:
         for t in self.threads:
             t.join()
         for name, version in self.written.items():
-            with open(f'{self.folder}/{name}', 'rb') as f:
+            with open(f'{self.directory}/{name}', 'rb') as f:
                 if f.read() != contents(self.pool, name, version, self.SIZE):
-                    self.errors.append(f'{self.folder}/{name} has other contents')
+                    self.errors.append(f'{self.directory}/{name} has other contents')
 
     def p(self, kind, part, since=0.0, until=1e18):
         waits = sorted(took for at, took in self.times[kind] if since <= at < until)
@@ -276,7 +276,7 @@ def drain():
     shutil.rmtree(f'{D}/c3/data')
     check(cairn('server', 'remove', 'c3', shown=True).returncode == 0, 'c3 is removed')
     check(cairn('dev', 'remove-chunk', '--dir', D, 'c3', shown=True).returncode == 0, 'its process, too')
-    compare_tree('without c3 and its folder', f'{M}/tree', 0, FILES, mean_size())
+    compare_tree('without c3 and its directory', f'{M}/tree', 0, FILES, mean_size())
     check(all_copies(), 'every copy is there')
 
 
@@ -350,15 +350,15 @@ def join():
 
 
 def copy_twice(source):
-    """Two cp at once, each of half of the folders: the same bytes, between two folders of this disk. The files they made
+    """Two cp at once, each of half of the directories: the same bytes, between two directories of this disk. The files they made
     stay, empty, until the repair is measured: where some were deleted, ext4 needs much longer for new ones for a while."""
-    folders = sorted(n for n in os.listdir(source) if os.path.isdir(f'{source}/{n}') and n not in ('index', 'trash'))
+    directories = sorted(n for n in os.listdir(source) if os.path.isdir(f'{source}/{n}') and n not in ('index', 'trash'))
     target = f'{BASE}/copied.{len(os.listdir(BASE))}'
     os.makedirs(target)
     os.sync()
     drop_caches()
     began = time.monotonic()
-    copies = [subprocess.Popen(['cp', '-r', *(f'{source}/{n}' for n in folders[half::2]), target]) for half in (0, 1)]
+    copies = [subprocess.Popen(['cp', '-r', *(f'{source}/{n}' for n in directories[half::2]), target]) for half in (0, 1)]
     for p in copies:
         p.wait()
     took = time.monotonic() - began
@@ -415,18 +415,18 @@ def repair():
 
 
 def replicas():
-    count, folder = int(TREE_GIB * GIBIBYTE / (1 << 20)), f'{M}/copies'
-    check(write_tree(folder, 0, count, 1 << 20), f'a tree of {TREE_GIB} GiB is written')
+    count, directory = int(TREE_GIB * GIBIBYTE / (1 << 20)), f'{M}/copies'
+    check(write_tree(directory, 0, count, 1 << 20), f'a tree of {TREE_GIB} GiB is written')
     stop, errors, pool = threading.Event(), [], pool_of()
 
     def use():
         chance, number = random.Random(SEED), 0
         while not stop.is_set():
             n, number = chance.randrange(count), number + 1
-            with open(f'{folder}/{n // 1000}/{n}', 'rb', buffering=0) as f:
+            with open(f'{directory}/{n // 1000}/{n}', 'rb', buffering=0) as f:
                 if f.read() != contents(pool, n, 0, size_of(n, 1 << 20)):
                     errors.append(f'{n} has other contents')
-            with open(f'{folder}/0/new{number % 100}', 'wb', buffering=0) as f:
+            with open(f'{directory}/0/new{number % 100}', 'wb', buffering=0) as f:
                 f.write(contents(pool, number % 100, number, 100000))
             time.sleep(0.01)
 
@@ -434,17 +434,17 @@ def replicas():
     thread.start()
     for copies in (3, 1, 2):
         began = time.monotonic()
-        done = cairn('replicas', 'set', str(copies), folder, '-r', '--wait', seconds=1800, shown=True)
+        done = cairn('replicas', 'set', str(copies), directory, '-r', '--wait', seconds=1800, shown=True)
         check(done.returncode == 0, f'{copies} copies')
         figure(f'{copies} copies: s', f'{time.monotonic() - began:.0f}')
-        files = [f'{folder}/{n // 1000}/{n}' for n in random.Random(copies).sample(range(count), 50)]
+        files = [f'{directory}/{n // 1000}/{n}' for n in random.Random(copies).sample(range(count), 50)]
         rows = json.loads(cairn('replicas', 'get', '-o', 'json', *files).stdout)
         check(all(r['replicas'] == r['replicas_now'] == copies for r in rows), f'50 files of it have {copies}',
               *[r for r in rows if r['replicas_now'] != copies][:3])
     stop.set()
     thread.join()
     check(not errors, 'what was read meanwhile was right', *errors[:5])
-    compare_tree('with other copies', folder, 0, count, 1 << 20)
+    compare_tree('with other copies', directory, 0, count, 1 << 20)
 
 
 PARTS = {f.__name__: f for f in (fill, drain, faults, join, repair, replicas)}

@@ -65,7 +65,7 @@ def link(here, there):
 
 
 def removed(here, there):
-    """A file that is gone is not opened, and a folder that is gone has no files."""
+    """A file that is gone is not opened, and a directory that is gone has no files."""
     write(here)
     os.stat(there)
     os.unlink(here)
@@ -104,7 +104,7 @@ def replaced(here, there):
 
 
 def made(here, there):
-    """A name that was not there a moment ago, and the times of its folder."""
+    """A name that was not there a moment ago, and the times of its directory."""
     equal(os.path.exists(there), False)
     before = os.stat(os.path.dirname(there)).st_mtime_ns
     write(here)

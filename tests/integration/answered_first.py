@@ -10,9 +10,9 @@ import tarfile
 def make(root, count):
     rng = random.Random(7)
     for i in range(int(count)):
-        folder = f"{root}/d{i // 40:03}/e{i // 10 % 4}"
-        os.makedirs(folder, exist_ok=True)
-        path = f"{folder}/f{i:05}"
+        directory = f"{root}/d{i // 40:03}/e{i // 10 % 4}"
+        os.makedirs(directory, exist_ok=True)
+        path = f"{directory}/f{i:05}"
         if i % 25 == 24:
             os.symlink(f"f{i - 1:05}", path)
             continue
@@ -37,7 +37,7 @@ def facts(path):
 
 def walk(root):
     return {os.path.relpath(os.path.join(top, name), root): facts(os.path.join(top, name))
-            for top, folders, files in os.walk(root) for name in folders + files}
+            for top, directories, files in os.walk(root) for name in directories + files}
 
 
 def same(want, have):

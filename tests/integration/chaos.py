@@ -75,7 +75,7 @@ class Worker(multiprocessing.get_context('fork').Process):
     def __init__(self, mount, number, end):
         super().__init__(daemon=True)
         self.chance, self.root, self.end = random.Random(number), f'{work}/{mount}', end
-        self.folder, self.known, self.error = f'w{number}', {}, None
+        self.directory, self.known, self.error = f'w{number}', {}, None
         self.figures, self.result = dict.fromkeys(('files', 'bytes', 'reads'), 0), f'{work}/w{number}.result'
 
     def write(self, name, data, flags):
@@ -111,7 +111,7 @@ class Worker(multiprocessing.get_context('fork').Process):
                 return
             self.known[name] = data
         else:
-            name = f'{self.folder}/f{number}'
+            name = f'{self.directory}/f{number}'
             data = chance.randbytes(chance.choice((1, 100, 4096, 70000, 300000, 1500000)))
             self.write(name, data, os.O_CREAT | os.O_EXCL)
             self.known[name] = data
@@ -129,14 +129,14 @@ class Worker(multiprocessing.get_context('fork').Process):
 
     def run(self):
         try:
-            os.mkdir(f'{self.root}/{self.folder}')
+            os.mkdir(f'{self.root}/{self.directory}')
             number = 0
             while time.monotonic() < self.end:
                 number += 1
                 self.one(number)
                 self.check()
         except (OSError, ValueError) as e:
-            self.error = f'{self.folder}: {e}'
+            self.error = f'{self.directory}: {e}'
         with open(self.result, 'wb') as f:
             pickle.dump((self.error, self.known, self.figures), f)
 
@@ -235,7 +235,7 @@ def one_run(number):
     nodes.heal()
     for worker in workers:
         worker.take_result()
-        step(not worker.error, f'no error and no hang for {worker.folder}', worker.error)
+        step(not worker.error, f'no error and no hang for {worker.directory}', worker.error)
     if faults.draining:
         step(wait_for(120, lambda: job_is_over(nodes)), f'the drain of {faults.draining} ends', nodes.tool('job', 'ls').stdout)
     step(wait_for(120, nodes.all_copies), f'{COPIES} copies of everything', nodes.tool('status').stdout)
@@ -244,7 +244,7 @@ def one_run(number):
         nodes.mount(mount)
         wrong = contents_wrong(workers, mount)
         step(not wrong, f'every byte is there through {mount}', wrong)
-    inodes = {os.stat(os.path.join(folder, name)).st_ino for folder, _, names in os.walk(f'{work}/f1') for name in names}
+    inodes = {os.stat(os.path.join(directory, name)).st_ino for directory, _, names in os.walk(f'{work}/f1') for name in names}
     wait_for(60, lambda: nodes.status().get('deletes_pending', 0) == 0)
     wait_for(90, lambda: nodes.was_still(5))
     nodes.end()

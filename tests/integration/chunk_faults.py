@@ -102,10 +102,10 @@ def hole(c, old, other):
 
 
 def elsewhere(c, old, other):
-    """A second file of the same chunk, older, in the folder of another shard."""
-    folder = os.path.dirname(c.path)
-    shard = int(folder[-4:], 16)
-    to = f'{folder[:-4]}{(shard + 1) % 16:04x}'
+    """A second file of the same chunk, older, in the directory of another shard."""
+    directory = os.path.dirname(c.path)
+    shard = int(directory[-4:], 16)
+    to = f'{directory[:-4]}{(shard + 1) % 16:04x}'
     os.makedirs(to, exist_ok=True)
     old.save(os.path.join(to, os.path.basename(c.path)))
 
@@ -125,7 +125,7 @@ FAULTS = {
     'another chunk\'s file': (swapped, 'new', 'new', 'EIO'),
     'all zeros': (zeros, 'new', 'new', 'EIO'),
     'data zeros': (hole, 'new', 'new', 'EIO'),
-    'twice, in two folders': (elsewhere, 'new', 'new', 'new'),
+    'twice, in two directories': (elsewhere, 'new', 'new', 'new'),
 }
 
 

@@ -12,30 +12,30 @@ def find(cluster, inode):
         data = os.path.join(cluster, server, 'data')
         if not server.startswith('c') or not os.path.isdir(data):
             continue
-        for folder in sorted(os.listdir(data)):
-            if '-' not in folder or folder == 'trash' or not os.path.isdir(os.path.join(data, folder)):
+        for directory in sorted(os.listdir(data)):
+            if '-' not in directory or directory == 'trash' or not os.path.isdir(os.path.join(data, directory)):
                 continue
-            for name in sorted(os.listdir(os.path.join(data, folder))):
+            for name in sorted(os.listdir(os.path.join(data, directory))):
                 parts = name.split('.')
                 if len(parts) == 3 and int(parts[0], 16) == inode:
-                    found.append((server, os.path.join(data, folder, name)))
+                    found.append((server, os.path.join(data, directory, name)))
     return found
 
 
 def everything(cluster):
-    """Paths of all chunk files of the cluster: {(folder, name): [(server, path)]}."""
+    """Paths of all chunk files of the cluster: {(directory, name): [(server, path)]}."""
     found = {}
     for server in sorted(os.listdir(cluster)):
         data = os.path.join(cluster, server, 'data')
         if not server.startswith('c') or not os.path.isdir(data):
             continue
-        for folder in sorted(os.listdir(data)):
-            path = os.path.join(data, folder)
-            if '-' not in folder or not os.path.isdir(path):
+        for directory in sorted(os.listdir(data)):
+            path = os.path.join(data, directory)
+            if '-' not in directory or not os.path.isdir(path):
                 continue
             for name in sorted(os.listdir(path)):
                 if len(name.split('.')) == 3:
-                    found.setdefault((folder, name), []).append((server, os.path.join(path, name)))
+                    found.setdefault((directory, name), []).append((server, os.path.join(path, name)))
     return found
 
 
@@ -106,18 +106,18 @@ class Chunk:
 def compare(cluster, inodes, copies):
     """The disks shall hold so many whole and equal copies of each chunk of these files, and nothing else: (chunks, what is wrong)."""
     wrong, chunks = [], 0
-    for (folder, name), places in everything(cluster).items():
+    for (directory, name), places in everything(cluster).items():
         found = [Chunk(path) for _, path in places]
         servers = [server for server, _ in places]
         if found[0].id[0] not in inodes:
-            wrong.append(f'{folder}/{name} on {servers}: no file has it')
+            wrong.append(f'{directory}/{name} on {servers}: no file has it')
             continue
         chunks += 1
         if len(found) != copies:
-            wrong.append(f'{folder}/{name}: {len(found)} copies on {servers}')
+            wrong.append(f'{directory}/{name}: {len(found)} copies on {servers}')
         for c in found:
             if c.faults():
                 wrong.append(f'{c.path}: {c.faults()[:3]}')
         if len({(c.version, c.length, hashlib.sha256(c.contents()).digest()) for c in found}) != 1:
-            wrong.append(f'{folder}/{name}: copies differ: {[(c.version, c.length) for c in found]}')
+            wrong.append(f'{directory}/{name}: copies differ: {[(c.version, c.length) for c in found]}')
     return chunks, wrong

@@ -1,7 +1,7 @@
 """A cluster of real daemons, started by hand, for tests in Python.
 
 Metaserver i is NETWORK.1.i, chunkserver i NETWORK.2.i, all of 127.0.0.0/8: several clusters stand beside each other.
-A node is m1, c1 or, for a mount, f1; its data, log and what it says otherwise are in the folder `work`."""
+A node is m1, c1 or, for a mount, f1; its data, log and what it says otherwise are in the directory `work`."""
 import json, os, signal, subprocess, time
 
 
@@ -48,10 +48,10 @@ class Cluster:
                        '--listen', self.address(node), '--log-file', f'{self.work}/{node}.log')
 
     def mount(self, node, options='timeout=120s'):
-        folder = f'{self.work}/{node}'
-        os.makedirs(folder, exist_ok=True)
-        self.spawn(node, 'fuse/cairn-mount', self.text, folder, '-f', '-o', f'{options},log={self.work}/{node}.log')
-        return wait_for(60, lambda: os.path.ismount(folder))
+        directory = f'{self.work}/{node}'
+        os.makedirs(directory, exist_ok=True)
+        self.spawn(node, 'fuse/cairn-mount', self.text, directory, '-f', '-o', f'{options},log={self.work}/{node}.log')
+        return wait_for(60, lambda: os.path.ismount(directory))
 
     def kill(self, *nodes):
         for node in nodes:

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Makes a tree that has everything a file system can hold, the same for the same seed.
 
-usage: everything.py FOLDER [FILES]        FILES small files (20000), and one of each oddity; SEED=1; needs root
+usage: everything.py DIRECTORY [FILES]        FILES small files (20000), and one of each oddity; SEED=1; needs root
 
-Small files with modes, owners and dates from 1902 to 2200; holes; hard links across folders; symbolic links to anywhere; fifos,
-sockets, devices; names of any bytes; extended attributes, ACLs, capabilities; and 1,000 folders in each other (LEVELS)."""
+Small files with modes, owners and dates from 1902 to 2200; holes; hard links across directories; symbolic links to anywhere; fifos,
+sockets, devices; names of any bytes; extended attributes, ACLs, capabilities; and 1,000 directories in each other (LEVELS)."""
 import os, random, socket, stat, struct, sys
 
 chance = random.Random(int(os.environ.get('SEED', 1)))
@@ -14,7 +14,7 @@ LEVELS = int(os.environ.get('LEVELS', 1000))
 
 
 def date(path):
-    """Own dates, links too: what is made later in a folder changes the folder's, so these come last."""
+    """Own dates, links too: what is made later in a directory changes the directory's, so these come last."""
     at = chance.randrange(FIRST, LAST)
     os.utime(path, ns=(at, at + chance.randrange(NS)), follow_symlinks=False)
 
@@ -35,12 +35,12 @@ MAY_BIND = struct.pack('<IIIII', 0x02000001, 1 << 10, 0, 0, 0)  # cap_net_bind_s
 
 
 def small_files(top, count):
-    folder = top
+    directory = top
     for n in range(count):
         if n % 100 == 0:
-            folder = f'{top}/part{n // 100:03}'
-            os.mkdir(folder)
-        path = f'{folder}/file{n:05}'
+            directory = f'{top}/part{n // 100:03}'
+            os.mkdir(directory)
+        path = f'{directory}/file{n:05}'
         put(path, chance.randbytes(chance.choice((0, 1, 100, 1000, 4096, chance.randrange(8192)))))
         if n % 3 == 0:
             os.chown(path, chance.choice((0, 1000, 65534)), chance.choice((0, 1000, 100000)))
@@ -72,7 +72,7 @@ def links(top):
     os.mkdir(top)
     put(f'{top}/file')
     for name, target in (('good', 'file'), ('dangling', 'nowhere'), ('absolute', '/etc/passwd'), ('itself', 'itself'), ('up', '../..'),
-                         ('long', '../' * 1300 + 'x'), ('odd', 'a\nb'), ('folder', '.')):
+                         ('long', '../' * 1300 + 'x'), ('odd', 'a\nb'), ('directory', '.')):
         os.symlink(target, f'{top}/{name}')
         os.chown(f'{top}/{name}', 1000, 1000, follow_symlinks=False)
     os.link(f'{top}/dangling', f'{top}/dangling-too', follow_symlinks=False)
@@ -103,7 +103,7 @@ def attributes(top):
     os.setxattr(f'{top}/shared', 'system.posix_acl_access', SHARED)
     os.mkdir(f'{top}/project')
     os.setxattr(f'{top}/project', 'system.posix_acl_default', SHARED)
-    os.setxattr(f'{top}/project', 'user.folder', b'too')
+    os.setxattr(f'{top}/project', 'user.directory', b'too')
     put(f'{top}/project/inherits')
     os.mkdir(f'{top}/project/inherits.d')
 
@@ -134,11 +134,11 @@ def main():
     for path, mode in (f'{top}/closed', 0o500), (f'{top}/small/part000', 0o3777), (f'{top}/names', 0o2755):
         os.chmod(path, mode)
     sys.setrecursionlimit(10 * LEVELS)
-    for folder, folders, files in os.walk(os.fsencode(top), topdown=False):
-        for path in (folder + b'/' + name for name in files + folders):
+    for directory, directories, files in os.walk(os.fsencode(top), topdown=False):
+        for path in (directory + b'/' + name for name in files + directories):
             if os.path.islink(path) or not os.path.isdir(path):
                 date(path)
-        date(folder)
+        date(directory)
 
 
 main()

@@ -1,7 +1,7 @@
-/* Makes calls on the files of one folder fail, for a program that it is preloaded into
+/* Makes calls on the files of one directory fail, for a program that it is preloaded into
  * (LD_PRELOAD): faster than strace, and it can cut reads and writes short.
  *
- *   FAIL_AT_FOLDER   absolute path; only calls on it and on what is in it count
+ *   FAIL_AT_DIR   absolute path; only calls on it and on what is in it count
  *   FAIL_AT_CONTROL  the file with a struct fail_control (fail_at.h)
  *
  * A call that fails is not made at all. Descriptors are looked up in /proc, and only while a fault
@@ -31,8 +31,8 @@
 #include <unistd.h>
 
 static struct fail_control *control;
-static char folder[PATH_MAX];
-static size_t folder_size;
+static char dir[PATH_MAX];
+static size_t dir_size;
 
 /* The function that this one stands in front of. */
 #define NEXT(type, name) \
@@ -46,12 +46,12 @@ typedef void *mmap_fn(void *, size_t, int, int, int, off_t);
 
 __attribute__((constructor)) static void begin(void)
 {
-    const char *its_folder = getenv("FAIL_AT_FOLDER"), *path = getenv("FAIL_AT_CONTROL");
+    const char *its_dir = getenv("FAIL_AT_DIR"), *path = getenv("FAIL_AT_CONTROL");
     open_fn *real_open = NULL;
     mmap_fn *real_mmap = NULL;
     *(void **)&real_open = dlsym(RTLD_NEXT, "open");
     *(void **)&real_mmap = dlsym(RTLD_NEXT, "mmap");
-    if (!its_folder || !path || !real_open || !real_mmap)
+    if (!its_dir || !path || !real_open || !real_mmap)
         return;
     int fd = real_open(path, O_RDWR | O_CLOEXEC);
     void *page = fd < 0
@@ -62,8 +62,8 @@ __attribute__((constructor)) static void begin(void)
         _exit(99);
     }
     (void)close(fd);
-    (void)snprintf(folder, sizeof folder, "%s", its_folder);
-    folder_size = strlen(folder);
+    (void)snprintf(dir, sizeof dir, "%s", its_dir);
+    dir_size = strlen(dir);
     control = page;
 }
 
@@ -77,9 +77,9 @@ static bool is_armed(enum fail_call call)
 
 static bool is_inside(const char *path)
 {
-    if (strncmp(path, folder, folder_size) != 0 || (path[folder_size] && path[folder_size] != '/'))
+    if (strncmp(path, dir, dir_size) != 0 || (path[dir_size] && path[dir_size] != '/'))
         return false;
-    const char *rest = path[folder_size] ? path + folder_size + 1 : "";
+    const char *rest = path[dir_size] ? path + dir_size + 1 : "";
     return strncmp(rest, control->path, strnlen(control->path, FAIL_PATH_SIZE)) == 0;
 }
 
@@ -101,7 +101,7 @@ static int judge(enum fail_call call, const char *path)
         return 0;
     if (atomic_fetch_add(&control->failed, 1) == 0)
         (void)snprintf(control->first_path, FAIL_PATH_SIZE, "%s",
-                       path[folder_size] ? path + folder_size + 1 : "");
+                       path[dir_size] ? path + dir_size + 1 : "");
     return (int)control->error;
 }
 
@@ -123,7 +123,7 @@ static int fails_fd(enum fail_call call, int fd)
     return error;
 }
 
-static int fails_at(enum fail_call call, int folder_fd, const char *name)
+static int fails_at(enum fail_call call, int dir_fd, const char *name)
 {
     char base[PATH_MAX], path[2 * PATH_MAX];
     int saved = errno, error = 0;
@@ -131,7 +131,7 @@ static int fails_at(enum fail_call call, int folder_fd, const char *name)
         return 0;
     if (name[0] == '/')
         error = judge(call, name);
-    else if (folder_fd != AT_FDCWD && path_of_fd(folder_fd, base)) {
+    else if (dir_fd != AT_FDCWD && path_of_fd(dir_fd, base)) {
         (void)snprintf(path, sizeof path, "%s/%s", base, name);
         error = judge(call, path);
     }

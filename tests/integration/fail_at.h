@@ -36,9 +36,9 @@ struct fail_control {
     uint32_t call;                   /* enum fail_call */
     uint32_t error;                  /* errno or FAIL_SHORT; milliseconds */
     uint32_t skip, count;            /* this many calls are left alone, then so many fail */
-    char path[FAIL_PATH_SIZE];       /* what is behind the folder's name begins with it */
+    char path[FAIL_PATH_SIZE];       /* what is behind the directory's name begins with it */
     atomic_uint seen, failed;        /* counts since it was armed */
-    char first_path[FAIL_PATH_SIZE]; /* of the first one that failed, behind the folder's name */
+    char first_path[FAIL_PATH_SIZE]; /* of the first one that failed, behind the directory's name */
     atomic_uint counts[FAIL_CALL_COUNT]; /* with armed = 2 */
 };
 

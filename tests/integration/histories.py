@@ -2,7 +2,7 @@
 
 usage: histories.py CAIRN CLUSTER SEED MOUNT...
 
-Each worker has a folder of its own. It writes, appends, truncates, renames, links and removes through any mount, reads through any
+Each worker has a directory of its own. It writes, appends, truncates, renames, links and removes through any mount, reads through any
 other, and knows what must be there. It uses plain calls, O_DIRECT, mappings with msync, sendfile and copy_file_range, and gets
 signals with SA_RESTART all the time. What was not synced when its mount was killed may be gone: then the file has to be a mixture
 of what it was since then. After a pause of a mount that is allowed only when a write or an fsync has failed.
@@ -165,15 +165,15 @@ class File:
 class Worker(threading.Thread):
     def __init__(self, number, seed, mounts):
         super().__init__(daemon=True)
-        self.chance, self.mounts, self.folder = random.Random(seed * 100 + number), mounts, f"w{seed}.{number}"
+        self.chance, self.mounts, self.directory = random.Random(seed * 100 + number), mounts, f"w{seed}.{number}"
         self.files, self.open, self.steps, self.since, self.step, self.faults = {}, {}, 0, 0, "", None
         self.names = threading.Lock()  # held while names change: no mount is killed then
         self.losses = collections.Counter()
         self.awake = threading.Lock()  # held during a step
-        os.mkdir(f"{mounts[0].path}/{self.folder}")
+        os.mkdir(f"{mounts[0].path}/{self.directory}")
 
     def path(self, mount, name):
-        return f"{mount.path}/{self.folder}/{name}"
+        return f"{mount.path}/{self.directory}/{name}"
 
     def fd(self, mount, name, flags):
         """Open for as long as it lives, or until chance closes it."""
@@ -327,7 +327,7 @@ class Worker(threading.Thread):
         lives = mount.lives
         if not mount.is_up:
             return
-        self.step, self.since = f"{call.__name__} {self.folder}/{name} by {mount.path}", time.monotonic()
+        self.step, self.since = f"{call.__name__} {self.directory}/{name} by {mount.path}", time.monotonic()
         try:
             call(mount, name)
         except OSError as error:
@@ -346,7 +346,7 @@ class Worker(threading.Thread):
                 time.sleep(0.001)
             for name in self.files:
                 for mount in self.mounts:
-                    self.step, self.since = f"last look at {self.folder}/{name} by {mount.path}", time.monotonic()
+                    self.step, self.since = f"last look at {self.directory}/{name} by {mount.path}", time.monotonic()
                     self.expect(name, self.whole(mount, name), mount)
             self.since = 0
         except (AssertionError, OSError) as error:

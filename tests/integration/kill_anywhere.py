@@ -2,7 +2,7 @@
 """Kills metaservers at each of their calls to the disk (t0018): kill_anywhere.py BUILD WORK.
 
 A point is PIECE:MOMENT:NUMBER: the piece of work, before, within or after which call (kill_at.c). Each begins with
-copies of folders made once. After the kill the daemon starts again on its folder, and the client that was cut
+copies of directories made once. After the kill the daemon starts again on its directory, and the client that was cut
 off goes on in its session as if nothing had been. Then the tree must be the one that the client's answers say: with
 the database that is there, and with one that is built anew from checkpoint and log; and `cairn fsck` finds nothing.
 
@@ -58,18 +58,18 @@ class Control:
 
 # ---- processes ----
 
-def command_of(lane, node, folder, port, control):
-    command = [f'{BUILD}/metaserver/cairn-metaserver', '--id', str(node), '--data', folder,
+def command_of(lane, node, directory, port, control):
+    command = [f'{BUILD}/metaserver/cairn-metaserver', '--id', str(node), '--data', directory,
                '--listen', f'127.0.0.1:{port}', '--database-max', '64MiB']
     environment = dict(os.environ, LD_PRELOAD=f'{BUILD}/tests/integration/kill-at.so',
-                       KILL_AT=(control or lane.idle).path, KILL_BELOW=folder)
+                       KILL_AT=(control or lane.idle).path, KILL_BELOW=directory)
     if control and lane.trace:
         environment['KILL_TRACE'] = lane.trace
     return command, environment
 
 
 def make_alone(lane, node, control=None):
-    """The folder becomes a cluster of its own. False: it was killed."""
+    """The directory becomes a cluster of its own. False: it was killed."""
     command, environment = command_of(lane, node, lane.data(node), lane.port, control)
     made = subprocess.run(command + ['--force-new-cluster', 'yes', '--yes-i-may-lose-data', 'yes'], env=environment,
                           capture_output=True)
@@ -79,16 +79,16 @@ def make_alone(lane, node, control=None):
 
 
 class Daemon:
-    def __init__(self, lane, node, folder, port, control=None, peers=''):
-        self.log = f'{lane.folder}/log{node}'
-        self.node, self.folder, self.control = node, folder, control
+    def __init__(self, lane, node, directory, port, control=None, peers=''):
+        self.log = f'{lane.directory}/log{node}'
+        self.node, self.directory, self.control = node, directory, control
         if os.path.exists(self.log):
             os.unlink(self.log)
-        command, environment = command_of(lane, node, folder, port, control)
+        command, environment = command_of(lane, node, directory, port, control)
         command += ['--log-file', self.log, '--shards', '8', '--heartbeat', '20ms', '--election',
                     '100ms' if not peers else '200ms']
         command += ['--peers', peers] if peers else []
-        self.errors = open(f'{lane.folder}/err{node}', 'w+')
+        self.errors = open(f'{lane.directory}/err{node}', 'w+')
         self.process = subprocess.Popen(command, env=environment, stdout=self.errors, stderr=self.errors)
         self.fd = os.pidfd_open(self.process.pid)
         self.is_reaped = False
@@ -127,7 +127,7 @@ class Client:
     def __init__(self, lane, addresses):
         self.lane, self.model = lane, {}
         self.states = None  # or all that there were
-        self.errors = open(f'{lane.folder}/client.err', 'w+')
+        self.errors = open(f'{lane.directory}/client.err', 'w+')
         self.process = subprocess.Popen([f'{BUILD}/tests/integration/names-client', addresses], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, stderr=self.errors, bufsize=0)
         self.text = b''
@@ -213,9 +213,9 @@ def operations(model, chance, part):
     model, count = dict(model), part
     lines = []
     while len(lines) < count:
-        folders = [''] + [p + '/' for p, (kind, _) in model.items() if kind == 'd']
+        directories = [''] + [p + '/' for p, (kind, _) in model.items() if kind == 'd']
         others = [p for p, (kind, _) in model.items() if kind != 'd']
-        name = chance.choice(folders) + f'n{chance.randrange(1 << 40):x}'
+        name = chance.choice(directories) + f'n{chance.randrange(1 << 40):x}'
         what = chance.randrange(10)
         if what < 3:
             line = f'create {name}'
@@ -236,9 +236,9 @@ def operations(model, chance, part):
 
 # ---- pieces of work ----
 
-def make_empty(folder, node, peers):
-    shutil.rmtree(folder, ignore_errors=True)
-    subprocess.run([f'{BUILD}/tests/integration/small-log', folder, str(node), str(SEGMENT), peers],
+def make_empty(directory, node, peers):
+    shutil.rmtree(directory, ignore_errors=True)
+    subprocess.run([f'{BUILD}/tests/integration/small-log', directory, str(node), str(SEGMENT), peers],
                    check=True)
 
 
@@ -246,19 +246,19 @@ def peers_of(lane):
     return ','.join(f'{i}=127.0.0.1:{lane.port + i}' for i in (1, 2, 3))
 
 
-def distrust(folder):
+def distrust(directory):
     """As after a reboot: the database has to be built anew."""
-    path = f'{folder}/database.state'
+    path = f'{directory}/database.state'
     with open(path) as f:
         text = f.read()
     with open(path, 'w') as f:
         f.write(re.sub('boot=[^ ]*', 'boot=another', text))
 
 
-def damage_newest(folder):
-    folder += '/checkpoints'
-    newest = max(os.listdir(folder), key=lambda n: int(n.split('-')[1]))
-    with open(f'{folder}/{newest}', 'r+b') as f:
+def damage_newest(directory):
+    directory += '/checkpoints'
+    newest = max(os.listdir(directory), key=lambda n: int(n.split('-')[1]))
+    with open(f'{directory}/{newest}', 'r+b') as f:
         f.seek(os.path.getsize(f.name) // 2)
         byte = f.read(1)
         f.seek(-1, 1)
@@ -274,8 +274,8 @@ class Lone:
         self.armed, self.prepare, self.stops = armed, prepare, stops
 
     def make(self, lane):
-        """The folder that each point on this lane starts with: its address is in it."""
-        base = f'{lane.folder}/base-{self.name}-1'
+        """The directory that each point on this lane starts with: its address is in it."""
+        base = f'{lane.directory}/base-{self.name}-1'
         chance = random.Random(self.name)
         make_empty(base, 1, f'1=127.0.0.1:{lane.port}')
         d = Daemon(lane, 1, base, lane.port)
@@ -395,7 +395,7 @@ class Install:
         self.lines = operations(c.model, chance, 6)
         lane.clear()
         for node in (1, 2, 3):
-            os.rename(lane.data(node), f'{lane.folder}/base-{self.name}-{node}')
+            os.rename(lane.data(node), f'{lane.directory}/base-{self.name}-{node}')
 
     def begin(self, lane, moment, target):
         """The others, with one more that is to be filled and killed; three changes were made without it."""
@@ -501,8 +501,8 @@ def check_lone(lane, d, c, model):
     if fsck.returncode != 0:
         raise Bad(f'fsck: {(fsck.stdout + fsck.stderr).decode()}')
     d.kill()
-    distrust(d.folder)
-    d = Daemon(lane, d.node, d.folder, lane.port)
+    distrust(d.directory)
+    d = Daemon(lane, d.node, d.directory, lane.port)
     c.expect(model, 'built anew from checkpoint and log')
     if 'database.rebuild' not in d.read_log():
         raise Bad('it was not built anew')
@@ -512,19 +512,19 @@ def check_lone(lane, d, c, model):
 # ---- points ----
 
 class Lane:
-    """A folder, ports and processes of one point at a time."""
+    """A directory, ports and processes of one point at a time."""
 
     def __init__(self, number):
-        self.folder = f'{WORK}/lane{number}'
-        os.mkdir(self.folder)
+        self.directory = f'{WORK}/lane{number}'
+        os.mkdir(self.directory)
         self.port = free_ports(20000 + os.getpid() % 500 * 20 + number * 10)
-        self.control, self.idle = Control(f'{self.folder}/control'), Control(f'{self.folder}/idle')
-        self.second = Control(f'{self.folder}/second')
+        self.control, self.idle = Control(f'{self.directory}/control'), Control(f'{self.directory}/idle')
+        self.second = Control(f'{self.directory}/second')
         self.daemons, self.clients = [], []
         self.counted, self.trace = {}, None
 
     def data(self, node):
-        return f'{self.folder}/m{node}'
+        return f'{self.directory}/m{node}'
 
     def again(self, piece, moment, target):
         """The start after a kill is killed, too, somewhere, in every second case."""
@@ -542,7 +542,7 @@ class Lane:
 
     def copy_base(self, name, node):
         shutil.rmtree(self.data(node), ignore_errors=True)
-        shutil.copytree(f'{self.folder}/base-{name}-{node}', self.data(node))
+        shutil.copytree(f'{self.directory}/base-{name}-{node}', self.data(node))
 
     def clear(self):
         for process in self.daemons + self.clients:
@@ -624,7 +624,7 @@ class Runner:
             lane.clear()
             kept = f'{WORK}/bad-{piece.name}-{moment}-{target}'
             shutil.rmtree(kept, ignore_errors=True)
-            shutil.copytree(lane.folder, kept, ignore=shutil.ignore_patterns('base-*'))
+            shutil.copytree(lane.directory, kept, ignore=shutil.ignore_patterns('base-*'))
             with self.lock:
                 self.bad.append(f'{piece.name}:{moment}:{target} ({where}): {e}')
                 print(f'# POINT={self.bad[-1]}')

@@ -1,7 +1,7 @@
 /* Preloaded into a daemon: ends it with SIGKILL at one of its calls that change files below a
- * folder.
+ * directory.
  *
- *   LD_PRELOAD=kill-at.so KILL_AT=CONTROL KILL_BELOW=FOLDER daemon ...
+ *   LD_PRELOAD=kill-at.so KILL_AT=CONTROL KILL_BELOW=DIRECTORY daemon ...
  *
  * CONTROL is a file of `struct control`, shared with the test. While it is armed, each call counts;
  * number `target` dies before it, after it, or (of writes over a block only, counted apart) when
@@ -47,15 +47,15 @@ static size_t below_size;
 
 __attribute__((constructor)) static void begin(void)
 {
-    const char *path = getenv("KILL_AT"), *folder = getenv("KILL_BELOW");
-    int fd = path && folder ? open(path, O_RDWR | O_CLOEXEC) : -1;
+    const char *path = getenv("KILL_AT"), *dir = getenv("KILL_BELOW");
+    int fd = path && dir ? open(path, O_RDWR | O_CLOEXEC) : -1;
     if (fd < 0)
         return;
     void *at = mmap(NULL, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     (void)close(fd);
     if (at == MAP_FAILED)
         return;
-    below_size = (size_t)snprintf(below, sizeof below, "%s", folder);
+    below_size = (size_t)snprintf(below, sizeof below, "%s", dir);
     control = at;
     const char *trace = getenv("KILL_TRACE");
     if (trace)
@@ -80,7 +80,7 @@ static bool is_now(const struct call *c, enum moment moment)
     return number > 0 && control->target == number && control->moment == moment;
 }
 
-/* Counts the call when `path` is below the folder, and dies before it if this is the one. */
+/* Counts the call when `path` is below the directory, and dies before it if this is the one. */
 static struct call count(const char *name, const char *path, size_t size)
 {
     struct call c = {0, 0};
@@ -115,13 +115,13 @@ static struct call count_fd(const char *name, int fd, size_t size)
     return count(name, path, size);
 }
 
-static struct call count_at(const char *name, int folder_fd, const char *path)
+static struct call count_at(const char *name, int dir_fd, const char *path)
 {
-    char whole[2 * PATH_MAX], folder[PATH_MAX];
-    if (path[0] == '/' || folder_fd == AT_FDCWD || !control)
+    char whole[2 * PATH_MAX], dir[PATH_MAX];
+    if (path[0] == '/' || dir_fd == AT_FDCWD || !control)
         return count(name, path, 0);
-    path_of_fd(folder_fd, folder);
-    (void)snprintf(whole, sizeof whole, "%s/%s", folder, path);
+    path_of_fd(dir_fd, dir);
+    (void)snprintf(whole, sizeof whole, "%s/%s", dir, path);
     return count(name, whole, 0);
 }
 
@@ -260,12 +260,12 @@ int syncfs(int fd)
 
 /* ---- names ---- */
 
-static int open_at(int folder_fd, const char *path, int flags, mode_t mode)
+static int open_at(int dir_fd, const char *path, int flags, mode_t mode)
 {
     REAL(openat);
     if (!(flags & (O_CREAT | O_TRUNC)))
-        return real(folder_fd, path, flags, mode);
-    CALL(count_at("open", folder_fd, path), real(folder_fd, path, flags, mode));
+        return real(dir_fd, path, flags, mode);
+    CALL(count_at("open", dir_fd, path), real(dir_fd, path, flags, mode));
 }
 
 #define MODE(flags)                  \
@@ -289,16 +289,16 @@ int open64(const char *path, int flags, ...)
     return open_at(AT_FDCWD, path, flags, mode);
 }
 
-int openat(int folder_fd, const char *path, int flags, ...)
+int openat(int dir_fd, const char *path, int flags, ...)
 {
     MODE(flags)
-    return open_at(folder_fd, path, flags, mode);
+    return open_at(dir_fd, path, flags, mode);
 }
 
-int openat64(int folder_fd, const char *path, int flags, ...)
+int openat64(int dir_fd, const char *path, int flags, ...)
 {
     MODE(flags)
-    return open_at(folder_fd, path, flags, mode);
+    return open_at(dir_fd, path, flags, mode);
 }
 
 int mkdir(const char *path, mode_t mode)
@@ -319,10 +319,10 @@ int unlink(const char *path)
     CALL(count("unlink", path, 0), real(path));
 }
 
-int unlinkat(int folder_fd, const char *path, int flags)
+int unlinkat(int dir_fd, const char *path, int flags)
 {
     REAL(unlinkat);
-    CALL(count_at("unlink", folder_fd, path), real(folder_fd, path, flags));
+    CALL(count_at("unlink", dir_fd, path), real(dir_fd, path, flags));
 }
 
 int rename(const char *from, const char *to)

@@ -1,4 +1,4 @@
-# Real daemons on loopback with a real mount. Sourced by the tests of this folder.
+# Real daemons on loopback with a real mount. Sourced by the tests of this directory.
 #
 # A test calls `begin NAME`, then cluster_up and steps; each step prints "ok NAME: step" or "not ok".
 # Everything lives under $work on a real disk (never tmpfs) and is removed when the test passed.
@@ -52,7 +52,7 @@ few_shards() {
     local count=$1; shift
     cluster_up "$@" && cluster_down && rm -r "$D"/[cm][0-9]*/data && sed -i "/^\[cluster\]/a shards = $count" "$D"/m[0-9]*/metaserver.conf
 }
-# cluster_for USER: what another user needs to go past the mount: a folder like $D, with a key that he may read. Prints it.
+# cluster_for USER: what another user needs to go past the mount: a directory like $D, with a key that he may read. Prints it.
 cluster_for() { install -d -o "$1" "$work/of-$1" && install -o "$1" -m 600 "$D/metaservers" "$D/key" "$work/of-$1" && echo "$work/of-$1"; }
 
 # The cluster gets a disk of its own, whose power can be cut. It fails where there are no loop devices.
@@ -71,13 +71,13 @@ fcntl.ioctl(os.open('$work/disk', os.O_RDONLY), 0x8004587d, struct.pack('I', 2))
 }
 
 cluster_down() { timeout 120 "$cairn" dev down --dir "$D" > "$work/down.out" 2>&1; }
-# drop_pages FOLDER: of a mount. The kernel forgets the contents of its files. Emptying the machine's caches would slow down all other tests.
+# drop_pages DIRECTORY: of a mount. The kernel forgets the contents of its files. Emptying the machine's caches would slow down all other tests.
 drop_pages() {
     python3 - "$1" << 'P'
 import os, sys
-for folder, _, names in os.walk(sys.argv[1]):
+for directory, _, names in os.walk(sys.argv[1]):
     for name in names:
-        if os.path.isfile(path := f'{folder}/{name}'):
+        if os.path.isfile(path := f'{directory}/{name}'):
             fd = os.open(path, os.O_RDONLY)
             os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
             os.close(fd)

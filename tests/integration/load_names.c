@@ -1,7 +1,8 @@
 /* Makes names through the client library, past FUSE.
- *   load-names METASERVERS FOLDER COUNT            as fast as 256 in flight go, in folders of
- * 10,000 load-names METASERVERS FOLDER latency MS FILE  one after the other until FILE exists or MS
- * are over; prints count, median, p99 and longest, us Exits with 1 when a name could not be made.
+ *   load-names METASERVERS DIRECTORY COUNT            as fast as 256 in flight go, in directories
+ * of 10,000 load-names METASERVERS DIRECTORY latency MS FILE  one after the other until FILE exists
+ * or MS are over; prints count, median, p99 and longest, us Exits with 1 when a name could not be
+ * made.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,14 +14,14 @@
 #include "common/client/client.h"
 #include "common/net/loop.h"
 
-enum { DEPTH = 256, FOLDER_NAMES = 10000, SAMPLES_MAX = 1 << 20 };
+enum { DEPTH = 256, DIR_NAMES = 10000, SAMPLES_MAX = 1 << 20 };
 
 static struct {
     struct loop *loop;
     struct client *client;
-    const char *folder, *stop_file;
+    const char *dir, *stop_file;
     bool is_latency;
-    uint64_t folder_inode, end_ms;
+    uint64_t dir_inode, end_ms;
     uint64_t count, made, answered, in_flight;
     uint64_t sent_us, *samples;
     int status;
@@ -56,14 +57,14 @@ static void on_made(void *arg, int status, const struct wire_attr *attr)
     more();
 }
 
-static void on_folder(void *arg, int status, const struct wire_attr *attr)
+static void on_dir(void *arg, int status, const struct wire_attr *attr)
 {
     (void)arg;
     if (status != 0) {
         fail("mkdir", status);
         return;
     }
-    load.folder_inode = attr->inode;
+    load.dir_inode = attr->inode;
     more();
 }
 
@@ -77,20 +78,20 @@ static void more(void)
 {
     while (load.status == 0 && load.in_flight < (load.is_latency ? 1 : DEPTH) && !is_over()) {
         char name[64];
-        if (load.made % FOLDER_NAMES == 0 && load.folder_inode != 0) {
+        if (load.made % DIR_NAMES == 0 && load.dir_inode != 0) {
             if (load.in_flight > 0)
-                return; /* the folder after these */
-            load.folder_inode = 0;
-            (void)snprintf(name, sizeof name, "%s%llu", load.folder,
-                           (unsigned long long)(load.made / FOLDER_NAMES));
-            client_mkdir(load.client, &root, 1, slice_str(name), 0755, on_folder, NULL);
+                return; /* the directory after these */
+            load.dir_inode = 0;
+            (void)snprintf(name, sizeof name, "%s%llu", load.dir,
+                           (unsigned long long)(load.made / DIR_NAMES));
+            client_mkdir(load.client, &root, 1, slice_str(name), 0755, on_dir, NULL);
             load.made++; /* so that the next call goes on */
             return;
         }
         (void)snprintf(name, sizeof name, "name-%011llu", (unsigned long long)load.made++);
         load.sent_us = loop_now_us();
         load.in_flight++;
-        client_mknod(load.client, &root, load.folder_inode, slice_str(name), S_IFIFO | 0600, 0,
+        client_mknod(load.client, &root, load.dir_inode, slice_str(name), S_IFIFO | 0600, 0,
                      on_made, NULL);
     }
     if (load.in_flight == 0 && (is_over() || load.status != 0))
@@ -111,7 +112,7 @@ static void on_ready(void *arg, int status, struct client *client, const char *w
         return;
     }
     load.client = client;
-    load.folder_inode = 1; /* anything: the first folder is made at once */
+    load.dir_inode = 1; /* anything: the first directory is made at once */
     more();
 }
 
@@ -138,7 +139,7 @@ int main(int argc, char **argv)
 {
     if (argc != 4 && argc != 6)
         return 2;
-    load.folder = argv[2];
+    load.dir = argv[2];
     load.is_latency = argc == 6;
     load.count = strtoull(argv[3], NULL, 10);
     load.samples = calloc(SAMPLES_MAX, sizeof *load.samples);

@@ -214,9 +214,9 @@ def gone(mounts, pid, number):
     expect("and written", os.write(again, b"x"), 1)
 
 
-def count(folder, kind, wanted, mark):
+def count(directory, kind, wanted, mark):
     """Without the lock two would read the same number, and write their lines over each other."""
-    file, log, cycles, done = os.open(f"{folder}/counter", os.O_RDWR), os.open(f"{folder}/log", os.O_RDWR), 0, False
+    file, log, cycles, done = os.open(f"{directory}/counter", os.O_RDWR), os.open(f"{directory}/log", os.O_RDWR), 0, False
     while not done:
         expect("lock", lock(kind, file, fcntl.F_WRLCK, waits=True), 0)
         counted = int(os.pread(file, LINE, 0))
@@ -230,21 +230,21 @@ def count(folder, kind, wanted, mark):
 
 
 def counts(mounts, wanted, mark):
-    folders = [f"{mount}/counts" for mount in mounts]
-    os.mkdir(folders[0])
+    directories = [f"{mount}/counts" for mount in mounts]
+    os.mkdir(directories[0])
     for name, text in [("counter", "%7d\n" % 0), ("log", "")]:
-        with open(f"{folders[0]}/{name}", "w", encoding="ascii") as file:
+        with open(f"{directories[0]}/{name}", "w", encoding="ascii") as file:
             file.write(text)
     ends = []
     for number in range(6):
         reader, writer = os.pipe()
         if os.fork() == 0:
-            os.write(writer, str(count(folders[number % 2], "fcntl", wanted, mark)).encode())
+            os.write(writer, str(count(directories[number % 2], "fcntl", wanted, mark)).encode())
             os._exit(0)
         os.close(writer)
         ends.append(reader)
     cycles = [int(os.read(reader, 20) or -10**9) for reader in ends]
-    with open(f"{folders[1]}/log", encoding="ascii") as log:
+    with open(f"{directories[1]}/log", encoding="ascii") as log:
         lines = [int(line) for line in log]
     print(f"# cycles of each: {cycles}, lines: {len(lines)}")
     sys.exit(lines != list(range(1, sum(cycles) + 1)))

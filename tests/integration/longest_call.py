@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""usage: longest_call.py FOLDER STOP COUNT
-Writes, syncs and reads small files in FOLDER until the file STOP exists, and keeps the number of calls in the file COUNT.
+"""usage: longest_call.py DIRECTORY STOP COUNT
+Writes, syncs and reads small files in DIRECTORY until the file STOP exists, and keeps the number of calls in the file COUNT.
 Fails when a call failed, took LIMIT (8) seconds or longer, or when something else was read than was written."""
 import os
 import sys
@@ -8,7 +8,7 @@ import threading
 import time
 
 LIMIT_S = float(os.environ.get('LIMIT', 8))  # what docs/internals/data-path.md promises for one fault
-folder, stop, count = sys.argv[1:]
+directory, stop, count = sys.argv[1:]
 lock = threading.Lock()
 began = time.monotonic()
 calls, problems, slow = 0, [], []
@@ -35,7 +35,7 @@ def work(number):
     turn = 0
     while not os.path.exists(stop) and not problems:
         turn += 1
-        name = f'{folder}/{number}.{turn % 50}'
+        name = f'{directory}/{number}.{turn % 50}'
         data = bytes([turn % 256]) * 65536
         file = call('open', os.open, name, os.O_CREAT | os.O_RDWR)
         call('write', os.pwrite, file, data, 0)

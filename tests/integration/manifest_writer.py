@@ -3,14 +3,14 @@ import hashlib, os, random, sys
 
 mount, manifest, tag = sys.argv[1:4]
 rng = random.Random(int(tag))
-folder = f'{mount}/w{tag}'
-os.makedirs(folder, exist_ok=True)
+directory = f'{mount}/w{tag}'
+os.makedirs(directory, exist_ok=True)
 out = open(manifest, 'a')
 number = 0
 while True:
     number += 1
     data = rng.randbytes(rng.choice([1, 100, 4096, 5000, 70000, 300000, 2000000]))
-    name = f'{folder}/f{number}'
+    name = f'{directory}/f{number}'
     is_log = number % 2 == 0
     fd = os.open(name, os.O_CREAT | os.O_WRONLY | (os.O_APPEND | os.O_DSYNC if is_log else 0))
     at = 0

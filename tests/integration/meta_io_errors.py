@@ -5,8 +5,8 @@ usage: meta_io_errors.py BUILD WORK    environment: SEED, ALL=1, BUDGET (seconds
 Each cell is one call x one error x one moment, by fail_at.so in one process:
   run    in one of three metaservers, leader or follower, while names are made, removed and looked
          up all the time (names-check)
-  fill   in one of the three whose folder was wiped, while the others refill it from a checkpoint
-  start  while a single metaserver starts, on copies of a folder that was closed, killed, or lost
+  fill   in one of the three whose directory was wiped, while the others refill it from a checkpoint
+  start  while a single metaserver starts, on copies of a directory that was closed, killed, or lost
          its database, and on a new one
 """
 import ctypes, errno, json, mmap, os, random, re, select, shutil, signal, socket, struct, subprocess, sys, time, zlib
@@ -123,15 +123,15 @@ def wait_until(seconds, condition, pause=0.02):
 
 
 class Node:
-    """One metaserver: its process, its folder, its log, its faults."""
+    """One metaserver: its process, its directory, its log, its faults."""
     every = []
 
     def __init__(self, name, number, port, peers, options=()):
-        self.name, self.folder, self.log = name, f'{work}/{name}', f'{work}/{name}.log'
+        self.name, self.directory, self.log = name, f'{work}/{name}', f'{work}/{name}.log'
         self.control = Control(f'{work}/{name}.control')
         self.every.append(self)
         self.process, self.arguments = None, [
-            f'{build}/metaserver/cairn-metaserver', '--id', str(number), '--data', self.folder,
+            f'{build}/metaserver/cairn-metaserver', '--id', str(number), '--data', self.directory,
             '--log-file', self.log, '--listen', f'127.0.0.1:{port}', '--shards', '8', '--checkpoint-log', '1MiB',
             *(['--peers', peers] if peers else []), *options]
 
@@ -139,7 +139,7 @@ class Node:
         self.mark = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(f'{work}/{self.name}.err', 'wb') as err:
             self.process = subprocess.Popen(self.arguments, stdout=err, stderr=err, env=dict(
-                os.environ, LD_PRELOAD=f'{build}/tests/integration/fail_at.so', FAIL_AT_FOLDER=self.folder,
+                os.environ, LD_PRELOAD=f'{build}/tests/integration/fail_at.so', FAIL_AT_DIRECTORY=self.directory,
                 FAIL_AT_CONTROL=self.control.path))
 
     def said(self, mark=None):
@@ -169,16 +169,16 @@ class Node:
         if not wait_until(20, lambda: 'meta.start' in self.said()):
             sys.exit(f'not ok t0019-meta-io-errors: {self.name} starts: {self.said()}')
         self.end(signal.SIGKILL)
-        path = f'{self.folder}/log/identity'
+        path = f'{self.directory}/log/identity'
         with open(path) as file:
             text = re.sub(r'segment-size \d+', f'segment-size {SEGMENT_BYTES}', file.read())
         text = text[:text.index('crc ')]
         with open(path, 'w') as file:
             file.write(text + f'crc {zlib.crc32(text.encode()):08x}\n')
-        for name in os.listdir(f'{self.folder}/log'):
+        for name in os.listdir(f'{self.directory}/log'):
             if name.startswith('spare-'):
-                os.unlink(f'{self.folder}/log/{name}')
-        os.truncate(f'{self.folder}/log/ballast', 0)  # it is there, and copies are quick
+                os.unlink(f'{self.directory}/log/{name}')
+        os.truncate(f'{self.directory}/log/ballast', 0)  # it is there, and copies are quick
         os.unlink(self.log)
 
 
@@ -202,8 +202,8 @@ class Names:
             return [line.decode() for line in lines]
         return []
 
-    def begin(self, folder):
-        self.tell('begin ' + folder)
+    def begin(self, directory):
+        self.tell('begin ' + directory)
         self.last = {}
 
     def acked(self):
@@ -239,8 +239,8 @@ def complaint(node, text, mark=None):
         return f'killed by signal {-code} ({signal.Signals(-code).name}): {text[-300:]}'
     if code == 0:
         return 'ended with status 0'
-    if not [line for line in text.splitlines() if (' error ' in line or line.startswith('cairn-metaserver: ')) and node.folder in line]:
-        return f'no message names the folder: {text[-400:]}'
+    if not [line for line in text.splitlines() if (' error ' in line or line.startswith('cairn-metaserver: ')) and node.directory in line]:
+        return f'no message names the directory: {text[-400:]}'
     return ''
 
 
@@ -330,7 +330,7 @@ class Runs:
             if number != WIPED and self.cairn('checkpoint', '--node', f'm{number}').returncode != 0:
                 return f'no checkpoint of m{number}'
         node.end(signal.SIGKILL)
-        shutil.rmtree(node.folder)
+        shutil.rmtree(node.directory)
         return ''
 
     def count_fill(self):
@@ -413,7 +413,7 @@ class Runs:
         why = self.lead(1)
         self.names.begin(f'cell-{self.number}')
         mark = os.path.getsize(node.log)
-        os.truncate(f'{node.folder}/database/data.mdb', 8192)
+        os.truncate(f'{node.directory}/database/data.mdb', 8192)
         is_gone = wait_until(10, lambda: node.code() is not None)
         wrong = why or complaint(node, node.said(mark)) if is_gone else 'it does not end'
         if is_gone:
@@ -454,7 +454,7 @@ class Runs:
 
 
 class Starts:
-    """Cells at the start of a single one. The folder it starts on:
+    """Cells at the start of a single one. The directory it starts on:
     closed (by SIGTERM), killed, lost (the database is built anew), new."""
     KINDS = ('closed', 'killed', 'lost', 'new')
 
@@ -463,7 +463,7 @@ class Starts:
         waiting = Node('single', 1, self.port, f'1=127.0.0.1:{self.port},2=127.0.0.1:{ghost}')
         waiting.format()
         self.node = Node('single', 1, self.port, '')
-        self.folders = {kind: f'{work}/folder-{kind}' for kind in self.KINDS}
+        self.directories = {kind: f'{work}/directory-{kind}' for kind in self.KINDS}
         self.node.start()
         if not self.leads():
             sys.exit('not ok t0019-meta-io-errors: a single one leads: ' + self.node.said())
@@ -481,14 +481,14 @@ class Starts:
         names.process.wait()
         self.dump = self.dumped()
         self.node.end(signal.SIGKILL)
-        self.copy(self.node.folder, self.folders['killed'])
-        self.copy(self.node.folder, self.folders['lost'])
-        with open(f'{self.folders["lost"]}/database.state', 'w') as state:
+        self.copy(self.node.directory, self.directories['killed'])
+        self.copy(self.node.directory, self.directories['lost'])
+        with open(f'{self.directories["lost"]}/database.state', 'w') as state:
             state.write('open boot=another mount=0\n')
         self.node.start()
         self.leads()
         self.node.end()
-        self.copy(self.node.folder, self.folders['closed'])
+        self.copy(self.node.directory, self.directories['closed'])
         self.counts = {kind: self.count(kind) for kind in self.KINDS}
 
     @staticmethod
@@ -509,7 +509,7 @@ class Starts:
 
     def count(self, kind):
         """How often each call is made by a start without faults."""
-        self.copy(self.folders[kind], self.node.folder)
+        self.copy(self.directories[kind], self.node.directory)
         self.node.control.count_all()
         self.node.start()
         self.leads()
@@ -520,12 +520,12 @@ class Starts:
     def cell(self, call, error, moment, chance):
         kinds = [kind for kind in self.KINDS if self.counts[kind][call]]
         if not kinds:
-            return 'any folder', 'not called', ''
+            return 'any directory', 'not called', ''
         kind = chance.choice(kinds)
         skip, count = span(moment, error, chance, self.counts[kind][call] - 1)
-        label = f'{kind} folder' + (f' skip={skip}' if skip else '')
+        label = f'{kind} directory' + (f' skip={skip}' if skip else '')
         node = self.node
-        self.copy(self.folders[kind], node.folder)
+        self.copy(self.directories[kind], node.directory)
         node.control.arm(call, error_number(error), skip, count, '')
         node.start()
         wrong = []

@@ -2,8 +2,8 @@
  * when an answer does not fit. For tests that hurt metaservers meanwhile.
  *
  *   names-check METASERVERS SEED     commands come line by line on standard input:
- *     begin FOLDER   makes it, and goes on with names in it
- *     check          stops, lists the folder, prints one line:
+ *     begin DIRECTORY   makes it, and goes on with names in it
+ *     check          stops, lists the directory, prints one line:
  *                    "checked made=N removed=N failed=N wrong=N longest_ms=N why=TEXT"
  * Meanwhile ten times a second: "at acked=N failed=N wrong=N silent_ms=N longest_ms=N", silent_ms
  * since the last answer, longest_ms the longest such time since `begin`. Ends with the input. */
@@ -35,7 +35,7 @@ static struct {
     struct blocking_client *client;
     struct prng chance;
     bool is_busy;
-    uint64_t folder;
+    uint64_t dir;
     unsigned name_count, made, removed, acked, failed, wrong;
     uint64_t last_ms, longest_ms, report_ms;
     char why[LINE_SIZE]; /* of the first failure or wrong answer */
@@ -87,7 +87,7 @@ static void make(unsigned number)
     char text[32];
     struct wire_attr attr;
     struct name *name = &run.names[number];
-    int status = blocking_mknod(run.client, &root_caller, run.folder, text_of(number, text),
+    int status = blocking_mknod(run.client, &root_caller, run.dir, text_of(number, text),
                                 S_IFIFO | 0600, 0, &attr);
     if (status != 0 && status != -ERR_EXISTS) {
         note_failure("mknod", number, status);
@@ -102,7 +102,7 @@ static void remove_one(unsigned number)
 {
     char text[32];
     struct name *name = &run.names[number];
-    int status = blocking_unlink(run.client, &root_caller, run.folder, text_of(number, text), NULL);
+    int status = blocking_unlink(run.client, &root_caller, run.dir, text_of(number, text), NULL);
     if (status != 0 && status != -ERR_NO_ENTRY) {
         note_failure("unlink", number, status);
         return;
@@ -117,8 +117,7 @@ static void look_up(unsigned number)
     char text[32];
     struct wire_attr attr = {0};
     const struct name *name = &run.names[number];
-    int status =
-        blocking_lookup(run.client, &root_caller, run.folder, text_of(number, text), &attr);
+    int status = blocking_lookup(run.client, &root_caller, run.dir, text_of(number, text), &attr);
     if (status != 0 && status != -ERR_NO_ENTRY) {
         run.failed++;
         note_why("lookup", number, status);
@@ -170,7 +169,7 @@ static void check_all(void)
         run.names[i].is_listed = false;
     while (!end) {
         int status =
-            blocking_readdir(run.client, &root_caller, run.folder, &cursor, on_entry, NULL, &end);
+            blocking_readdir(run.client, &root_caller, run.dir, &cursor, on_entry, NULL, &end);
         if (status != 0) {
             run.failed++;
             note_why("readdir", 0, status);
@@ -188,7 +187,7 @@ static void check_all(void)
     (void)fflush(stdout);
 }
 
-static void begin_folder(const char *name)
+static void begin_dir(const char *name)
 {
     struct wire_attr attr = {0};
     struct blocking_client *client = run.client;
@@ -199,7 +198,7 @@ static void begin_folder(const char *name)
     int status = blocking_mkdir(client, &root_caller, ROOT_INODE, slice_str(name), 0755, &attr);
     if (status != 0)
         note_failure("mkdir", 0, status);
-    run.folder = attr.inode;
+    run.dir = attr.inode;
     run.is_busy = status == 0;
     run.last_ms = now_ms();
 }
@@ -226,7 +225,7 @@ static bool obey(void)
         return false;
     line[strcspn(line, "\n")] = '\0';
     if (strncmp(line, "begin ", 6) == 0)
-        begin_folder(line + 6);
+        begin_dir(line + 6);
     else if (strcmp(line, "check") == 0)
         check_all();
     return true;

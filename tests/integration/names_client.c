@@ -18,14 +18,14 @@ enum { PATH_SIZE = 4096, LINE_SIZE = 16384, LISTED_MAX = 10000 };
 static struct blocking_client *client;
 static const struct client_caller root = {.uid = 0};
 
-/* The inode of the folder of `path` and the name in it. */
+/* The inode of the directory of `path` and the name in it. */
 static int parent_of(const char *path, uint64_t *ret_inode, struct slice *ret_name)
 {
-    char folder[PATH_SIZE];
+    char dir[PATH_SIZE];
     struct wire_attr attr;
     const char *slash = strrchr(path, '/');
-    (void)snprintf(folder, sizeof folder, "%.*s", slash ? (int)(slash - path) : 0, path);
-    int status = blocking_resolve(client, &root, folder, &attr);
+    (void)snprintf(dir, sizeof dir, "%.*s", slash ? (int)(slash - path) : 0, path);
+    int status = blocking_resolve(client, &root, dir, &attr);
     if (status == 0) {
         *ret_inode = attr.inode;
         *ret_name = slice_str(slash ? slash + 1 : path);
@@ -75,14 +75,14 @@ struct listed {
     } * found[LISTED_MAX];
 };
 
-struct folder {
+struct dir {
     struct listed *all;
     const char *path;
 };
 
 static void on_entry(void *arg, const struct client_dirent *entry)
 {
-    const struct folder *f = arg;
+    const struct dir *f = arg;
     struct found *found = calloc(1, sizeof *found);
     CHECK(found != NULL && f->all->count < LISTED_MAX);
     *found = (struct found){.inode = entry->attr.inode, .mode = entry->attr.mode};
@@ -91,9 +91,9 @@ static void on_entry(void *arg, const struct client_dirent *entry)
     f->all->found[f->all->count++] = found;
 }
 
-static int list_folder(struct listed *all, const char *path, uint64_t inode)
+static int list_dir(struct listed *all, const char *path, uint64_t inode)
 {
-    struct folder f = {all, path};
+    struct dir f = {all, path};
     uint64_t cursor = 0;
     bool end = false;
     int status = 0;
@@ -121,12 +121,12 @@ static int print(const struct found *found)
 static int list(void)
 {
     static struct listed all;
-    int status = list_folder(&all, "", ROOT_INODE);
-    for (unsigned i = 0; i < all.count && status == 0; i++) { /* folders add to it */
+    int status = list_dir(&all, "", ROOT_INODE);
+    for (unsigned i = 0; i < all.count && status == 0; i++) { /* directories add to it */
         const struct found *found = all.found[i];
         status = print(found);
         if (status == 0 && S_ISDIR(found->mode))
-            status = list_folder(&all, found->path, found->inode);
+            status = list_dir(&all, found->path, found->inode);
     }
     while (all.count > 0)
         free(all.found[--all.count]);

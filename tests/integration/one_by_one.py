@@ -16,7 +16,7 @@ import sys
 import time
 
 STEPS = 400
-NAMES = [f"{folder}{name}" for folder in ("", "a/", "b/") for name in "xy"]
+NAMES = [f"{directory}{name}" for directory in ("", "a/", "b/") for name in "xy"]
 SIZES = 1, 100, 4096, 5000, 20000, 200000
 
 
@@ -62,8 +62,8 @@ class History:
         self.cairn, self.cluster, self.mounts = cairn, cluster, mounts
         self.chance, self.files, self.opens = random.Random(seed), {}, []
         self.top, self.log, self.stopped = f"history{seed}", [], None
-        for folder in "", "a", "b":
-            os.mkdir(f"{mounts[0]}/{self.top}/{folder}")
+        for directory in "", "a", "b":
+            os.mkdir(f"{mounts[0]}/{self.top}/{directory}")
 
     def path(self, mount, name):
         return f"{self.mounts[mount]}/{self.top}/{name}"

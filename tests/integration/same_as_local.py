@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The same random operations of several users in two folders: each answer, and all that is there, must be the same.
+"""The same random operations of several users in two directories: each answer, and all that is there, must be the same.
 
 usage: same_as_local.py LOCAL MOUNT [STORIES [STEPS]]        SEED=1 is the first story's; needs root
 
@@ -8,7 +8,7 @@ import ctypes, errno, hashlib, multiprocessing, os, random, shutil, stat, struct
 
 USERS = {'root': (0, 0, []), 'owner': (1001, 1001, [2000]), 'member': (1002, 1002, [2000]), 'stranger': (1003, 1003, [2001, 2002])}
 UIDS, GIDS = [0, 1001, 1002, 1003], [0, 1001, 1002, 1003, 2000, 2001, 2002]
-FOLDERS, NAMES = ['', 'd/', 'e/', 'd/sub/'], ['a', 'b', 'c', 'd', 'e', 'sub']
+DIRECTORIES, NAMES = ['', 'd/', 'e/', 'd/sub/'], ['a', 'b', 'c', 'd', 'e', 'sub']
 SIZES = [0, 1, 100, 4095, 4096, 5000, 12288, 70000, 131072, (1 << 20) + 3000]
 SHOWN = 1 << 21  # more than any file has
 ACL, DEFAULT_ACL = 'system.posix_acl_access', 'system.posix_acl_default'
@@ -29,7 +29,7 @@ def look(s):
 
 
 class Side:
-    """One user's view of one of the folders; `files` are what he has open there."""
+    """One user's view of one of the directories; `files` are what he has open there."""
     def __init__(self, root):
         self.root, self.files = root, {}
 
@@ -89,7 +89,7 @@ CALLS = {
 
 
 def user(pipe, who, roots):
-    """Does what it is told in both folders."""
+    """Does what it is told in both directories."""
     uid, gid, groups = USERS[who]
     os.setgroups(groups), os.setresgid(gid, gid, gid), os.setresuid(uid, uid, uid)
     sides = [Side(root) for root in roots]
@@ -107,8 +107,8 @@ def user(pipe, who, roots):
 def state(root):
     """All that root sees; what SEEK_DATA takes for holes must be zeros, and a file with data has blocks."""
     found = {}
-    for folder, folders, files in os.walk(root):
-        for path in [folder] + [os.path.join(folder, n) for n in files + [n for n in folders if os.path.islink(os.path.join(folder, n))]]:
+    for directory, directories, files in os.walk(root):
+        for path in [directory] + [os.path.join(directory, n) for n in files + [n for n in directories if os.path.islink(os.path.join(directory, n))]]:
             s, item = os.lstat(path), {}
             item['stat'] = look(s)
             for name in os.listxattr(path, follow_symlinks=False):
@@ -199,7 +199,7 @@ def operation(chance, known):
     pick = chance.choice
     slot, size, byte = pick([0, 0, 1]), pick(SIZES), chance.randrange(1, 256)
     mode = pick([0, 0o600, 0o644, 0o666, 0o755, 0o777, 0o770, 0o2755, 0o4755, 0o6777, 0o2640, chance.randrange(0o10000)])
-    new = pick(FOLDERS) + pick(NAMES)
+    new = pick(DIRECTORIES) + pick(NAMES)
     name = pick(known) if known and chance.random() < .8 else new
     flags = pick([os.O_RDONLY, os.O_WRONLY, os.O_RDWR]) | pick([0, os.O_CREAT, os.O_CREAT, os.O_CREAT | os.O_EXCL]) | os.O_NONBLOCK
     key = pick(['user.x', 'user.y', 'trusted.x', 'security.x', 'security.capability', ACL, ACL, ACL, DEFAULT_ACL, DEFAULT_ACL])
@@ -208,7 +208,7 @@ def operation(chance, known):
     return pick([
         *[('open', (slot, name, flags | pick([0, 0, os.O_TRUNC, os.O_APPEND]), mode))] * 3,
         *[('open', (slot, new, os.O_RDWR | os.O_CREAT, mode))] * 4,
-        ('open', (slot, pick(FOLDERS) or '.', os.O_TMPFILE | os.O_RDWR | pick([0, 0, os.O_EXCL]), mode)),
+        ('open', (slot, pick(DIRECTORIES) or '.', os.O_TMPFILE | os.O_RDWR | pick([0, 0, os.O_EXCL]), mode)),
         *[('setxattr', (name, key, value, pick([0, 0, 0, 1, 2])))] * 4, *[('write', (slot, size % 200000, byte, pick(SIZES)))] * 4,
         *[('chmod', (name, mode))] * 2, *[('chown', (name, *owner))] * 2, *[('rename', (name, new, pick([0, 0, 1, 2])))] * 2,
         *[('access', (name, chance.randrange(8)))] * 2, ('link_open', (slot, new)), ('close', (slot,)), ('mkdir', (new, mode)),
@@ -216,7 +216,7 @@ def operation(chance, known):
         ('link', (name, new)), ('unlink', (name,)), ('rmdir', (name,)), ('lchown', (name, *owner)), ('fchmod', (slot, mode)),
         ('fchown', (slot, *owner)), ('removexattr', (name, key)), ('getxattr', (name, key)), ('truncate', (name, size)),
         ('ftruncate', (slot, size)), ('fallocate', (slot, pick([0, 1, 3, 16]), pick(SIZES), size + 1)), ('fstat', (slot,)),
-        ('copy', (slot, pick([0, 1]), size % 200000, pick(SIZES), pick(SIZES))), ('stat', (name,)), ('names', (pick(FOLDERS),))])
+        ('copy', (slot, pick([0, 1]), size % 200000, pick(SIZES), pick(SIZES))), ('stat', (name,)), ('names', (pick(DIRECTORIES),))])
 
 
 def make(seed, steps, known):

@@ -339,9 +339,9 @@ def followers(here, there):
     together((append, here, b"A", LINES // 5, True), *[(follow, there, wanted)] * 3)
 
 
-def append_to_each(folder, who):
+def append_to_each(directory, who):
     """One thread for each file: all of them wait at once."""
-    logs = [opened(f"{folder}/{number}", os.O_WRONLY | os.O_APPEND) for number in range(FILES)]
+    logs = [opened(f"{directory}/{number}", os.O_WRONLY | os.O_APPEND) for number in range(FILES)]
     threads = [threading.Thread(target=lambda log=log: [os.write(log, line(who, n)) for n in range(10)]) for log in logs]
     for thread in threads:
         thread.start()

@@ -15,8 +15,8 @@ ROUNDS = 30
 MAILS = 200
 
 
-def git(folder, *command, may_fail=False):
-    done = subprocess.run(["git", "-C", folder, *command], capture_output=True, text=True, timeout=60)
+def git(directory, *command, may_fail=False):
+    done = subprocess.run(["git", "-C", directory, *command], capture_output=True, text=True, timeout=60)
     if done.returncode != 0 and not may_fail:
         sys.exit(f"# git {' '.join(command)}: {done.stdout}{done.stderr}")
     return done.stdout if done.returncode == 0 else None
@@ -24,15 +24,15 @@ def git(folder, *command, may_fail=False):
 
 def work(mount, who):
     """Each has a clone; who finds that the other one was first puts his work on top of that."""
-    folder = f"{mount}/{who}"
-    git(mount, "clone", "-q", f"{mount}/repository", folder)
+    directory = f"{mount}/{who}"
+    git(mount, "clone", "-q", f"{mount}/repository", directory)
     for number in range(ROUNDS):
-        with open(f"{folder}/{who}{number}", "w") as file:
+        with open(f"{directory}/{who}{number}", "w") as file:
             file.write(f"{who}{number}\n" * 100)
-        git(folder, "add", ".")
-        git(folder, "commit", "-q", "-m", f"{who}{number}")
-        while git(folder, "push", "-q", "origin", "HEAD:main", may_fail=True) is None:
-            git(folder, "pull", "-q", "--rebase", "origin", "main")
+        git(directory, "add", ".")
+        git(directory, "commit", "-q", "-m", f"{who}{number}")
+        while git(directory, "push", "-q", "origin", "HEAD:main", may_fail=True) is None:
+            git(directory, "pull", "-q", "--rebase", "origin", "main")
 
 
 def use_git(mounts):
@@ -78,8 +78,8 @@ def collect(box, taken):
 
 def use_maildir(mounts):
     boxes, taken = [f"{mount}/maildir" for mount in mounts], multiprocessing.Manager().Queue()
-    for folder in "", "/tmp", "/new", "/cur":
-        os.mkdir(boxes[0] + folder)
+    for directory in "", "/tmp", "/new", "/cur":
+        os.mkdir(boxes[0] + directory)
     together((deliver, boxes[0], "a"), (deliver, boxes[1], "b"), (collect, boxes[0], taken), (collect, boxes[1], taken))
     mails = collections.Counter(taken.get() for _ in range(taken.qsize()))
     wanted = collections.Counter((f"{who}.{number}", True) for who in "ab" for number in range(MAILS))

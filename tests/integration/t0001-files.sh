@@ -87,14 +87,14 @@ check "equal" cmp "$work/big" "$work/out"
 check "cairn cp -r in" "$cairn" cp -r --cluster "$D" /usr/include/linux cairn:/again
 check "equal through the mount" diff -r /usr/include/linux "$M/again"
 check "cairn ls, stat, cat inside the mount" bash -c "'$cairn' ls '$M' | grep -q linux && '$cairn' stat '$M/big' | grep -q $((SIZE << 20)) && '$cairn' cat '$M/map' | cmp - '$M/map'"
-# Whoever has CAIRN_CLUSTER of one cluster must not change another one, nor another folder.
+# Whoever has CAIRN_CLUSTER of one cluster must not change another one, nor another directory.
 check "a path in a mount names its cluster itself" env CAIRN_CLUSTER=/nowhere "$cairn" mkdir "$M/new"
 check "of two clusters nothing is touched" bash -c "! CAIRN_CLUSTER=/nowhere '$cairn' rm '$M/new' cairn:/f 2> '$work/two' && grep -q 'name them in two' '$work/two' && '$cairn' ls '$M/new'"
 check "the mount sees it soon" wait_for 10 test -d "$M/new"
 mkdir "$M/new/linux" "$work/part"
 check "a part of a mount is no root" unshare -m bash -c "
     mount --bind '$M/new' '$work/part' && ! '$cairn' rm -r '$work/part/linux' 2> '$work/why' && grep -q 'only a part' '$work/why'"
-check "and the folder of that name stays" diff -r /usr/include/linux "$M/linux"
+check "and the directory of that name stays" diff -r /usr/include/linux "$M/linux"
 mkdir "$work/second"
 "$cairn" mount "$D" "$work/second" > /dev/null 2>&1
 check "another mount follows a growing file" python3 - "$M" "$work/second" <<'P'

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Wrong flags, configurations, folders, ports and peers: a clear error each, and daemons that live on.
+# Wrong flags, configurations, directories, ports and peers: a clear error each, and daemons that live on.
 . "$(dirname "$0")/lib.sh"
 begin t0007-bad-input
 meta=$build/metaserver/cairn-metaserver chunk=$build/chunkserver/cairn-chunkserver mount=$build/fuse/cairn-mount
@@ -37,7 +37,7 @@ refuse_meta --listen 7998 "host:port"
 refuse_meta --peers 1=127.0.0.1 "host:port"
 refuse_meta --shards 100 "power of two"
 refuse_meta --heartbeat 500ms "do not go together"
-refuse_meta --log-file /nowhere/log "folder is missing"
+refuse_meta --log-file /nowhere/log "directory is missing"
 refuse_meta --data /nowhere/a/b "above it is missing"
 refuse_chunk --listen 127.0.0.1:x "port is not a number"
 refuse_chunk --metaservers 127.0.0.1 "host:port"
@@ -50,17 +50,17 @@ check "a new metaserver tells why another one does not answer" wait_for 20 grep 
 kill $lone
 wait $lone
 "$cairn" dev kill --dir "$D" c4 > /dev/null
-refuse "a data folder of another cluster" 1 "another cluster|belongs" "$chunk" --name c4 --data "$D/c4/data" --host c4 --listen 127.0.0.1:7997 --metaservers "127.0.0.1:$port"
+refuse "a data directory of another cluster" 1 "another cluster|belongs" "$chunk" --name c4 --data "$D/c4/data" --host c4 --listen 127.0.0.1:7997 --metaservers "127.0.0.1:$port"
 "$cairn" dev kill --dir "$D" m3 > /dev/null
-refuse "a metadata folder of another cluster" 1 "another cluster|belongs" "$meta" --id 3 --data "$D/m3/data" --listen 127.0.0.1:7996
+refuse "a metadata directory of another cluster" 1 "another cluster|belongs" "$meta" --id 3 --data "$D/m3/data" --listen 127.0.0.1:7996
 mkdir -p "$work/old/log" "$work/files" && cp "$D/m3/data/member" "$work/old/" && touch "$work/files/x"
 python3 - "$D/m3/data/log/identity" "$work/old/log/identity" <<'P'
 import re, sys, zlib
 text = re.sub(rb'version \d+', b'version 1', open(sys.argv[1], 'rb').read().rpartition(b'crc')[0])
 open(sys.argv[2], 'wb').write(text + b'crc %08x\n' % zlib.crc32(text))
 P
-refuse "a metadata folder of an older format" 1 "has format 1, .*nothing converts it" "$meta" --id 3 --key-file "$D/key" --data "$work/old" --listen 127.0.0.1:7996
-refuse "a folder with other files" 1 "is not empty" "$meta" --id 3 --key-file "$D/key" --data "$work/files" --listen 127.0.0.1:7996
+refuse "a metadata directory of an older format" 1 "has format 1, .*nothing converts it" "$meta" --id 3 --key-file "$D/key" --data "$work/old" --listen 127.0.0.1:7996
+refuse "a directory with other files" 1 "is not empty" "$meta" --id 3 --key-file "$D/key" --data "$work/files" --listen 127.0.0.1:7996
 unset CAIRN_KEY_FILE
 "$cairn" dev start --dir "$D" all > /dev/null
 check "garbage to every port: the daemons live" python3 - "$D" <<'P'
@@ -89,7 +89,7 @@ cluster_down
 # What cannot work is told before anything is started.
 running() { "$cairn" dev status --dir "$D" | awk 'NR > 1 && $2 != "down"' | grep -q .; }
 mkdir "$work/tree" && touch "$work/tree/main.c"
-refuse "a folder with other files is no place for a cluster" 7 "has files in it" "$cairn" dev up --dir "$work/tree"
+refuse "a directory with other files is no place for a cluster" 7 "has files in it" "$cairn" dev up --dir "$work/tree"
 check "it stays as it was" test "$(ls "$work/tree")" = main.c
 refuse "a mount point that cannot be made" 3 "mount point" "$cairn" dev up --dir "$D" --mount "$work/no/where"
 refuse "one with files" 1 "not empty" "$cairn" dev up --dir "$D" --mount "$work/tree"

@@ -3,17 +3,17 @@
 # writing recovers. One full disk of four refuses neither new files nor what is written over the old ones.
 . "$(dirname "$0")/lib.sh"
 begin t0008-full-disk
-disk=$work/disk.img folder=$work/disk
-trap 'code=$?; "$cairn" dev down --dir "$D" > /dev/null 2>&1; for i in 1 2 3 4; do umount -l "$folder$i" 2> /dev/null; done; (exit $code); finish' EXIT
+disk=$work/disk.img directory=$work/disk
+trap 'code=$?; "$cairn" dev down --dir "$D" > /dev/null 2>&1; for i in 1 2 3 4; do umount -l "$directory$i" 2> /dev/null; done; (exit $code); finish' EXIT
 cluster_up
 export CAIRN_CLUSTER=$D
 echo start > "$M/start"
 for i in 1 2 3 4; do
     "$cairn" dev kill --dir "$D" c$i > /dev/null
-    truncate -s 200M "$disk$i"; mkdir -p "$folder$i"
-    mkfs.ext4 -q -m 0 "$disk$i" && mount -o loop "$disk$i" "$folder$i" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
-    cp -a "$D/c$i/data/." "$folder$i/" && rmdir "$folder$i/lost+found" 2> /dev/null
-    rm -rf "$D/c$i/data" && ln -s "$folder$i" "$D/c$i/data"
+    truncate -s 200M "$disk$i"; mkdir -p "$directory$i"
+    mkfs.ext4 -q -m 0 "$disk$i" && mount -o loop "$disk$i" "$directory$i" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
+    cp -a "$D/c$i/data/." "$directory$i/" && rmdir "$directory$i/lost+found" 2> /dev/null
+    rm -rf "$D/c$i/data" && ln -s "$directory$i" "$D/c$i/data"
 done
 "$cairn" dev start --dir "$D" all > "$work/start.out" 2>&1 || { sed 's/^/# /' "$work/start.out"; not_ok "chunkservers start on small disks"; }
 check "in sync on the small disks" wait_for 60 all_copies
@@ -44,9 +44,9 @@ rm "$M/again"
 fill_disks() {
     local i ballast left
     for i in 1 2 3 4; do
-        ballast=$folder$i/somebody-elses
+        ballast=$directory$i/somebody-elses
         touch "$ballast"
-        left=$(($(df -B1 --output=avail "$folder$i" | tail -1) - (1 << 20)))
+        left=$(($(df -B1 --output=avail "$directory$i" | tail -1) - (1 << 20)))
         [ $left -le 0 ] || fallocate -o "$(stat -c %s "$ballast")" -l $left "$ballast"
     done
 }
@@ -61,7 +61,7 @@ check "all disks are full" wait_for 20 is_full
 head -c 40M /dev/urandom > "$work/random"
 check "what was reserved can be written" dd if="$work/random" of="$M/reserved" bs=1M conv=notrunc,fsync
 check "and read" cmp "$work/random" "$M/reserved"
-rm -f "$folder"?/somebody-elses "$M/reserved" "$M/again"
+rm -f "$directory"?/somebody-elses "$M/reserved" "$M/again"
 check "there is room again" wait_for 60 writes
 # Every file has its first chunk on two of the four.
 write_files() { # NAME BYTE: 60 files of 40,000 bytes
@@ -75,7 +75,7 @@ P
 }
 rm "$M/again"
 check "small files" write_files old a
-fallocate -l "$(($(df -B1 --output=avail "${folder}1" | tail -1) - (1 << 20)))" "${folder}1/somebody-elses"
+fallocate -l "$(($(df -B1 --output=avail "${directory}1" | tail -1) - (1 << 20)))" "${directory}1/somebody-elses"
 marked() { grep -h 'target.weight .* name=c1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files begin elsewhere'; }
 check "one disk is full, which the leader notices" wait_for 30 marked
 check "what is there is written over" write_files old b

@@ -51,7 +51,7 @@ check "data and holes are where they were" image compare
 
 # Three disks are left, and each has a copy of each new file.
 mkdir "$M/small"
-check "a folder with three replicas" "$cairn" replicas set 3 "$M/small"
+check "a directory with three replicas" "$cairn" replicas set 3 "$M/small"
 inodes_of_disks() { df --output=iavail "$D"/c?/data | awk 'NR > 1 { sum += $1 } END { print sum }'; }
 echo "# df -i: $(df_of iavail) free; the disks have $(inodes_of_disks)"
 check "df -i promises no more than the disks have" test "$(df_of iavail)" -gt 0 -a "$(df_of iavail)" -le $(($(inodes_of_disks) / 2))

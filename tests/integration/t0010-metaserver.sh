@@ -119,15 +119,15 @@ for round in $(seq "$FLIPS"); do
     end $late 9
     python3 - "$work/m$late" "$seed" "$round" > "$work/place" << 'P'
 import os, random, sys
-folder, seed, round = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+directory, seed, round = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 r = random.Random(seed * 1000 + round)
 kind = 'checkpoints' if round % 4 == 0 else 'log'
-names = sorted(n for n in os.listdir(f'{folder}/{kind}') if n != 'ballast')
+names = sorted(n for n in os.listdir(f'{directory}/{kind}') if n != 'ballast')
 if round % 4 == 0:
-    open(f'{folder}/database.state', 'w').write('open boot=another mount=0\n')
+    open(f'{directory}/database.state', 'w').write('open boot=another mount=0\n')
     names = names[-1:]
 if not names: sys.exit(0)
-path = f'{folder}/{kind}/{r.choice(names)}'
+path = f'{directory}/{kind}/{r.choice(names)}'
 size = min(os.path.getsize(path), 4 << 20)
 at = r.randrange(max(size, 1))
 with open(path, 'r+b') as f:

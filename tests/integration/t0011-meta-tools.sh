@@ -55,7 +55,7 @@ check "status tells the age" bash -c "
     timeout 20 '$cairn' status --cluster '$D' | grep -E 'checkpoint [0-9.]+ s ago \([0-9.]+ s\)'"
 
 # ---- a failed checkpoint is an error with its fix ----
-# The daemon holds the folder open: in a removed one every new file fails, as on a failing disk.
+# The daemon holds the directory open: in a removed one every new file fails, as on a failing disk.
 data=$D/m$follower/data
 mv "$data/checkpoints" "$work/kept" && mkdir "$data/checkpoints" && rm -rf "$work/kept"
 touch "$M/a/again"
@@ -122,7 +122,7 @@ check "the checkpoints with all invariants" "$inspect" checkpoint --check "$D/m1
 check "the database" bash -c "'$inspect' db '$D/m1/data' > '$work/i' && cat '$work/i' && grep -qE ' 35[0-9] names' '$work/i' && grep '^verdict  clean' '$work/i'"
 prints > "$work/after"
 check "nothing was touched" cmp "$work/before" "$work/after"
-refuse "no such folder" 2 'try: the data folder' "$inspect" log "$work"
+refuse "no such directory" 2 'try: the data directory' "$inspect" log "$work"
 refuse "a wrong word" 2 'try: cairn-inspect' "$inspect" logg "$work"
 
 # ---- damage is told with its place ----

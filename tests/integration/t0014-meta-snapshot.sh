@@ -87,9 +87,9 @@ meta_end $late 9
 listing before
 python3 - "$work/m$late" <<'P'
 import os, sys
-folder = sys.argv[1] + '/checkpoints'
-newest = max((n for n in os.listdir(folder) if n.endswith('.ckpt')), key=lambda n: int(n.split('-')[1]))
-with open(f'{folder}/{newest}', 'r+b') as f:
+directory = sys.argv[1] + '/checkpoints'
+newest = max((n for n in os.listdir(directory) if n.endswith('.ckpt')), key=lambda n: int(n.split('-')[1]))
+with open(f'{directory}/{newest}', 'r+b') as f:
     f.seek(os.path.getsize(f.name) // 2); byte = f.read(1); f.seek(-1, 1); f.write(bytes([byte[0] ^ 16]))
 open(sys.argv[1] + '/database.state', 'w').write('open boot=another mount=0\n')
 P

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A metaserver by itself, with nothing configured but its folder, starts and leads; and a first start that
+# A metaserver by itself, with nothing configured but its directory, starts and leads; and a first start that
 # is killed at any of its calls to the disk is taken up by the next one (R17, D17).
 # The release build; EVERY=1 kills at every call, otherwise at every third.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}

@@ -69,7 +69,7 @@ writer=$!
 
 # ---- once somebody wanted five copies
 mkdir "$M/five"
-check "a folder with 5 replicas" "$cairn" replicas set 5 "$M/five"
+check "a directory with 5 replicas" "$cairn" replicas set 5 "$M/five"
 check "and a file in it" cp "$work/source/0" "$work/source/50" "$M/five/"
 refuse "then all five are needed" 7 "with 5 replicas: the 4 servers" "$cairn" server drain c3 --dry-run
 cp "$work/step.out" "$work/told"

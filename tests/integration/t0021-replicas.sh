@@ -1,5 +1,5 @@
 #!/bin/bash
-# Copies per folder and file: inherited, kept by the right number of servers, changed for existing
+# Copies per directory and file: inherited, kept by the right number of servers, changed for existing
 # files by a job while these are read and written (D12: no write is lost), whoever dies; also as an extended attribute.
 . "$(dirname "$0")/lib.sh"
 begin t0021-replicas
@@ -12,7 +12,7 @@ set_attribute() { python3 -c "import os,sys; os.setxattr(sys.argv[1], 'user.cair
 # newest KEY: of the last job, as `cairn job ls` says
 newest() { timeout 30 "$cairn" job ls --cluster "$D" -o json | python3 -c "import json,sys; print(json.load(sys.stdin)[0]['$1'])"; }
 job_is() { [ "$(newest state)" = "$1" ]; }
-# all_have N: every file and folder of the tree
+# all_have N: every file and directory of the tree
 all_have() {
     find "$M/tree" -print0 | xargs -0 -n 60 "$cairn" replicas get -o json | N=$1 python3 -c "
 import json, os, sys
@@ -23,8 +23,8 @@ sys.exit(len(rows) < 20 or wrong and str(wrong[:5]) or 0)"
 is() { local got; got=$("${@:2}"); [ "$got" = "$1" ] || { echo "$*: $got"; return 1; }; }
 
 mkdir "$M/three" "$M/one"
-check "a folder with 3 replicas" replicas set 3 "$M/three"
-check "a folder with 1, by its attribute" set_attribute "$M/one" 1
+check "a directory with 3 replicas" replicas set 3 "$M/three"
+check "a directory with 1, by its attribute" set_attribute "$M/one" 1
 refuse "more replicas than servers" 7 "5 replicas need as many chunkservers" "$cairn" replicas set 5 "$M/one"
 refuse "no such number" 2 "no number of replicas" "$cairn" replicas set 6 "$M/one"
 mkdir "$work/three"
@@ -38,12 +38,12 @@ printf x > "$M/one/"$'caf\xe9'
 check "a name that is no UTF-8 is in the list, too" is '/one/caf\xe9' told "$M/one/"$'caf\xe9' path
 check "are kept three times" is 3 told "$M/three/two-chunks" replicas_now
 check "by three servers at least" bash -c "[ \$('$cairn' replicas get '$M/three/1' -o json | grep -o '\"c[1-4]\"' | wc -l) = 3 ]"
-check "the other folder's once" is 1 told "$M/one/file" replicas_now
+check "the other directory's once" is 1 told "$M/one/file" replicas_now
 check "all others twice" is 2 told "$M/file" replicas_now
 check "where it comes from" is /three told "$M/three/1" from
 check "and of the rest" is / told "$M/file" from
 check "as an attribute" is 3 attribute "$M/three/1"
-check "also of folders" is 1 attribute "$M/one"
+check "also of directories" is 1 attribute "$M/one"
 check "which is not listed" is "[]" python3 -c "import os; print(os.listxattr('$M/three'))"
 
 "$cairn" dev kill --dir "$D" c1 c2 > /dev/null

@@ -4,9 +4,9 @@
 # SIGHUP. The failing disk is a loop ext4 that is shut down (EXT4_IOC_SHUTDOWN).
 . "$(dirname "$0")/lib.sh"
 begin t0022-targets
-disk=$work/disk folder=$work/mounted
+disk=$work/disk directory=$work/mounted
 server=0
-trap 'code=$?; [ $server -gt 0 ] && kill $server 2> /dev/null && wait $server 2> /dev/null; umount -l "$folder" 2> /dev/null; (exit $code); finish' EXIT
+trap 'code=$?; [ $server -gt 0 ] && kill $server 2> /dev/null && wait $server 2> /dev/null; umount -l "$directory" 2> /dev/null; (exit $code); finish' EXIT
 program=$build/chunkserver/cairn-chunkserver
 conf=$D/c2/chunkserver.conf
 
@@ -26,7 +26,7 @@ for want in sys.argv[1:]:
     if (t["state"] == "up" and heard) != (state == "up"): sys.exit(f"{name}: {t}")
     if slots and (t["slots"] > 0) != (slots == "some"): sys.exit(f"{name}: {t}")
 ' "$@"; }
-# Every chunk of the files has its copies in two different servers, as the files on the disks show. FOLDER...
+# Every chunk of the files has its copies in two different servers, as the files on the disks show. DIRECTORY...
 distinct_hosts() {
     find "$@" -type f -not -path '*/trash/*' -size +0 2> /dev/null | python3 -c '
 import collections, re, sys
@@ -55,9 +55,9 @@ check "they count as three in the status" bash -c "'$cairn' status --cluster '$D
 
 # The second disk of c2 becomes a file system of its own; from here on c2 is a child of this script.
 "$cairn" dev kill --dir "$D" c2 > /dev/null
-truncate -s 300M "$disk"; mkdir -p "$folder"
-mkfs.ext4 -q -m 0 "$disk" && mount -o loop "$disk" "$folder" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
-mkdir "$folder/data2" && cp -a "$D/c2/data2/." "$folder/data2/" && rm -r "$D/c2/data2" && ln -s "$folder/data2" "$D/c2/data2"
+truncate -s 300M "$disk"; mkdir -p "$directory"
+mkfs.ext4 -q -m 0 "$disk" && mount -o loop "$disk" "$directory" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
+mkdir "$directory/data2" && cp -a "$D/c2/data2/." "$directory/data2/" && rm -r "$D/c2/data2" && ln -s "$directory/data2" "$D/c2/data2"
 mark_log; start_c2
 both_serve() { targets_are c2.1=up:some c2.2=up && all_copies; }
 check "c2 serves both" wait_for 90 both_serve
@@ -67,7 +67,7 @@ cp "$work/src"/* "$M/d/"; sync "$M/d"
 # Where a server was slow, another one has taken its place, and the old copy goes a little later.
 check "the copies of each chunk are in two servers" wait_for 90 distinct_hosts "$D"/c*/data1 "$D"/c[13]/data2 "$D/c2/data2/"
 
-mark_log; shut_down "$folder"
+mark_log; shut_down "$directory"
 echo more > "$M/more"; for i in $(seq 40); do echo $i > "$M/d/more.$i"; done; sync "$M/d" # so that c2.2 meets its disk
 failed_alone() { said 'target.down name=c2.2 .*still_serving=1'; }
 check "the failed disk ends its target" wait_for 60 failed_alone
@@ -80,32 +80,32 @@ check "and again in two servers" wait_for 90 distinct_hosts "$D"/c*/data1 "$D"/c
 check "writing goes on" bash -c "cp -r '$work/src' '$M/again' && sync '$M/again'"
 check "at its end it tells of the failed disk" stop_c2 3
 
-# Not mounted: the folder is there, and empty.
-umount "$folder" || umount -l "$folder"
-mkdir -p "$folder/data2"
+# Not mounted: the directory is there, and empty.
+umount "$directory" || umount -l "$directory"
+mkdir -p "$directory/data2"
 mark_log; start_c2
 not_mounted() { said 'target.down name=c2.2 .*is its disk mounted' && targets_are c2.1=up c2.2=down; }
 check "a disk that is not mounted is told, the other serves" wait_for 60 not_mounted
-check "nothing was made in its folder" bash -c "! ls -A '$folder/data2' | grep ."
-rmdir "$folder/data2"
-mount -o loop "$disk" "$folder"
+check "nothing was made in its directory" bash -c "! ls -A '$directory/data2' | grep ."
+rmdir "$directory/data2"
+mount -o loop "$disk" "$directory"
 kill -HUP $server
 both_up() { targets_are c2.1=up c2.2=up; }
 check "mounted, it is served again" wait_for 60 both_up
 check "in sync" wait_for 90 all_copies
 
-refuse "one folder twice" 2 'same folder' "$program" --config "$conf" --target "3=$D/c2/../c2/data1"
-refuse "a folder in another" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2/data1/inner"
-refuse "a folder around others" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2"
+refuse "one directory twice" 2 'same directory' "$program" --config "$conf" --target "3=$D/c2/../c2/data1"
+refuse "a directory in another" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2/data1/inner"
+refuse "a directory around others" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2"
 cp "$conf" "$work/other.conf"; sed -i 's/^listen = .*/listen = 127.0.0.1:0/' "$work/other.conf"
-refuse "a folder that another process serves" 1 'another process uses' "$program" --config "$work/other.conf"
+refuse "a directory that another process serves" 1 'another process uses' "$program" --config "$work/other.conf"
 
 # A third disk: a line, --init, SIGHUP; and out again. Its number is one whose port is not c3's.
 sed -i "s|^2 = .*|&\n50 = $D/c2/data50|" "$conf"
 mkdir "$D/c2/data50"; mark_log
 kill -HUP $server
 not_made() { said 'target.down name=c2.50 .*--init 50'; }
-check "a new folder is not made by itself" wait_for 30 not_made
+check "a new directory is not made by itself" wait_for 30 not_made
 check "it is made by --init" "$program" --config "$conf" --init 50
 refuse "but once" 1 'is not empty' "$program" --config "$conf" --init 50
 "$cairn" server drain c2 --cluster "$D" --wait --yes --bwlimit 16K > "$work/drain.out" 2>&1 < /dev/null & drain=$!
@@ -133,4 +133,4 @@ both_left() { "$cairn" server ls --cluster "$D" | grep -E '^c2 .* active .* 2/2 
 check "and is gone" wait_for 60 both_left
 drop_pages "$M/d"; check "contents are equal in the end" contents_equal
 cluster_down
-umount "$folder"
+umount "$directory"

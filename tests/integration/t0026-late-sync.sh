@@ -5,13 +5,13 @@
 . "$(dirname "$0")/lib.sh"
 begin t0026-late-sync
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0 # leaks cannot be looked for under strace
-disk=$work/disk.img folder=$work/disk
-trap 'finish_code=$?; "$cairn" dev kill --dir "$D" all > /dev/null 2>&1; umount -l "$folder" 2> /dev/null; (exit $finish_code); finish' EXIT
-truncate -s 2G "$disk"; mkdir -p "$folder"
-mkfs.ext4 -q -m 0 "$disk" && mount -o loop "$disk" "$folder" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
+disk=$work/disk.img directory=$work/disk
+trap 'finish_code=$?; "$cairn" dev kill --dir "$D" all > /dev/null 2>&1; umount -l "$directory" 2> /dev/null; (exit $finish_code); finish' EXIT
+truncate -s 2G "$disk"; mkdir -p "$directory"
+mkfs.ext4 -q -m 0 "$disk" && mount -o loop "$disk" "$directory" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cluster_up --chunk 2
 cluster_down
-for server in c1 c2; do mv "$D/$server/data" "$folder/$server" && ln -s "$folder/$server" "$D/$server/data"; done
+for server in c1 c2; do mv "$D/$server/data" "$directory/$server" && ln -s "$directory/$server" "$D/$server/data"; done
 cluster_up
 
 cat > "$work/writer.py" <<'P'
@@ -52,11 +52,11 @@ late_sync() { # CUT
 power_cut() {
     python3 -c "
 import fcntl, os, struct
-fd = os.open('$folder', os.O_RDONLY)
+fd = os.open('$directory', os.O_RDONLY)
 fcntl.ioctl(fd, 0x8004587d, struct.pack('I', 2))  # EXT4_IOC_SHUTDOWN, nothing is flushed"
     "$cairn" dev kill --dir "$D" c1 c2 > /dev/null
-    check "the power is cut" wait_for 10 umount "$folder"
-    mount -o loop "$disk" "$folder"
+    check "the power is cut" wait_for 10 umount "$directory"
+    mount -o loop "$disk" "$directory"
 }
 for attempt in 1 2 3 4 5; do # others on this machine may have flushed all disks in that moment
     late_sync power_cut

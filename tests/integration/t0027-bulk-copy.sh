@@ -8,7 +8,7 @@ L=$work/local
 mkdir "$L"
 # holds TEXT PATH: a file in the cluster holds this line, and nothing else.
 holds() { [ "$("$cairn" cat "$2")" = "$1" ]; }
-# names PATH NAME...: a folder in the cluster has exactly these names, in the order of ls.
+# names PATH NAME...: a directory in the cluster has exactly these names, in the order of ls.
 names() { local path=$1; shift; [ "$("$cairn" ls "$path" | tr '\n' ' ')" = "$* " ]; }
 put() { mkdir -p "$(dirname "$2")" && echo "$1" > "$2"; }
 
@@ -26,14 +26,14 @@ refuse "rm -r cairn:/LINK/" 1 'not a directory' "$cairn" rm -r cairn:/keep/link/
 refuse "rm cairn:/FILE/" 1 'not a directory' "$cairn" rm cairn:/keep/below/file/
 check "nothing of it is gone" holds 1 cairn:/keep/below/file
 check "nor the link" names cairn:/keep below link
-check "rm -r FOLDER/" "$cairn" rm -r cairn:/keep/below/deep/
+check "rm -r DIRECTORY/" "$cairn" rm -r cairn:/keep/below/deep/
 check "rm LINK" "$cairn" rm "$M/keep/link"
 check "only they are gone" names cairn:/keep below
 mkdir "$M/keep/other" && touch "$M/keep/other/other" && ln -s other "$M/keep/bare"
 check "bare names in the mount" bash -c "cd '$M/keep' && '$cairn' mkdir new && '$cairn' rm -r bare new"
 check "are those that were meant" names cairn:/keep below other
 
-# ---- mv: a target that ends in "/" is a folder ----
+# ---- mv: a target that ends in "/" is a directory ----
 put one "$L/one"
 put two "$L/two"
 put here "$L/tree/sub/file"
@@ -42,21 +42,21 @@ put here "$L/tree/sub/file"
 refuse "mv FILE cairn:/missing/" 1 'cairn mkdir' "$cairn" mv cairn:/one cairn:/done/
 refuse "mv FILE MOUNT/missing/" 1 'cairn mkdir' "$cairn" mv cairn:/two "$M/done/"
 check "both are where they were" names cairn:/ keep one tree two
-check "mv of a folder may name it so" "$cairn" mv cairn:/tree cairn:/moved/
+check "mv of a directory may name it so" "$cairn" mv cairn:/tree cairn:/moved/
 ln -s moved "$M/current"
-check "mv to a link to a folder" "$cairn" mv cairn:/two cairn:/current
-check "goes into the folder" names cairn:/moved sub two
+check "mv to a link to a directory" "$cairn" mv cairn:/two cairn:/current
+check "goes into the directory" names cairn:/moved sub two
 
 # ---- cp: the same ----
 refuse "cp FILE cairn:/missing/" 1 'cairn mkdir' "$cairn" cp "$L/one" cairn:/done/
 refuse "cp FILE MOUNT/missing/" 1 'cairn mkdir' "$cairn" cp "$L/one" "$M/done/"
-refuse "cp FILE cairn:/FILE/" 1 'no folder' "$cairn" cp "$L/one" cairn:/one/
+refuse "cp FILE cairn:/FILE/" 1 'no directory' "$cairn" cp "$L/one" cairn:/one/
 refuse "cp cairn:/FILE missing/" 1 'mkdir' "$cairn" cp cairn:/one "$L/done/"
 check "nothing was made" names cairn:/ current keep moved one
-check "cp -r of a folder makes it" "$cairn" cp -r "$L/tree" cairn:/made/
+check "cp -r of a directory makes it" "$cairn" cp -r "$L/tree" cairn:/made/
 check "with what is in it" holds here cairn:/made/sub/file
-check "cp to a link to a folder" "$cairn" cp "$L/one" cairn:/current/
-check "goes into the folder" names cairn:/moved one sub two
+check "cp to a link to a directory" "$cairn" cp "$L/one" cairn:/current/
+check "goes into the directory" names cairn:/moved one sub two
 
 # ---- two sources, one target ----
 put a "$L/a/conf"
@@ -66,7 +66,7 @@ put c "$L/b/other"
 refuse "cp a/conf b/conf cairn:/twice" 6 'will not overwrite just-created' "$cairn" cp "$L/a/conf" "$L/b/conf" cairn:/twice/
 check "the first one counts" holds a cairn:/twice/conf
 mkdir -p "$L/x/a" "$L/y/a" && put x "$L/x/a/1" && put y "$L/y/a/2"
-check "folders are merged" "$cairn" cp -r "$L/x/a" "$L/y/a" cairn:/twice/
+check "directories are merged" "$cairn" cp -r "$L/x/a" "$L/y/a" cairn:/twice/
 check "with all files" names cairn:/twice/a 1 2
 
 # ---- links ----
@@ -85,19 +85,19 @@ ln -sfn two "$L/links/new"
 check "once more" "$cairn" cp -r "$L/links/." cairn:/links
 check "and they are the newest" bash -c "'$cairn' cp -r cairn:/links '$L/back' && '$cairn' cp -r cairn:/links/. '$L/back' && diff -r --no-dereference '$L/links' '$L/back'"
 
-# ---- a folder that cannot be read to its end ----
+# ---- a directory that cannot be read to its end ----
 traced=${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0 # leaks cannot be looked for under strace
 if [ "$(command -v strace)" ]; then
-    refuse "an error in the middle of a folder" 6 'input/output error' \
+    refuse "an error in the middle of a directory" 6 'input/output error' \
         env ASAN_OPTIONS="$traced" strace -f -qq -o /dev/null -P "$L/b" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" cp -r "$L/b" cairn:/part
 else
-    ok "an error in the middle of a folder # skipped: needs strace"
+    ok "an error in the middle of a directory # skipped: needs strace"
 fi
 
 # ---- links in the way, and modes ----
 mkdir "$L/elsewhere" "$L/trap" && ln -s "$L/elsewhere" "$L/trap/sub"
 "$cairn" mkdir -p cairn:/trap/sub && "$cairn" cp "$L/one" cairn:/trap/sub/ 2> /dev/null
-refuse "a link in place of a folder is not followed" 6 'not a directory' "$cairn" cp -r cairn:/trap/. "$L/trap"
+refuse "a link in place of a directory is not followed" 6 'not a directory' "$cairn" cp -r cairn:/trap/. "$L/trap"
 check "nothing got there" test -z "$(ls "$L/elsewhere")"
 ln -sfn /tmp "$M/trap/link" && mkdir "$L/trap/link"
 refuse "nor into the cluster" 6 'not a directory' "$cairn" cp -r "$L/trap/link" cairn:/trap/
@@ -106,7 +106,7 @@ his=$(cluster_for 1234)
 as_user() { CAIRN_CLUSTER=$his setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
 mkdir -p "$L/user/closed/deep" && echo 1 > "$L/user/closed/deep/file" && chown -R 1234 "$L/user" && chmod 555 "$L/user/closed/deep" "$L/user/closed"
 "$cairn" mkdir cairn:/user && chown 1234 "$M/user" && chmod 755 "$work" "$D"
-check "folders that their owner may not write to" as_user "$cairn" cp -r "$L/user/closed" cairn:/user/
+check "directories that their owner may not write to" as_user "$cairn" cp -r "$L/user/closed" cairn:/user/
 check "both ways" as_user "$cairn" cp -r cairn:/user/closed "$L/user/back"
 check "once more" as_user "$cairn" cp -r "$L/user/closed" cairn:/user/
 check "once more, out" as_user "$cairn" cp -r cairn:/user/closed/. "$L/user/back"

@@ -87,7 +87,7 @@ umount "$1/part"
 grep text "$1/all/proj/in/file"
 umount "$1/all"
 END
-check "mounts by /etc/fstab: a cluster, and a folder of it" timeout 60 unshare --mount bash "$work/by_table" "$work"
+check "mounts by /etc/fstab: a cluster, and a directory of it" timeout 60 unshare --mount bash "$work/by_table" "$work"
 cat > "$work/flags" << 'END'
 set -ex
 mount -t overlay -o "lowerdir=$1/sbin:/usr/sbin" overlay /usr/sbin

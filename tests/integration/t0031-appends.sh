@@ -1,5 +1,5 @@
 #!/bin/bash
-# P1: appends land behind what is there, also while the folder is listed and when another mount has appended; who
+# P1: appends land behind what is there, also while the directory is listed and when another mount has appended; who
 # opens a file reads what the other mount has closed, also after a rename over it, and beside others who open it; and
 # what one mount has cut off does not come back when another one makes the file longer. Set-id bits go with a write;
 # what is removed can be looked at as long as it is open. A mount ends while somebody appends.
@@ -19,7 +19,7 @@ def append(path, data):
     os.write(fd, data); os.close(fd)
 
 def listed():
-    """Two processes list the folder with attributes, one appends."""
+    """Two processes list the directory with attributes, one appends."""
     listers = [subprocess.Popen([sys.executable, '-c', f'import os\nwhile True: [e.stat() for e in os.scandir({A!r})]'])
                for _ in range(2)]
     count, end = 0, time.time() + 5
@@ -171,9 +171,9 @@ def set_id():
 
 def open_and_removed():
     os.mkfifo(f'{A}/q'); os.mkdir(f'{A}/gone')
-    pipe, folder = os.open(f'{A}/q', os.O_RDWR), os.open(f'{A}/gone', os.O_RDONLY)
+    pipe, directory = os.open(f'{A}/q', os.O_RDWR), os.open(f'{A}/gone', os.O_RDONLY)
     os.unlink(f'{A}/q'); os.rmdir(f'{A}/gone'); time.sleep(1.3)
-    return os.fstat(pipe).st_nlink == 0 and os.fstat(folder).st_nlink == 0 and os.write(pipe, b'hi') == 2
+    return os.fstat(pipe).st_nlink == 0 and os.fstat(directory).st_nlink == 0 and os.write(pipe, b'hi') == 2
 
 def ends_while_written():
     """The kernel waits for a page that is held by an append which nobody reads any more."""

@@ -2,7 +2,7 @@
 # P1: nothing is written into a file that has lost its name: who opens, truncates or makes what another mount has just removed or
 # replaced gets what is there now, also when somebody still has the old one open. Set-id bits go with every change of the contents,
 # and are seen to be gone at once. Programs run for whom may not read them. Files open by handle after the kernel forgot them. A
-# folder that is gone is ENOENT to who walks. A mount replaces one whose client died.
+# directory that is gone is ENOENT to who walks. A mount replaces one whose client died.
 . "$(dirname "$0")/lib.sh"
 begin t0034-names
 cluster_up --chunk 2
@@ -102,7 +102,7 @@ def opens_by_handle():
         os.close(gone); time.sleep(0.1)
     return min(fds) >= 0 and gone < 0 and ctypes.get_errno() == errno.ESTALE
 
-def folder_gone():
+def directory_gone():
     """Made and removed again and again: the mount may be a second behind, which is no other error than ENOENT."""
     def walk():
         try: return os.listdir(f'{B}/walk')
@@ -113,15 +113,15 @@ def folder_gone():
         time.sleep(0.01)
     return True
 
-def folder_gone_while_open():
+def directory_gone_while_open():
     """Who has it open can go on with it; nobody opens it any more, from the moment on when it is removed."""
     os.mkdir(f'{A}/held'); fd = os.open(f'{B}/held', os.O_RDONLY); os.rmdir(f'{A}/held')
     try: os.open(f'{B}/held', os.O_RDONLY); return False
     except FileNotFoundError: pass
     return os.listdir(fd) == [] and os.fstat(fd).st_nlink == 0 and not os.path.exists(f'{B}/held')
 
-tests = [made_again, written_while_held, cut_by_name, set_id_goes, set_id_stays_for_root, runs_unread, opens_by_handle, folder_gone,
-         folder_gone_while_open]
+tests = [made_again, written_while_held, cut_by_name, set_id_goes, set_id_stays_for_root, runs_unread, opens_by_handle, directory_gone,
+         directory_gone_while_open]
 for test in tests:
     try: good = test()
     except OSError as e: good = False; print(f'# {e}')
@@ -141,7 +141,7 @@ each_change_is_seen() {
 check "a third mount" "$cairn" mount "$D" "$third"
 check "each change is seen at once" each_change_is_seen
 mounts_there() { grep -c " $third " /proc/self/mounts; }
-stat "$third" > /dev/null # the kernel knows the folder
+stat "$third" > /dev/null # the kernel knows the directory
 pkill -9 -f "cairn-mount.*$third"
 check "a mount replaces one whose client was killed" "$cairn" mount "$D" "$third"
 check "and is the only one there" [ "$(mounts_there)" = 1 ]

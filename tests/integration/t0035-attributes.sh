@@ -67,7 +67,7 @@ os.close(f)' "$M/ping"
 check "set while the file is open, they stay" test "$(capability "$M/ping")" = cap_net_raw=ep
 
 # ---- ACLs: the same story as on the file system below, told by the same programs ----
-story() ( # FOLDER: what it has and who may do what
+story() ( # DIRECTORY: what it has and who may do what
     cd "$1" || exit 1
     as() { setpriv --reuid "$1" --regid "$1" --groups "$2" bash -c "$3" 2> /dev/null && echo "$1 in $2: $3" || echo "$1 in $2: not $3"; }
     show() { getfacl -pn "$@"; stat -c '%n %A' "$@"; }
@@ -84,13 +84,13 @@ story() ( # FOLDER: what it has and who may do what
     # A mode changes the mask, and without any right of the group the ACL does not count.
     chmod 640 tree/file; show tree/file; as 1003 99 'echo more >> tree/file'; as 1003 99 'cat tree/file'
     chmod 604 tree/file; show tree/file; as 1003 99 'cat tree/file'; as 1005 50 'cat tree/file'
-    # New ones get what the folder says, and not the umask.
+    # New ones get what the directory says, and not the umask.
     setfacl -d -m u::rwx,u:1003:rwx,g::rx,o::- tree; show tree
     umask 077
-    touch tree/made; mkdir tree/folder; mkfifo tree/folder/fifo; ln -s made tree/link; touch tree/folder/deep; (umask 0; : > tree/open)
-    show tree/made tree/folder tree/folder/fifo tree/folder/deep tree/open; stat -c '%n %A' tree/link
+    touch tree/made; mkdir tree/directory; mkfifo tree/directory/fifo; ln -s made tree/link; touch tree/directory/deep; (umask 0; : > tree/open)
+    show tree/made tree/directory tree/directory/fifo tree/directory/deep tree/open; stat -c '%n %A' tree/link
     cp /bin/true tree/program; chmod 6750 tree/program
-    setfacl -b tree/folder; setfacl -k tree; show tree/folder tree; touch tree/plain tree/folder/plain; show tree/plain tree/folder/plain
+    setfacl -b tree/directory; setfacl -k tree; show tree/directory tree; touch tree/plain tree/directory/plain; show tree/plain tree/directory/plain
     chown 1003:70 tree/made; chmod 2770 tree/made
     setpriv --reuid 1003 --regid 99 --clear-groups setfacl -m u:1007:r tree/made; show tree/made
     setpriv --reuid 1004 --regid 99 --clear-groups setfacl -m u:1004:rwx tree/made 2>&1
@@ -108,7 +108,7 @@ if setfacl -m u:1003:r "$work/local"; then setfacl -b "$work/local"
 else
     echo "ok $test_name: ACLs # skipped: the file system of $work has none"
 fi
-# ---- a user of a large directory service: the folder belongs to the last of his 1,000 groups ----
+# ---- a user of a large directory service: the directory belongs to the last of his 1,000 groups ----
 mkdir "$M/project"; chgrp 5999 "$M/project"; chmod 2770 "$M/project"
 member="setpriv --reuid 1009 --regid 1009 --groups $(seq -s, 5000 5999)"
 check "a member of 1,000 groups has the rights of each" $member bash -c 'echo text > "$0/f" && truncate -s 2 "$0/f" && cat "$0/f"' "$M/project"
@@ -156,23 +156,23 @@ check "who asks for no trace leaves none" test "$(times "$box")" = new
 mkdir "$M/nameless"
 check "a file without a name is written, read, and given one" python3 -c '
 import os, sys
-folder, second = sys.argv[1:]
-before = os.stat(folder).st_mtime_ns
-f = os.open(folder, os.O_TMPFILE | os.O_RDWR, 0o640)
+directory, second = sys.argv[1:]
+before = os.stat(directory).st_mtime_ns
+f = os.open(directory, os.O_TMPFILE | os.O_RDWR, 0o640)
 os.write(f, b"text" * 100000)
 assert os.fstat(f).st_nlink == 0 and os.fstat(f).st_size == 400000
 assert os.pread(f, 4, 399996) == b"text"
-assert os.stat(folder).st_mtime_ns == before and os.listdir(folder) == []
+assert os.stat(directory).st_mtime_ns == before and os.listdir(directory) == []
 os.fsync(f)
-os.link("/proc/self/fd/%d" % f, folder + "/named", src_dir_fd=0, follow_symlinks=True)
+os.link("/proc/self/fd/%d" % f, directory + "/named", src_dir_fd=0, follow_symlinks=True)
 assert os.fstat(f).st_nlink == 1
 os.write(f, b"more")
 os.close(f)
 assert os.stat(second + "/named").st_size == 400004
-os.unlink(folder + "/named")
-f = os.open(folder, os.O_TMPFILE | os.O_EXCL | os.O_RDWR)
+os.unlink(directory + "/named")
+f = os.open(directory, os.O_TMPFILE | os.O_EXCL | os.O_RDWR)
 os.write(f, b"gone")
-try: os.link("/proc/self/fd/%d" % f, folder + "/never", src_dir_fd=0, follow_symlinks=True)
+try: os.link("/proc/self/fd/%d" % f, directory + "/never", src_dir_fd=0, follow_symlinks=True)
 except FileNotFoundError: pass
 else: assert False' "$M/nameless" "$second/nameless"
 nothing_left() { "$cairn" fsck --cluster "$D" -o json | grep -q '"orphans": *0'; }

@@ -68,7 +68,7 @@ tree "$L/back" > "$work/changed"
 said sync --dry-run -v cairn:/all "$L/back" > "$work/dry"
 check "a dry run names what would go" grep -q 'remove .*/back/more/and/x' "$work/dry"
 check "and changes nothing" diff "$work/changed" <(tree "$L/back")
-"$cairn" cp -r cairn:/all/deep/er "$L/back/deep/new" 2> /dev/null # into a folder whose ACL is inherited
+"$cairn" cp -r cairn:/all/deep/er "$L/back/deep/new" 2> /dev/null # into a directory whose ACL is inherited
 check "an inherited ACL goes" equal "$L/all/deep/er" "$L/back/deep/new"
 check "sync puts it right" "$cairn" sync cairn:/all "$L/back"
 check "all of it" equal "$L/all" "$L/back"
@@ -76,12 +76,12 @@ check "all of it" equal "$L/all" "$L/back"
 # ---- what is refused, and what stays ----
 mkdir "$L/empty" "$L/few" "$L/many"; touch "$L/few/new" "$L/many"/{1..9}
 "$cairn" cp -r "$L/many" cairn:/many 2> /dev/null
-refuse "sync of an empty folder" 7 'is empty' "$cairn" sync "$L/empty" cairn:/many
+refuse "sync of an empty directory" 7 'is empty' "$cairn" sync "$L/empty" cairn:/many
 refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync "$L/few" cairn:/many
 check "nothing went" test "$("$cairn" ls cairn:/many | wc -l)" = 10
 check "when it is meant" "$cairn" sync --max-delete 9 "$L/few" cairn:/many
 check "it does" test "$("$cairn" ls cairn:/many)" = new
-refuse "a folder into itself" 7 'lie in each other' "$cairn" cp -r cairn:/all cairn:/all/deep/
+refuse "a directory into itself" 7 'lie in each other' "$cairn" cp -r cairn:/all cairn:/all/deep/
 refuse "sync to what is above" 7 'lie in each other' "$cairn" sync cairn:/all/deep cairn:/all
 refuse "sync from nowhere" 3 'no such file' "$cairn" sync "$L/nowhere" cairn:/many
 if [ "$(command -v strace)" ]; then
@@ -104,13 +104,13 @@ check "copies those" test "$("$cairn" ls -R cairn:/listed | tr '\n' ' ')" = "img
 refuse "names that are not there are told" 6 'site/../all/file: no such' "$cairn" cp -r --files-from <(printf 'a.html\n../all/file\n') "$L/site" cairn:/listed
 "$cairn" cp -r "$L/site" cairn:/gone 2> /dev/null
 rm -r "$L/site/img"
-check "a folder that is gone" "$cairn" sync --exclude '*.log' "$L/site" cairn:/gone
+check "a directory that is gone" "$cairn" sync --exclude '*.log' "$L/site" cairn:/gone
 check "stays with what patterns leave out" test "$("$cairn" ls cairn:/gone/img)" = x.log
 "$cairn" cp -r "$L/many" cairn:/gone/ 2> /dev/null
 check "of a list, names that are gone" "$cairn" sync --files-from <(echo many/3) "$L/site" cairn:/gone
 check "go alone" test "$("$cairn" ls cairn:/gone/many | tr -d '\n')" = 12456789
 
-# ---- several sources that become one folder ----
+# ---- several sources that become one directory ----
 mkdir -p "$L"/{one,two}/x/deep; for n in one two; do echo $n > "$L/$n/x/deep/file"; touch "$L/$n/x/$n"; done
 for what in x .; do
     refuse "two files for one name, further down ($what)" 6 'two/.*x/deep/file: will not overwrite' "$cairn" cp -r "$L/one/$what" "$L/two/$what" cairn:/listed
@@ -126,9 +126,9 @@ as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=12
 "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to 2> /dev/null
 "${as_user[@]}" bash -c "cd '$L/user/from' && mv 1 moved && chmod 0 moved && rm 2 && mkdir -m 0 2"
 refuse "a file that cannot be read" 6 'nothing is removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
-check "leaves its old copy, and the one where a folder is now" test "$("$cairn" ls cairn:/user/to | tr -d '\n')" = 123456789closed
+check "leaves its old copy, and the one where a directory is now" test "$("$cairn" ls cairn:/user/to | tr -d '\n')" = 123456789closed
 "${as_user[@]}" bash -c "cd '$L/user/from' && chmod 700 2 && chmod 600 moved && mv moved closed && chmod 0 closed"
-refuse "a folder that cannot be read" 6 'nothing is removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+refuse "a directory that cannot be read" 6 'nothing is removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
 check "leaves it, too" "$cairn" stat cairn:/user/to/1
 "${as_user[@]}" chmod 700 "$L/user/from/closed"
 check "when all can be read" "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
@@ -149,7 +149,7 @@ begun=$(date +%s%N)
 "$cairn" cp --bwlimit 2M "$L/4M" cairn:/ 2> /dev/null
 check "a limit is kept" test $((($(date +%s%N) - begun) / 1000000)) -gt 1500
 
-# ---- folders that no path reaches ----
+# ---- directories that no path reaches ----
 python3 - "$L/levels" <<'PY'
 import os, sys
 os.mkdir(sys.argv[1]); os.chdir(sys.argv[1])
@@ -187,7 +187,7 @@ check "and nothing was made" test ! -e "$M/wide"
 # ---- several runs at once, and one that another finishes ----
 "$cairn" mkdir cairn:/race
 for i in {1..8}; do "$cairn" cp -r "$L/two" "cairn:/race/$i" & "$cairn" cp -r "$L/two" "cairn:/race/$i" & done 2> "$work/said"; wait
-check "copies to one new folder do not fail" bash -c "! grep failed '$work/said'"
+check "copies to one new directory do not fail" bash -c "! grep failed '$work/said'"
 check "and leave nothing over" test -z "$(find "$M/race" -name '.cairn-cp-*')"
 mkdir "$L/1000" && (cd "$L/1000" && seq 1000 | split -l 1 -a 3 -)
 "$cairn" cp -r --bwlimit 1K "$L/1000" cairn:/broken 2> /dev/null & killed=$!

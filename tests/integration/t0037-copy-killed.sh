@@ -8,17 +8,17 @@ export CAIRN_CLUSTER=$D
 L=$work/local
 seed=${SEED:-$RANDOM}; RANDOM=$seed
 tree() { python3 "$here/tree.py" "$1"; }
-make_source() { # 1,500 small files in 30 folders, hard links among them, and some large ones
+make_source() { # 1,500 small files in 30 directories, hard links among them, and some large ones
     python3 - "$1" <<'PY'
 import os, random, sys
 os.makedirs(sys.argv[1]); os.chdir(sys.argv[1])
-for folder in range(30):
-    os.mkdir("d%d" % folder)
+for directory in range(30):
+    os.mkdir("d%d" % directory)
     for file in range(50):
-        with open("d%d/f%d" % (folder, file), "wb") as out:
+        with open("d%d/f%d" % (directory, file), "wb") as out:
             out.write(os.urandom(random.randrange(8192)))
-    os.link("d%d/f0" % folder, "link%d" % folder)
-    os.utime("d%d" % folder, (1, folder))
+    os.link("d%d/f0" % directory, "link%d" % directory)
+    os.utime("d%d" % directory, (1, directory))
 for file in range(4):
     with open("large%d" % file, "wb") as out:
         out.write(os.urandom(40 << 20))
@@ -30,7 +30,7 @@ whole() {
 import os, sys
 source, target = sys.argv[1:]
 bad = there = 0
-for above, folders, files in os.walk(target):
+for above, directories, files in os.walk(target):
     for name in files:
         if name.startswith(".cairn-cp-"):
             continue

@@ -74,7 +74,7 @@ as_postgres() { (cd / && setpriv --reuid postgres --regid postgres --init-groups
 install -d -o postgres -m 700 "$M/postgres"; install -d -o postgres "$work/socket"
 sql() { as_postgres "$bin/psql" -h "$work/socket" -qAt -c "$1" postgres; }
 postgres_up() { as_postgres "$bin/pg_ctl" -D "$M/postgres" -w -t 60 -l "$work/socket/log" -o "-c listen_addresses= -k $work/socket" start; }
-check "PostgreSQL makes its folder" as_postgres "$bin/initdb" -D "$M/postgres" --data-checksums -A trust
+check "PostgreSQL makes its directory" as_postgres "$bin/initdb" -D "$M/postgres" --data-checksums -A trust
 check "it starts" postgres_up
 check "it is filled" as_postgres "$bin/pgbench" -h "$work/socket" -i -s 2 -q postgres
 as_postgres "$bin/pgbench" -h "$work/socket" -c 4 -T 60 -n postgres > "$work/pgbench.out" 2>&1 &

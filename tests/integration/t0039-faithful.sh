@@ -1,7 +1,7 @@
 #!/bin/bash
 # Copies are the same as the original: a tree that has everything a file system can hold goes in and out by cp -a, by rsync, and by
 # cairn cp, and rsync finds no difference; told to copy again, rsync and cairn find nothing to do.
-#   FILES=20000 LEVELS=1000 for the long form: so many small files and folders in each other, besides one of each oddity (everything.py)
+#   FILES=20000 LEVELS=1000 for the long form: so many small files and directories in each other, besides one of each oddity (everything.py)
 . "$(dirname "$0")/lib.sh"
 begin t0039-faithful
 export LEVELS=${LEVELS:-200}

@@ -22,7 +22,7 @@ daemons() {
 no_daemons() { [ -z "$(daemons)" ]; }
 end_daemons() { for pid in $(daemons); do kill "$@" "$pid"; done; }
 leave() {
-    inside umount -l /mnt/all /mnt/folder 2> /dev/null
+    inside umount -l /mnt/all /mnt/directory 2> /dev/null
     end_daemons -9
     kill $keeper
     leave_tree
@@ -72,18 +72,18 @@ start_servers() {
     wait_for 30 inside cairn status --cluster 127.0.0.1:7001 && wait_for 30 inside sh -c 'cairn health --cluster 127.0.0.1:7001 | grep -q HEALTH_OK'
 }
 check "the servers run as their user" start_servers
-mkdir "$tree/mnt/all" "$tree/mnt/folder"
+mkdir "$tree/mnt/all" "$tree/mnt/directory"
 check "mount by fstab" inside sh -c '
     echo "127.0.0.1:7001 /mnt/all cairn _netdev,noatime,nofail,retry=100 0 0" >> /etc/fstab
-    echo "127.0.0.1:7001:/proj /mnt/folder cairn _netdev,noatime 0 0" >> /etc/fstab
-    mount /mnt/all && mkdir -p /mnt/all/proj/below && echo hello > /mnt/all/proj/below/file && mount /mnt/folder'
-check "a sub-folder is the source" grep -q hello "$tree/mnt/folder/below/file"
-refuse "one that is not there" 1 "no folder of the cluster" "$work/inside" mount -t cairn 127.0.0.1:7001:/nothing /mnt/folder
+    echo "127.0.0.1:7001:/proj /mnt/directory cairn _netdev,noatime 0 0" >> /etc/fstab
+    mount /mnt/all && mkdir -p /mnt/all/proj/below && echo hello > /mnt/all/proj/below/file && mount /mnt/directory'
+check "a subdirectory is the source" grep -q hello "$tree/mnt/directory/below/file"
+refuse "one that is not there" 1 "no directory of the cluster" "$work/inside" mount -t cairn 127.0.0.1:7001:/nothing /mnt/directory
 
 check "upgrade while everything runs" install "$packages"
 check "the new version is there" inside sh -c "dpkg-query -W -f '\${Version}' cairn-server | grep -qv 0.0.1"
 check "what ran before still serves" sh -c "echo more >> '$tree/mnt/all/proj/below/file' && sync '$tree/mnt/all/proj/below/file'"
-check "unmount with the old program" inside umount /mnt/folder /mnt/all
+check "unmount with the old program" inside umount /mnt/directory /mnt/all
 end_daemons -TERM
 check "all end" wait_for 60 no_daemons
 inside mount /mnt/all > "$work/mount.out" 2>&1 & # as at a boot, before the servers are up

@@ -18,7 +18,7 @@ address() { case $1 in n*) echo "10.44.0.${1#n}";; *) echo 10.44.0.9;; esac; }
 at() { echo "nsenter --target ${pid[$1]} --net --mount --uts --"; }
 on() { local host=$1; shift; $(at "$host") "$@"; }
 daemons() { on "$1" cat /var/lib/cairn/metaserver.pid /var/lib/cairn/chunkserver.pid 2> /dev/null; }
-# While a disk is slow, a killed daemon keeps its folders for some seconds.
+# While a disk is slow, a killed daemon keeps its directories for some seconds.
 has_ended() { ! grep -qs '^State:[[:space:]]*[^Z[:space:]]' "/proc/$1/status"; }
 die() { # HOST...
     local host all=() one

@@ -47,11 +47,11 @@ for who in 65534 1000; do # user 1000 is answered first (docs/internals/coherenc
 done
 check "its mount ends" "$cairn" umount "$work/slip.mnt"
 
-# S23: a client with one folder. For it that is the root, and nothing else is there.
+# S23: a client with one directory. For it that is the root, and nothing else is there.
 mkdir "$M/full" && touch "$M/full/x"
-refuse "a folder with files is not closed for one client" 7 "has files in it" "$cairn" client add nas --only /full --cluster "$D"
+refuse "a directory with files is not closed for one client" 7 "has files in it" "$cairn" client add nas --only /full --cluster "$D"
 check "one that is missing is made" add nas --only /backup
-refuse "none is made inside another" 7 "folder of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
+refuse "none is made inside another" 7 "directory of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
 check "the client works in it" "$as" nas mkdir cairn:/inside
 check "others see it there" test -d "$M/backup/inside"
 check "a mount of it" mounted nas
@@ -60,7 +60,7 @@ check "which others see at once" diff -r "$here" "$M/backup/tree"
 check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
-refuse "and no paths of jobs" 7 "opens one folder" "$as" nas job ls
+refuse "and no paths of jobs" 7 "opens one directory" "$as" nas job ls
 check "files are moved into it as between file systems" bash -c "cp '$M/secret' '$M/gift' && mv '$M/gift' '$M/backup/gift' && sync '$M/backup/gift'"
 check "and are the client's" "$as" nas cat cairn:/gift
 refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secret" "$M/backup/secret"

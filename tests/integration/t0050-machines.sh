@@ -114,9 +114,9 @@ pull_plug web2
 boot web2
 check "and again after a boot" wait_for 30 on web2 mountpoint -q /mnt/cairn
 
-folder_of_it() { on web1 sh -c 'mkdir /mnt/cairn/proj /mnt/proj && echo "/etc/cairn:/proj /mnt/proj cairn _netdev,nofail" >> /etc/fstab &&
+directory_of_it() { on web1 sh -c 'mkdir /mnt/cairn/proj /mnt/proj && echo "/etc/cairn:/proj /mnt/proj cairn _netdev,nofail" >> /etc/fstab &&
     mount -a && mount -a && touch /mnt/proj/x && test -e /mnt/cairn/proj/x && umount /mnt/proj && ! mountpoint /mnt/proj'; }
-check "a folder of it by /etc/fstab" folder_of_it
+check "a directory of it by /etc/fstab" directory_of_it
 
 # ---- the work goes on all the time ----
 seen() { echo "/proc/${first[$1]}/root/mnt/cairn"; } # the mount, from outside

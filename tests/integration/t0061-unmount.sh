@@ -38,7 +38,7 @@ check "cairn umount waits" ends_with_all tool "$cairn" umount "$job"
 check "umount of a full path waits" ends_with_all full umount "$job"
 check "umount of another path waits in the helper" ends_with_all helper packaged umount job
 
-# The mount is silent while another one wants its folder: its session ends.
+# The mount is silent while another one wants its directory: its session ends.
 lose() {
     copy "$1" && kill -STOP "$mount_pid" && kill -CONT "$chunkserver" && ls "$M/$1.$tries" && kill -CONT "$mount_pid"
 }

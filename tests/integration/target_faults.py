@@ -23,9 +23,9 @@ class Nodes(cluster.Cluster):
     """A cluster with a mount to write through, and one to read past the page cache, which gives up after 4 s."""
 
     def __init__(self, number, name, metas, chunks, copies):
-        folder = f'{work}/{name}'
-        os.makedirs(folder)
-        super().__init__(build, folder, f'127.{30 + number}', metas, chunks, copies,
+        directory = f'{work}/{name}'
+        os.makedirs(directory)
+        super().__init__(build, directory, f'127.{30 + number}', metas, chunks, copies,
                          ['--shards', '16', '--down-out', '4s'], ['--stray-grace', '1s', '--inventory-every', '5s'])
         self.registered = {}
         self.start(*self.metas, *self.chunks)
@@ -287,7 +287,7 @@ def older_state_leads(nodes, newer):
 
 
 def older_metadata(nodes, cell):
-    """The folders of metaservers as a backup has them (D4): names are those of then, newer chunks stay, numbers that are given out again harm nobody."""
+    """The directories of metaservers as a backup has them (D4): names are those of then, newer chunks stay, numbers that are given out again harm nobody."""
     hit = nodes.metas[:cell.hits]
     cell.write(nodes)
     nodes.stop(*nodes.metas)

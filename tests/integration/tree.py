@@ -1,5 +1,5 @@
 """Prints a tree as a copy has to keep it, one line per name: to be compared with diff.
-usage: tree.py FOLDER        without the times of ctime and atime, which no copy keeps"""
+usage: tree.py DIRECTORY        without the times of ctime and atime, which no copy keeps"""
 import hashlib, os, stat, sys
 
 groups = {}  # files with several names: the first name stands for them

@@ -1,7 +1,7 @@
 """Two mounts of one cluster are one file system, whatever fails meanwhile.
 
 usage: two_mounts.py MOUNT OTHER SECONDS steps [SEED]    one program: each step is compared with a model on both mounts at once
-       two_mounts.py MOUNT OTHER SECONDS turns           six programs: a counter of names and times, under a lock that is a folder
+       two_mounts.py MOUNT OTHER SECONDS turns           six programs: a counter of names and times, under a lock that is a directory
        two_mounts.py MOUNT OTHER PID silent              changes while the other mount, of this process, stands still
 """
 import errno
@@ -64,9 +64,9 @@ def step(files, chance, path, other):
 def steps(mounts, seconds, seed=None):
     seed = int(seed or time.time())
     chance, files, end, count = random.Random(seed), {}, time.monotonic() + float(seconds), 0
-    names = [f"{folder}/{name}" for folder in ("steps", "steps/a", "steps/b") for name in "xyz"]
-    for folder in ("steps", "steps/a", "steps/b"):
-        os.mkdir(f"{mounts[0]}/{folder}")
+    names = [f"{directory}/{name}" for directory in ("steps", "steps/a", "steps/b") for name in "xyz"]
+    for directory in ("steps", "steps/a", "steps/b"):
+        os.mkdir(f"{mounts[0]}/{directory}")
     print(f"# seed={seed}", flush=True)
     while time.monotonic() < end:
         path, other, by = chance.choice(names), chance.choice(names), chance.randrange(2)
@@ -85,23 +85,23 @@ def steps(mounts, seconds, seed=None):
     print(f"# {count} steps")
 
 
-def take_turns(folder, end):
+def take_turns(directory, end):
     """Each turn finds the counter as the last one left it: a name, a link target and a time. Returns the turns."""
     turns = 0
     while time.monotonic() < end:
-        if said(os.mkdir, f"{folder}/lock") != "fine":
+        if said(os.mkdir, f"{directory}/lock") != "fine":
             time.sleep(random.random() / 100)
             continue
-        (name,) = [name for name in os.listdir(folder) if name.startswith("n")]
-        count = int(os.readlink(f"{folder}/link"))
-        if (int(name[1:]), int(os.stat(f"{folder}/{name}").st_mtime)) != (count, count):
-            raise AssertionError(f"{name}, link {count}, time {os.stat(f'{folder}/{name}').st_mtime}")
+        (name,) = [name for name in os.listdir(directory) if name.startswith("n")]
+        count = int(os.readlink(f"{directory}/link"))
+        if (int(name[1:]), int(os.stat(f"{directory}/{name}").st_mtime)) != (count, count):
+            raise AssertionError(f"{name}, link {count}, time {os.stat(f'{directory}/{name}').st_mtime}")
         count += 1
-        os.rename(f"{folder}/{name}", f"{folder}/n{count}")
-        os.utime(f"{folder}/n{count}", (count, count))
-        os.unlink(f"{folder}/link")
-        os.symlink(str(count), f"{folder}/link")
-        os.rmdir(f"{folder}/lock")
+        os.rename(f"{directory}/{name}", f"{directory}/n{count}")
+        os.utime(f"{directory}/n{count}", (count, count))
+        os.unlink(f"{directory}/link")
+        os.symlink(str(count), f"{directory}/link")
+        os.rmdir(f"{directory}/lock")
         turns += 1
     return turns
 

@@ -1,8 +1,8 @@
 /* Who may ask for what: each kind of message to a running cluster, with each kind of key. Prints a
  * table; one that differs from what is expected is the test's failure (t0045-who-may-what.sh).
  *
- * who-may FOLDER-OF-CLUSTER CHUNKSERVER. A body of zeros is a message without contents: who is let
- * in is told what is wrong with it, who is not learns why he is refused, and nothing else. */
+ * who-may DIRECTORY-OF-CLUSTER CHUNKSERVER. A body of zeros is a message without contents: who is
+ * let in is told what is wrong with it, who is not learns why he is refused, and nothing else. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,14 +84,13 @@ static void ask(const struct key *key, uint8_t role, uint16_t code, struct slice
             (void)fprintf(stderr, "# %s: %s %s\n", #name, err_name((a)->status), (a)->detail); \
     } while (0)
 
-/* `folder`: of the root; "" = all. */
-static struct key add_client(const char *name, uint8_t rights, const char *folder)
+/* `dir`: of the root; "" = all. */
+static struct key add_client(const char *name, uint8_t rights, const char *dir)
 {
     struct answer a = {0};
     struct uuid id = key_client_make();
     DO(&a, &cluster.key, ROLE_ADMIN, client_add, .client = id, .name = slice_str(name),
-       .rights = rights, .path = slice_str(folder), .parent = ROOT_INODE,
-       .folder = slice_str(folder));
+       .rights = rights, .path = slice_str(dir), .parent = ROOT_INODE, .dir = slice_str(dir));
     CHECK(a.status == 0);
     bytes_release(&a.body);
     return key_of_client(&cluster.key, &id);
@@ -260,7 +259,7 @@ int main(int argc, char **argv)
     struct who all[] = {{.name = "line", .key = key_of_client(&cluster.key, &line)},
                         {.name = "gone", .key = add_client("gone", CLIENT_ADMIN, "")},
                         {.name = "foreign", .key = add_client("foreign", 0, "")},
-                        {.name = "one folder", .key = add_client("one-folder", 0, "one")},
+                        {.name = "export", .key = add_client("export", 0, "one")},
                         {.name = "read-only", .key = add_client("read-only", CLIENT_READ_ONLY, "")},
                         {.name = "client", .key = add_client("client", 0, "")},
                         {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")}};

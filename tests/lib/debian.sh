@@ -1,5 +1,5 @@
 # Packages of these sources, and a bare Debian 12 for them, both below $work. Sourced after lib.sh.
-# It needs a mirror of Debian (DEBIAN_MIRROR). CAIRN_DEBS names a folder with packages that were built already,
+# It needs a mirror of Debian (DEBIAN_MIRROR). CAIRN_DEBS names a directory with packages that were built already,
 # DEBIAN_TREE one that debootstrap has filled.
 tree=$work/tree packages=$work/packages
 build_packages() {
@@ -14,8 +14,8 @@ make_tree() {
         mount -t proc proc "$tree/proc" && mount -t tmpfs run "$tree/run" && chroot "$tree" apt-get update -q
 }
 leave_tree() { for place in run proc; do umount -l "$tree/$place" 2> /dev/null; done; }
-install() { # FOLDER PACKAGES...: those of the folder, and others of Debian
-    local folder=$1; shift
-    mkdir -p "$tree/packages" && rm -f "$tree"/packages/* && cp "$folder"/cairn-{server,client,tools}_*.deb "$tree/packages/" &&
+install() { # DIRECTORY PACKAGES...: those of the directory, and others of Debian
+    local directory=$1; shift
+    mkdir -p "$tree/packages" && rm -f "$tree"/packages/* && cp "$directory"/cairn-{server,client,tools}_*.deb "$tree/packages/" &&
         chroot "$tree" env DEBIAN_FRONTEND=noninteractive sh -c 'apt-get install -y -q --no-install-recommends /packages/*.deb "$@"' sh "$@"
 }

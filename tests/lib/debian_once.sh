@@ -1,5 +1,5 @@
 #!/bin/bash
-# Makes what the tests with tests/lib/debian.sh share:  debian_once.sh packages|tree FOLDER
+# Makes what the tests with tests/lib/debian.sh share:  debian_once.sh packages|tree DIRECTORY
 set -eu
 rm -rf "$2"
 case $1 in

@@ -1,4 +1,4 @@
-/* Makes data folders of metaservers without starting any: what one of a founded cluster has. */
+/* Makes data directories of metaservers without starting any: what one of a founded cluster has. */
 #ifndef CAIRN_TESTS_FOUNDED_H
 #define CAIRN_TESTS_FOUNDED_H
 
@@ -23,11 +23,11 @@ static inline struct raft_config founded_config(const char *peers)
     return config;
 }
 
-static inline void founded_store(const char *folder, const struct uuid *cluster, uint32_t node,
+static inline void founded_store(const char *dir, const struct uuid *cluster, uint32_t node,
                                  const char *peers)
 {
     struct member_file s = {.state = MEMBER_FULL, .life = node, .first = founded_config(peers)};
-    CHECK(member_file_store(folder, cluster, node, &s) == 0);
+    CHECK(member_file_store(dir, cluster, node, &s) == 0);
 }
 
 #endif

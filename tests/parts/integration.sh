@@ -8,19 +8,19 @@ longest="t0050 t0043 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
 for script in $(for number in $longest $few t0; do ls tests/integration/"$number"*.sh; done | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh)
     if [[ $few = *${name%%-*}* ]]; then
-        folder=$asan needs=build/asan
+        directory=$asan needs=build/asan
     elif [ "$check" = quick ]; then
         continue
     elif [ "$check" = soak ]; then
-        folder=$asan needs="build/asan-tests build/release-tests"
+        directory=$asan needs="build/asan-tests build/release-tests"
     else
-        folder=$release needs=build/release-tests
+        directory=$release needs=build/release-tests
     fi
     case $name in
     t0043-* | t0050-*) # they download, and have networks for what they install
         [ "$check" = soak ] || job "integration/$name" waits 900 "build/release build/packages build/tree" \
             env "CAIRN_ASAN=$release" "CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}" \
             unshare --mount --propagation slave bash "$script" ;;
-    *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$folder" tests/lib/own_network.sh bash "$script" ;;
+    *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$directory" tests/lib/own_network.sh bash "$script" ;;
     esac
 done

@@ -120,9 +120,9 @@ static void run_one(struct world *w)
 
 /* ---- the state ---- */
 
-uint64_t sim_folder(unsigned place)
+uint64_t sim_dir(unsigned place)
 {
-    return 1 + place * FOLDERS / PLACES;
+    return 1 + place * DIRS / PLACES;
 }
 
 unsigned sim_touched(const struct state *s, const struct call *call, uint64_t ret[TOUCHED_MAX])
@@ -130,9 +130,9 @@ unsigned sim_touched(const struct state *s, const struct call *call, uint64_t re
     uint64_t all[TOUCHED_MAX] = {call->action <= LINK ? call->inode : s->bound[call->place]};
     unsigned count = 0;
     if (call->action >= LINK)
-        all[1] = sim_folder(call->place);
+        all[1] = sim_dir(call->place);
     if (call->action == MOVE) {
-        all[2] = sim_folder(call->new_place);
+        all[2] = sim_dir(call->new_place);
         all[3] = s->bound[call->new_place];
     }
     for (unsigned i = 0; i < TOUCHED_MAX; i++) {
@@ -297,7 +297,7 @@ static void start(struct world *w)
     CHECK(w->log != NULL);
     for (uint64_t i = 1; i <= INODES; i++)
         w->log[0].attr[i] =
-            (struct wire_attr){.inode = i, .mode = i <= FOLDERS ? S_IFDIR : S_IFREG, .version = 1};
+            (struct wire_attr){.inode = i, .mode = i <= DIRS ? S_IFDIR : S_IFREG, .version = 1};
     w->last = 1;
     w->log[1] = w->log[0];
     w->now_ms = 1000;

@@ -21,9 +21,9 @@
 enum {
     CLIENTS = 3,
     PROCESSES = 2, /* of a client: each does one thing after the other */
-    FOLDERS = 2,
-    INODES = 7, /* 1 .. FOLDERS are folders, the others files; they live for ever */
-    PLACES = 4, /* names: two in each folder */
+    DIRS = 2,
+    INODES = 7, /* 1 .. DIRECTORIES are directories, the others files; they live for ever */
+    PLACES = 4, /* names: two in each directory */
     TOUCHED_MAX = 4,
     RECALLS_MAX = 64,
     LOG_MAX = 16384,
@@ -129,7 +129,7 @@ void sim_trace(const struct world *w, const char *format, ...)
 void sim_apply(struct world *w, const struct call *call, struct answer *ret);
 void sim_read(const struct world *w, uint64_t index, const struct call *call, struct answer *ret);
 unsigned sim_touched(const struct state *s, const struct call *call, uint64_t ret[TOUCHED_MAX]);
-uint64_t sim_folder(unsigned place);
+uint64_t sim_dir(unsigned place);
 const char *sim_words(const struct call *call); /* until the next call */
 
 /* ---- lease_sim_leader.c ---- */

@@ -103,13 +103,13 @@ static void hear_alive(struct world *w, unsigned which, const struct answer *ans
 
 /* ---- the oracle ---- */
 
-/* Times and version of a folder may be late by an answer to an own change of names in it. */
+/* Times and version of a directory may be late by an answer to an own change of names in it. */
 static void check_attr(struct world *w, const struct process *p, const struct wire_attr *attr)
 {
     if (attr->uid < p->rights_min)
         sim_fail(w, "client %u has rights of inode %lu from before entry %lu", p->call.client,
                  (unsigned long)attr->inode, (unsigned long)p->rights_min);
-    if (attr->inode > FOLDERS && attr->version < p->version_min)
+    if (attr->inode > DIRS && attr->version < p->version_min)
         sim_fail(w, "client %u has inode %lu from before entry %lu", p->call.client,
                  (unsigned long)attr->inode, (unsigned long)p->version_min);
 }
@@ -156,10 +156,9 @@ static void rest(struct world *w, struct process *p)
 static void change_name(struct client *c, unsigned place, uint64_t now_ms)
 {
     uint64_t inode;
-    if (attr_cache_name(&c->cache, sim_folder(place), name_text(place), now_ms, &inode) ==
-        NAME_KNOWN)
+    if (attr_cache_name(&c->cache, sim_dir(place), name_text(place), now_ms, &inode) == NAME_KNOWN)
         attr_cache_change(&c->cache, inode);
-    attr_cache_name_change(&c->cache, sim_folder(place), name_text(place));
+    attr_cache_name_change(&c->cache, sim_dir(place), name_text(place));
 }
 
 static void start(struct world *w, struct process *p)
@@ -182,7 +181,7 @@ static bool answer_from_memory(struct world *w, struct process *p)
     uint64_t inode = p->call.inode;
     const struct wire_attr *attr;
     if (p->call.action == ASK_NAME) {
-        enum name_found found = attr_cache_name(&c->cache, sim_folder(p->call.place),
+        enum name_found found = attr_cache_name(&c->cache, sim_dir(p->call.place),
                                                 name_text(p->call.place), w->now_ms, &inode);
         if (found == NAME_UNKNOWN)
             return false;
@@ -220,7 +219,7 @@ static void on_think(struct world *w, struct event *e)
     };
     free(e);
     if (p->call.action == LINK)
-        p->call.inode = prng_between(&w->prng, FOLDERS + 1, INODES);
+        p->call.inode = prng_between(&w->prng, DIRS + 1, INODES);
     p->rights_min = w->rights_min[p->call.inode];
     p->version_min = w->version_min[p->call.inode];
     p->place_min = w->place_min[p->call.place];
@@ -236,15 +235,15 @@ static void on_think(struct world *w, struct event *e)
 
 static void know(struct client *c, unsigned place, uint64_t inode, uint64_t lent_at)
 {
-    attr_cache_name_put(&c->cache, sim_folder(place), name_text(place), inode, lent_at);
+    attr_cache_name_put(&c->cache, sim_dir(place), name_text(place), inode, lent_at);
 }
 
-static void answer_folder(struct client *c, unsigned place, uint64_t lent_at, bool may_have_changed)
+static void answer_dir(struct client *c, unsigned place, uint64_t lent_at, bool may_have_changed)
 {
     if (lent_at != 0) {
-        attr_cache_lend(&c->cache, sim_folder(place));
+        attr_cache_lend(&c->cache, sim_dir(place));
     } else if (may_have_changed) {
-        attr_cache_change(&c->cache, sim_folder(place));
+        attr_cache_change(&c->cache, sim_dir(place));
         know(c, place, 0, 0);
     }
 }
@@ -260,9 +259,9 @@ static void learn(struct client *c, const struct process *p, const struct answer
     enum action action = p->call.action;
     uint64_t lent_at = a->is_lent && c->lent != 0 ? p->asked_at : 0;
     if (action == ASK_NAME || action >= LINK)
-        answer_folder(c, p->call.place, lent_at, action >= LINK && a->status == 0);
+        answer_dir(c, p->call.place, lent_at, action >= LINK && a->status == 0);
     if (action == MOVE)
-        answer_folder(c, p->call.new_place, lent_at, a->status == 0);
+        answer_dir(c, p->call.new_place, lent_at, a->status == 0);
     if (action == ASK_NAME && (a->status == 0 || a->status == -ERR_NO_ENTRY))
         know(c, p->call.place, a->attr.inode, lent_at);
     if (a->status != 0)
@@ -274,9 +273,9 @@ static void learn(struct client *c, const struct process *p, const struct answer
     if (action == MOVE)
         know(c, p->call.new_place, a->attr.inode, lent_at);
     if (action >= LINK)
-        attr_cache_touch_dir(&c->cache, sim_folder(p->call.place), &a->attr, 0);
+        attr_cache_touch_dir(&c->cache, sim_dir(p->call.place), &a->attr, 0);
     if (action == MOVE)
-        attr_cache_touch_dir(&c->cache, sim_folder(p->call.new_place), &a->attr, 0);
+        attr_cache_touch_dir(&c->cache, sim_dir(p->call.new_place), &a->attr, 0);
     absorb(c, &a->other, lent_at);
     absorb(c, &a->attr, lent_at);
 }

@@ -115,7 +115,7 @@ static void go_on(struct world *w, struct leader *l)
 static uint64_t name_of(unsigned place)
 {
     char text = (char)('a' + place);
-    return leases_name(sim_folder(place), slice_of(&text, 1));
+    return leases_name(sim_dir(place), slice_of(&text, 1));
 }
 
 static void change(struct world *w, struct leader *l, struct event *take_request)
@@ -156,7 +156,7 @@ static void on_built(struct world *w, struct event *e)
         return;
     }
     if (e->call.action == ASK_NAME)
-        inodes[count++] = sim_folder(e->call.place);
+        inodes[count++] = sim_dir(e->call.place);
     if (e->answer.attr.inode)
         inodes[count++] = e->answer.attr.inode;
     struct leases_answer told = {.session = e->call.client + 1,

@@ -181,7 +181,7 @@ static bool replay(void)
         if (!e->is_open && !saw_lost && !is_equal(&r, &e->result))
             return false;
         bool is_last = left[e->mount] == from && i >= work.synced[e->mount];
-        if (has_ended(e->mount) && is_last) /* a folder's sync is one of names */
+        if (has_ended(e->mount) && is_last) /* a directory's sync is one of names */
             tree_doubt(&wanted, &e->task);
     }
     return tree_is_there(&wanted);
@@ -431,7 +431,7 @@ static void start(void)
         is_busy[i] = true;
         mount_run(i, &tasks[i]);
     }
-    wait_until(are_done, "the first folders");
+    wait_until(are_done, "the first directories");
     tree_begin(&now);
     if (!is_bad)
         begin_anew();

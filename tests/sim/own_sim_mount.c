@@ -21,9 +21,9 @@ struct run {
     struct client_caller who;
     struct result result;
     bool is_done;
-    uint64_t told_lost;         /* of its life, when the change was asked for */
-    unsigned which, at;         /* of the path that is walked: it has got so far */
-    uint64_t folders[2], inode; /* found so far */
+    uint64_t told_lost;      /* of its life, when the change was asked for */
+    unsigned which, at;      /* of the path that is walked: it has got so far */
+    uint64_t dirs[2], inode; /* found so far */
     struct client_handle *handle;
 };
 
@@ -134,7 +134,7 @@ static void on_made(void *arg, int status, const struct client_opened *opened)
     }
     r->handle = opened->handle;
     if (r->task.action == TEMPORARY)
-        client_unlink(r->life->client, &r->who, r->folders[0], last_name(r, 0), on_nameless, r);
+        client_unlink(r->life->client, &r->who, r->dirs[0], last_name(r, 0), on_nameless, r);
     else
         fill(r);
 }
@@ -191,40 +191,40 @@ static void on_looked(void *arg, int status, const struct wire_attr *attr)
         client_open(c, &r->who, attr->inode,
                     OPEN_READ | OPEN_WRITE | (r->task.size == 0 ? OPEN_TRUNCATE : 0), on_opened, r);
     else
-        client_rename(c, &r->who, r->folders[0], last_name(r, 0), r->folders[1], last_name(r, 1), 0,
+        client_rename(c, &r->who, r->dirs[0], last_name(r, 0), r->dirs[1], last_name(r, 1), 0,
                       on_attr, r);
 }
 
 static void act(struct run *r)
 {
     struct client *c = r->life->client;
-    uint64_t folder = r->folders[0];
+    uint64_t dir = r->dirs[0];
     r->told_lost = r->life->told_lost;
     switch (r->task.action) {
     case STAT:
-        client_lookup(c, &r->who, folder, last_name(r, 0), on_attr, r);
+        client_lookup(c, &r->who, dir, last_name(r, 0), on_attr, r);
         return;
     case LIST:
-        client_readdir(c, &r->who, folder, 0, 65536, on_list, r);
+        client_readdir(c, &r->who, dir, 0, 65536, on_list, r);
         return;
     case MKDIR:
-        client_mkdir(c, &r->who, folder, last_name(r, 0), r->task.mode, on_attr, r);
+        client_mkdir(c, &r->who, dir, last_name(r, 0), r->task.mode, on_attr, r);
         return;
     case MAKE:
     case TEMPORARY:
-        client_create_file(c, &r->who, folder, last_name(r, 0), r->task.mode,
+        client_create_file(c, &r->who, dir, last_name(r, 0), r->task.mode,
                            OPEN_READ | OPEN_WRITE | OPEN_EXCLUSIVE, on_made, r);
         return;
     case WRITE:
     case CHMOD:
     case RENAME:
-        client_lookup(c, &r->who, folder, last_name(r, 0), on_looked, r);
+        client_lookup(c, &r->who, dir, last_name(r, 0), on_looked, r);
         return;
     case UNLINK:
-        client_unlink(c, &r->who, folder, last_name(r, 0), on_attr, r);
+        client_unlink(c, &r->who, dir, last_name(r, 0), on_attr, r);
         return;
     case RMDIR:
-        client_rmdir(c, &r->who, folder, last_name(r, 0), on_attr, r);
+        client_rmdir(c, &r->who, dir, last_name(r, 0), on_attr, r);
         return;
     case SYNC:
     case ACTIONS:
@@ -255,7 +255,7 @@ static void walk(struct run *r)
                       r);
         return;
     }
-    r->folders[r->which++] = r->inode;
+    r->dirs[r->which++] = r->inode;
     r->inode = ROOT_INODE;
     r->at = 0;
     if (r->task.action == RENAME && r->which == 1)

@@ -24,49 +24,49 @@ static unsigned find(const struct tree *t, const struct path *path, unsigned abo
     return at;
 }
 
-static bool is_empty(const struct node *folder)
+static bool is_empty(const struct node *dir)
 {
     for (unsigned i = 0; i < NAMES; i++)
-        if (folder->child[i] != 0)
+        if (dir->child[i] != 0)
             return false;
     return true;
 }
 
-static bool make(struct tree *t, struct node *folder, unsigned name, uint32_t mode, uint32_t gid,
+static bool make(struct tree *t, struct node *dir, unsigned name, uint32_t mode, uint32_t gid,
                  uint64_t size)
 {
     unsigned at = ROOT;
-    if (!S_ISDIR(folder->mode) || folder->child[name] != 0)
+    if (!S_ISDIR(dir->mode) || dir->child[name] != 0)
         return false;
     while (t->nodes[at].is_there)
         CHECK(++at < NODES);
-    if (folder->mode & S_ISGID) {
-        gid = folder->gid;
+    if (dir->mode & S_ISGID) {
+        gid = dir->gid;
         mode |= S_ISDIR(mode) ? S_ISGID : 0;
     }
     t->nodes[at] =
         (struct node){.is_there = true, .mode = mode, .gid = gid, .size = size, .certain = size};
-    folder->child[name] = (uint16_t)at;
+    dir->child[name] = (uint16_t)at;
     return true;
 }
 
-static bool take_away(struct tree *t, struct node *folder, unsigned name, bool is_folder)
+static bool take_away(struct tree *t, struct node *dir, unsigned name, bool is_dir)
 {
-    struct node *n = &t->nodes[folder->child[name]];
-    if (!n->is_there || (S_ISDIR(n->mode) != 0) != is_folder || !is_empty(n))
+    struct node *n = &t->nodes[dir->child[name]];
+    if (!n->is_there || (S_ISDIR(n->mode) != 0) != is_dir || !is_empty(n))
         return false;
     *n = (struct node){.is_there = false};
-    folder->child[name] = 0;
+    dir->child[name] = 0;
     return true;
 }
 
 /* Of files. */
-static bool move(struct tree *t, const struct task *task, struct node *folder)
+static bool move(struct tree *t, const struct task *task, struct node *dir)
 {
     struct node *to = &t->nodes[find(t, &task->to, 1)];
     unsigned name = task->path.names[task->path.depth - 1];
     unsigned new_name = task->to.names[task->to.depth - 1];
-    unsigned at = folder->child[name];
+    unsigned at = dir->child[name];
     if (at == 0 || !S_ISREG(t->nodes[at].mode) || !S_ISDIR(to->mode))
         return false;
     unsigned old = to->child[new_name];
@@ -75,7 +75,7 @@ static bool move(struct tree *t, const struct task *task, struct node *folder)
     if (old != 0 && !take_away(t, to, new_name, false))
         return false;
     to->child[new_name] = (uint16_t)at;
-    folder->child[name] = 0;
+    dir->child[name] = 0;
     return true;
 }
 
@@ -84,12 +84,12 @@ uint64_t list_entry(unsigned name, uint32_t mode)
     return (uint64_t)mode << 16 * name;
 }
 
-static uint64_t list(const struct tree *t, const struct node *folder)
+static uint64_t list(const struct tree *t, const struct node *dir)
 {
     uint64_t sum = 0;
     for (unsigned i = 0; i < NAMES; i++)
-        if (folder->child[i] != 0)
-            sum += list_entry(i, t->nodes[folder->child[i]].mode);
+        if (dir->child[i] != 0)
+            sum += list_entry(i, t->nodes[dir->child[i]].mode);
     return sum;
 }
 
@@ -106,10 +106,10 @@ static void change(struct node *n, const struct task *task)
 struct result tree_run(struct tree *t, const struct task *task)
 {
     unsigned name = task->path.names[task->path.depth - 1];
-    struct node *folder = &t->nodes[find(t, &task->path, 1)], *n = &t->nodes[folder->child[name]];
+    struct node *dir = &t->nodes[find(t, &task->path, 1)], *n = &t->nodes[dir->child[name]];
     bool is_good = n->is_there;
     struct result r = {.is_good = true};
-    if (!folder->is_there || !S_ISDIR(folder->mode))
+    if (!dir->is_there || !S_ISDIR(dir->mode))
         return (struct result){.is_good = task->action == SYNC};
     switch (task->action) {
     case STAT:
@@ -119,12 +119,12 @@ struct result tree_run(struct tree *t, const struct task *task)
                                .gid = n->gid,
                                .size = n->size};
     case LIST:
-        return (struct result){.is_good = true, .list = list(t, folder)};
+        return (struct result){.is_good = true, .list = list(t, dir)};
     case MKDIR:
-        r.is_good = make(t, folder, name, S_IFDIR | task->mode, task->gid, 0);
+        r.is_good = make(t, dir, name, S_IFDIR | task->mode, task->gid, 0);
         break;
     case MAKE:
-        r.is_good = make(t, folder, name, S_IFREG | task->mode, task->gid, task->size);
+        r.is_good = make(t, dir, name, S_IFREG | task->mode, task->gid, task->size);
         break;
     case WRITE:
         r.is_good = is_good && S_ISREG(n->mode);
@@ -143,10 +143,10 @@ struct result tree_run(struct tree *t, const struct task *task)
         break;
     case UNLINK:
     case RMDIR:
-        r.is_good = take_away(t, folder, name, task->action == RMDIR);
+        r.is_good = take_away(t, dir, name, task->action == RMDIR);
         break;
     case RENAME:
-        r.is_good = move(t, task, folder);
+        r.is_good = move(t, task, dir);
         break;
     case SYNC:
     case TEMPORARY: /* noted as two others */

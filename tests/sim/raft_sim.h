@@ -68,7 +68,7 @@ struct disk_write {
 struct disk {
     uint64_t term;
     uint32_t voted_for;
-    bool joining;         /* the folder is new, the cluster is not */
+    bool joining;         /* the directory is new, the cluster is not */
     uint64_t first, last; /* durable log, first > last: empty */
     struct entry_copy log[LOG_MAX];
     struct state checkpoints[CHECKPOINTS]; /* newest first; index 0 = none */

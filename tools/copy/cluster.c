@@ -1,5 +1,5 @@
-/* The side of a cluster: the calls of common/client/client.h, as a task waits for them. Folders and
- * files are known by their inode, so neither the length nor the depth of a path matters. */
+/* The side of a cluster: the calls of common/client/client.h, as a task waits for them. Directories
+ * and files are known by their inode, so neither the length nor the depth of a path matters. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -181,11 +181,11 @@ static int cluster_rename(struct dir *d, const char *name, const char *new_name,
     return wait_for(d->side, &a);
 }
 
-static int cluster_remove(struct dir *d, const char *name, bool is_folder)
+static int cluster_remove(struct dir *d, const char *name, bool is_dir)
 {
     struct answer a = ask(d->side);
-    (is_folder ? client_rmdir : client_unlink)(d->side->client, d->side->who, d->inode,
-                                               slice_str(name), on_attr, &a);
+    (is_dir ? client_rmdir : client_unlink)(d->side->client, d->side->who, d->inode,
+                                            slice_str(name), on_attr, &a);
     return wait_for(d->side, &a);
 }
 

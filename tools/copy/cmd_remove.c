@@ -11,8 +11,8 @@
 
 #include "common/base/banned.h"
 
-/* As rm(1): "rm -r .*" must not empty the folder above, nor "rm -r LINK/" the one behind a link. To
- * be asked before the kernel has followed the word to a path in the cluster. */
+/* As rm(1): "rm -r .*" must not empty the directory above, nor "rm -r LINK/" the one behind a link.
+ * To be asked before the kernel has followed the word to a path in the cluster. */
 static int check_removable(const char *word)
 {
     char bare[PATH_MAX];
@@ -22,7 +22,7 @@ static int check_removable(const char *word)
         return complain_text(EXIT_REFUSED, "refusing to remove . or ..: %s", word);
     while (size > 1 && word[size - 1] == '/')
         size--;
-    if (!place_wants_folder(word) || size >= sizeof bare)
+    if (!place_wants_dir(word) || size >= sizeof bare)
         return EXIT_GOOD;
     (void)snprintf(bare, sizeof bare, "%.*s", (int)size, word);
     return lstat(bare, &st) == 0 && !S_ISDIR(st.st_mode) ? complain(-ERR_NOT_DIR, "%s", word)
@@ -34,13 +34,13 @@ static int find(const struct arguments *a, const struct ends *e, const struct pl
                 const char *word, struct run *run)
 {
     struct end *end = &run->tops[run->count].to;
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
     if (!place->is_remote)
         return complain_text(EXIT_USAGE,
                              "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
                              word);
-    if (place_split(place->path, folder, &name) != 0)
+    if (place_split(place->path, dir, &name) != 0)
         return complain_text(EXIT_REFUSED, "refusing to remove %s, the root of the cluster",
                              place->path);
     int status = ends_find_itself(e, place, end);
@@ -48,12 +48,12 @@ static int find(const struct arguments *a, const struct ends *e, const struct pl
         status = -ERR_NO_ENTRY;
     if (status == -ERR_NO_ENTRY && option_given(a, "force"))
         return EXIT_GOOD;
-    if (status == 0 && !S_ISDIR(end->mode) && place_wants_folder(place->path))
+    if (status == 0 && !S_ISDIR(end->mode) && place_wants_dir(place->path))
         status = -ERR_NOT_DIR;
     if (status != 0)
         return complain(status, "%s", place->path);
     if (S_ISDIR(end->mode) && !option_given(a, "recursive"))
-        return complain_text(EXIT_ERROR, "%s is a folder\n  try: cairn rm -r", place->path);
+        return complain_text(EXIT_ERROR, "%s is a directory\n  try: cairn rm -r", place->path);
     run->count++;
     return EXIT_GOOD;
 }

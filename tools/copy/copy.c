@@ -12,7 +12,7 @@
 
 #include "common/base/banned.h"
 
-enum { FINISHED_MAX = 1000, FOLDERS_AT_ONCE = 16 };
+enum { FINISHED_MAX = 1000, DIRS_AT_ONCE = 16 };
 
 static unsigned smaller(unsigned a, unsigned b)
 {
@@ -25,9 +25,9 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
     *c = (struct bulk_copy){.tasks = tasks, .options = *options, .run = temporary_self()};
     c->finished_max = smaller(FINISHED_MAX, shares->finished);
     /* Never all tasks: one that lists a directory may wait for those that copy its files. */
-    c->folders_max = smaller(FOLDERS_AT_ONCE, shares->tasks / 2);
-    c->running_max = smaller(options->at_once + c->folders_max, shares->tasks);
-    list_init(&c->folders);
+    c->dirs_max = smaller(DIRS_AT_ONCE, shares->tasks / 2);
+    c->running_max = smaller(options->at_once + c->dirs_max, shares->tasks);
+    list_init(&c->dirs);
     list_init(&c->files);
     list_init(&c->finished);
     list_init(&c->devices);
@@ -185,7 +185,7 @@ static void try_full_again(struct bulk_copy *c)
 bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name)
 {
     struct bytes key = {0};
-    if (!to) /* a dry run, and the folder is not there */
+    if (!to) /* a dry run, and the directory is not there */
         return false;
     bytes_append(&key, &to->device, sizeof to->device);
     bytes_append(&key, &to->inode, sizeof to->inode);
@@ -195,8 +195,8 @@ bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name)
     return has_met;
 }
 
-/* Two folders with one name at the target become one, and so may what is copied as "FOLDER/." and
- * its neighbours: the second finds what the first has made. */
+/* Two directories with one name at the target become one, and so may what is copied as
+ * "DIRECTORY/." and its neighbours: the second finds what the first has made. */
 static bool is_second(const struct copy_top *tops, size_t i)
 {
     for (size_t other = 0; other < i; other++)

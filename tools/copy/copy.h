@@ -1,9 +1,9 @@
 /* The engine of `cairn cp` and `cairn sync`: makes names of one side be as they are on another.
  *
- * Folders are listed and compared by up to 16 tasks while up to `at_once` files are under way. What
- * a folder is when all is in it is set at its end, from the deepest up. A file is written under a
- * temporary name and gets its own when it is complete and safe, so whatever ends a run leaves
- * whole files only, and the next run goes on with the rest. */
+ * Directories are listed and compared by up to 16 tasks while up to `at_once` files are under way.
+ * What a directory is when all is in it is set at its end, from the deepest up. A file is written
+ * under a temporary name and gets its own when it is complete and safe, so whatever ends a run
+ * leaves whole files only, and the next run goes on with the rest. */
 #ifndef CAIRN_TOOLS_COPY_COPY_H
 #define CAIRN_TOOLS_COPY_COPY_H
 
@@ -42,17 +42,17 @@ struct copy_counts {
     bool is_listing; /* more may be found */
 };
 
-/* A folder of the source and the one that becomes like it. */
+/* A directory of the source and the one that becomes like it. */
 struct pair {
     struct pair *parent;
-    struct dir *from;       /* NULL: all that is in `to` is removed, and then the folder */
+    struct dir *from;       /* NULL: all that is in `to` is removed, and then the directory */
     struct dir *to;         /* NULL: a dry run, and nothing is there */
     struct entry like, now; /* what it shall be; what it is at the target */
     size_t pending;         /* what is in it and not finished yet, and whoever lists it */
     char *path;             /* below the top, for patterns; NULL when there are none */
     char *mark;             /* a file in it that says it is not complete; NULL = none */
-    struct job *then;       /* begins when the folder is removed: something takes its place */
-    bool is_top;            /* no folder of the copy itself: only holds its names */
+    struct job *then;       /* begins when the directory is removed: something takes its place */
+    bool is_top;            /* no directory of the copy itself: only holds its names */
     bool is_new, has_failed, is_changed;
     bool is_void;      /* it could not be opened: nothing is to be done at its end */
     bool has_excluded; /* patterns leave out some of what is in it, so it stays */
@@ -86,10 +86,10 @@ struct bulk_copy {
     int over;        /* a negated err: nothing new is begun */
 
     /* jobs (jobs.c) */
-    struct list folders, files;
+    struct list dirs, files;
     size_t files_waiting;
-    unsigned running, running_max;         /* tasks */
-    unsigned folders_running, folders_max; /* those of them that list a directory */
+    unsigned running, running_max;   /* tasks */
+    unsigned dirs_running, dirs_max; /* those of them that list a directory */
     struct task_line room;
     struct task *main;
 
@@ -104,7 +104,7 @@ struct bulk_copy {
     /* files with several names (links.c) */
     struct map groups, claims;
 
-    /* Several sources become one folder: the names that are there from this run. */
+    /* Several sources become one directory: the names that are there from this run. */
     bool is_merging;
     struct map met;
 
@@ -128,8 +128,9 @@ struct bulk_copy {
 void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options,
                const struct shares *shares);
 void copy_release(struct bulk_copy *c);
-/* One name to copy; without `from` it is removed. "" for both names: what is in the folder `from`
- * goes into `to`. The mark, or NULL, is put into a folder that has to be made, until all is in it.
+/* One name to copy; without `from` it is removed. "" for both names: what is in the directory
+ * `from` goes into `to`. The mark, or NULL, is put into a directory that has to be made, until all
+ * is in it.
  */
 struct copy_top {
     struct dir *from, *to; /* held until the copy is released */
@@ -146,8 +147,8 @@ void copy_discard(struct dir *d, const char *temporary, int status);
 /* What should be known, and is no failure. */
 void copy_say(const struct bulk_copy *c, const char *text);
 void copy_note(struct bulk_copy *c, const struct dir *dir, const char *name, const char *text);
-/* Where several sources become one folder: whether an earlier one had this name there, too. It is
- * remembered for the next. */
+/* Where several sources become one directory: whether an earlier one had this name there, too. It
+ * is remembered for the next. */
 bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name);
 /* A line for a person who asked for one per file. */
 void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir, const char *name);
@@ -157,24 +158,24 @@ void copy_tell(struct bulk_copy *c, const char *what, const struct job *j);
 struct job *job_new(struct pair *in, const char *name, const char *target, const struct entry *from,
                     const struct entry *to);
 void job_add(struct bulk_copy *c, struct job *take_job);
-/* The name is dealt with, well or not; its folder may be complete now. */
+/* The name is dealt with, well or not; its directory may be complete now. */
 void job_end(struct bulk_copy *c, struct job *take_job, int status);
-/* A folder lost one of its pending names. */
+/* A directory lost one of its pending names. */
 void pair_leave(struct bulk_copy *c, struct pair *p);
 /* Waits while there is more than enough to do. */
 void jobs_wait_room(struct bulk_copy *c);
 /* Waits until nothing is under way. */
 void jobs_wait(struct bulk_copy *c);
 
-/* ---- folder.c ---- */
+/* ---- directory.c ---- */
 /* Compares a name of the source with what is there, and deals with it or adds it to the jobs. */
 void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job);
-void copy_folder(struct bulk_copy *c, struct job *take_job);
+void copy_dir(struct bulk_copy *c, struct job *take_job);
 /* Attributes, when all is in it. */
-void copy_folder_end(struct bulk_copy *c, struct pair *p);
+void copy_dir_end(struct bulk_copy *c, struct pair *p);
 
 /* ---- file.c ---- */
-/* Everything but folders. */
+/* Everything but directories. */
 void copy_name(struct bulk_copy *c, struct job *take_job);
 /* Its data, link or device is new. */
 void copy_name_made(struct bulk_copy *c, struct job *j);
@@ -219,7 +220,7 @@ void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *tak
                 const char *temporary, const struct entry *made);
 /* Makes them safe when there are many, when they wait long, or when nothing else is to do. */
 void settle_check(struct bulk_copy *c);
-/* New names in the folder are made safe by settle_end. */
+/* New names in the directory are made safe by settle_end. */
 void settle_names_later(struct bulk_copy *c, struct dir *d);
 int settle_end(struct bulk_copy *c);
 
@@ -241,9 +242,9 @@ void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *nam
                   struct job *take_then);
 /* What was collected goes, unless it is more than it may be: -ERR_REFUSED. */
 int remove_all(struct bulk_copy *c);
-/* One name that is no folder. */
+/* One name that is no directory. */
 void remove_name(struct bulk_copy *c, struct job *take_job);
 /* All that was in it is gone, or not. */
-void remove_folder_end(struct bulk_copy *c, struct pair *p);
+void remove_dir_end(struct bulk_copy *c, struct pair *p);
 
 #endif

@@ -12,12 +12,12 @@
 #include "common/base/banned.h"
 
 /* "/a/." is "/a" for whoever reads it in a message. */
-static void take_path(char ret_folder[PATH_MAX], const char *path)
+static void take_path(char ret_dir[PATH_MAX], const char *path)
 {
-    size_t size = (size_t)snprintf(ret_folder, PATH_MAX, "%s", path);
-    while (size > 1 && (ret_folder[size - 1] == '/' ||
-                        (ret_folder[size - 1] == '.' && ret_folder[size - 2] == '/')))
-        ret_folder[--size] = '\0';
+    size_t size = (size_t)snprintf(ret_dir, PATH_MAX, "%s", path);
+    while (size > 1 &&
+           (ret_dir[size - 1] == '/' || (ret_dir[size - 1] == '.' && ret_dir[size - 2] == '/')))
+        ret_dir[--size] = '\0';
 }
 
 /* ---- in the cluster ---- */
@@ -26,7 +26,7 @@ static int find_remote(const struct ends *e, const char *path, bool follows, str
 {
     char real[PATH_MAX];
     const char *name = "";
-    struct wire_attr attr = {0}, folder = {0};
+    struct wire_attr attr = {0}, dir = {0};
     int status = follows ? place_follow(e->client, e->cluster, path, real, &attr) : -ERR_NO_ENTRY;
     if (!follows || status != 0) {
         (void)snprintf(real, sizeof real, "%s", path);
@@ -36,19 +36,19 @@ static int find_remote(const struct ends *e, const char *path, bool follows, str
         return status;
     end->mode = status == 0 ? attr.mode : 0;
     end->there = attr.inode;
-    if (place_split(real, end->folder, &name) != 0) { /* the root, or "." */
-        take_path(end->folder, real);
+    if (place_split(real, end->dir, &name) != 0) { /* the root, or "." */
+        take_path(end->dir, real);
         end->inode = attr.inode;
         return status;
     }
     if (strlen(name) > NAME_LENGTH_MAX)
         return -ERR_NAME_TOO_LONG;
     (void)snprintf(end->name, sizeof end->name, "%s", name);
-    if (!*end->folder)
-        (void)snprintf(end->folder, sizeof end->folder, "/");
-    status = blocking_resolve(e->client, caller_self(), end->folder, &folder);
-    end->inode = folder.inode;
-    return status == 0 && !S_ISDIR(folder.mode) ? -ERR_NOT_DIR : status;
+    if (!*end->dir)
+        (void)snprintf(end->dir, sizeof end->dir, "/");
+    status = blocking_resolve(e->client, caller_self(), end->dir, &dir);
+    end->inode = dir.inode;
+    return status == 0 && !S_ISDIR(dir.mode) ? -ERR_NOT_DIR : status;
 }
 
 /* ---- on this machine ---- */
@@ -64,17 +64,17 @@ static int find_local(const char *path, bool follows, struct end *end)
     end->mode = result == 0 ? st.st_mode : 0;
     if (result == 0 && follows && realpath(path, real)) /* what a pipe points to is no path */
         path = real;
-    if (place_split(path, end->folder, &name) != 0) {
-        take_path(end->folder, path);
+    if (place_split(path, end->dir, &name) != 0) {
+        take_path(end->dir, path);
         return 0;
     }
     if (strlen(name) > NAME_LENGTH_MAX)
         return -ERR_NAME_TOO_LONG;
     (void)snprintf(end->name, sizeof end->name, "%s", name);
-    if (name == end->folder) /* there is nothing in front of it */
-        (void)snprintf(end->folder, sizeof end->folder, ".");
-    else if (!*end->folder)
-        (void)snprintf(end->folder, sizeof end->folder, "/");
+    if (name == end->dir) /* there is nothing in front of it */
+        (void)snprintf(end->dir, sizeof end->dir, ".");
+    else if (!*end->dir)
+        (void)snprintf(end->dir, sizeof end->dir, "/");
     return 0;
 }
 
@@ -83,7 +83,7 @@ int ends_find(const struct ends *e, const char *word, const struct place *place,
 {
     char real[PATH_MAX];
     struct place behind;
-    follows = follows || place_wants_folder(word);
+    follows = follows || place_wants_dir(word);
     /* A link on this machine to what is in a mount: it is the cluster's, and may lie in the other
      * side. */
     if (follows && !place->is_remote && realpath(place->path, real) &&
@@ -105,8 +105,8 @@ int ends_find_itself(const struct ends *e, const struct place *place, struct end
 static int path_of(const struct end *end, char ret_path[PATH_MAX])
 {
     if (*end->name)
-        return place_join(end->folder, end->name, ret_path);
-    (void)snprintf(ret_path, PATH_MAX, "%s", end->folder);
+        return place_join(end->dir, end->name, ret_path);
+    (void)snprintf(ret_path, PATH_MAX, "%s", end->dir);
     return 0;
 }
 
@@ -116,9 +116,9 @@ int ends_below(const struct ends *e, const struct end *end, const char *name, st
     struct wire_attr attr = {0};
     struct stat st = {0};
     struct end below = {.is_remote = end->is_remote, .inode = end->there};
-    int status = path_of(end, below.folder);
+    int status = path_of(end, below.dir);
     if (status == 0)
-        status = place_join(below.folder, name, path);
+        status = place_join(below.dir, name, path);
     if (status != 0)
         return status;
     (void)snprintf(below.name, sizeof below.name, "%s", name);
@@ -132,7 +132,7 @@ int ends_below(const struct ends *e, const struct end *end, const char *name, st
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-/* Whether `inode` is `end` itself or one of the folders that it lies in. */
+/* Whether `inode` is `end` itself or one of the directories that it lies in. */
 static int is_above(const struct ends *e, uint64_t inode, const struct end *end, bool *ret_is)
 {
     struct wire_attr attr = {.inode = S_ISDIR(end->mode) ? end->there : end->inode};

@@ -5,11 +5,11 @@
 
 #include "tools/place.h"
 
-/* A name in a folder; "" = the folder itself. */
+/* A name in a directory; "" = the directory itself. */
 struct end {
     bool is_remote;
-    char folder[PATH_MAX];
-    uint64_t inode; /* of the folder, in a cluster */
+    char dir[PATH_MAX];
+    uint64_t inode; /* of the directory, in a cluster */
     char name[NAME_LENGTH_MAX + 1];
     uint32_t mode;  /* 0 = there is nothing */
     uint64_t there; /* the inode of what is there, in a cluster */
@@ -28,9 +28,9 @@ int ends_find(const struct ends *e, const char *word, const struct place *place,
               struct end *ret_end);
 /* The same without following anything, also where it ends in "/". */
 int ends_find_itself(const struct ends *e, const struct place *place, struct end *ret_end);
-/* `name` in the folder that `end` is. */
+/* `name` in the directory that `end` is. */
 int ends_below(const struct ends *e, const struct end *end, const char *name, struct end *ret_end);
-/* Whether one is the other, or a folder that the other lies in. */
+/* Whether one is the other, or a directory that the other lies in. */
 int ends_overlap(const struct ends *e, const struct end *one, const struct end *other,
                  bool *ret_overlap);
 int ends_is_empty(const struct ends *e, const struct end *end, bool *ret_empty);

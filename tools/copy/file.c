@@ -1,4 +1,4 @@
-/* One name that is no folder: a file, link, pipe, socket or device. */
+/* One name that is no directory: a file, link, pipe, socket or device. */
 #include <string.h>
 #include <sys/stat.h>
 

@@ -78,7 +78,7 @@ static bool matches(const char *pattern, const char *text)
     return match(pattern, text, &steps);
 }
 
-/* From the top, or from any folder on. */
+/* From the top, or from any directory on. */
 static bool matches_from(const char *pattern, const char *path, bool is_anchored)
 {
     while (!matches(pattern, path)) {
@@ -90,7 +90,7 @@ static bool matches_from(const char *pattern, const char *path, bool is_anchored
     return true;
 }
 
-static bool rule_matches(const char *rule, const char *path, bool is_folder)
+static bool rule_matches(const char *rule, const char *path, bool is_dir)
 {
     bool is_anchored = *rule == '/';
     rule += is_anchored;
@@ -98,7 +98,7 @@ static bool rule_matches(const char *rule, const char *path, bool is_folder)
     char *pattern = xstrdup(rule);
     if (size > 1 && pattern[size - 1] == '/') {
         pattern[--size] = '\0';
-        if (!is_folder) {
+        if (!is_dir) {
             free(pattern);
             return false;
         }
@@ -107,7 +107,7 @@ static bool rule_matches(const char *rule, const char *path, bool is_folder)
     if (size > 4 && strcmp(pattern + size - 4, "/***") == 0) {
         found = matches_from(pattern, path, is_anchored);
         pattern[size - 4] = '\0';
-        found = found || (is_folder && matches_from(pattern, path, is_anchored));
+        found = found || (is_dir && matches_from(pattern, path, is_anchored));
     } else if (is_anchored || strchr(pattern, '/') || strstr(pattern, "**")) {
         found = matches_from(pattern, path, is_anchored);
     } else {
@@ -143,7 +143,7 @@ void filter_name(struct filter *f, const char *path)
     f->has_names = true;
 }
 
-/* In this order what is in a folder follows it at once: "a", "a/b", "a-b". */
+/* In this order what is in a directory follows it at once: "a", "a/b", "a-b". */
 static int compare_paths(const char *a, const char *b)
 {
     while (*a && *a == *b) {
@@ -174,8 +174,8 @@ static bool is_below(const char *path, const char *above)
     return size == 0 || (strncmp(path, above, size) == 0 && (!path[size] || path[size] == '/'));
 }
 
-/* The path, one above it or, for a folder, one below it is named. */
-static bool is_named(const struct filter *f, const char *path, bool is_folder)
+/* The path, one above it or, for a directory, one below it is named. */
+static bool is_named(const struct filter *f, const char *path, bool is_dir)
 {
     size_t low = 0, high = f->name_count;
     while (low < high) { /* the first name that does not come before the path */
@@ -188,7 +188,7 @@ static bool is_named(const struct filter *f, const char *path, bool is_folder)
     if (low < f->name_count && strcmp(f->names[low], path) == 0)
         f->met[low] = true;
     if (low < f->name_count &&
-        (strcmp(f->names[low], path) == 0 || (is_folder && is_below(f->names[low], path))))
+        (strcmp(f->names[low], path) == 0 || (is_dir && is_below(f->names[low], path))))
         return true;
     /* What is above it comes before it, but others may stand between. */
     char *above = xstrdup(path);
@@ -202,20 +202,20 @@ static bool is_named(const struct filter *f, const char *path, bool is_folder)
     return found || (f->name_count > 0 && !*f->names[0]); /* "." names everything */
 }
 
-static bool rules_take(const struct filter *f, const char *path, bool is_folder)
+static bool rules_take(const struct filter *f, const char *path, bool is_dir)
 {
     for (size_t i = 0; i < f->rule_count; i++)
-        if (rule_matches(f->rules[i].pattern, path, is_folder))
+        if (rule_matches(f->rules[i].pattern, path, is_dir))
             return f->rules[i].include;
     return true;
 }
 
-bool filter_takes(const struct filter *f, const char *path, bool is_folder)
+bool filter_takes(const struct filter *f, const char *path, bool is_dir)
 {
-    return (!f->has_names || is_named(f, path, is_folder)) && rules_take(f, path, is_folder);
+    return (!f->has_names || is_named(f, path, is_dir)) && rules_take(f, path, is_dir);
 }
 
-/* One of the folders above it is left out, so nobody asked for it. */
+/* One of the directories above it is left out, so nobody asked for it. */
 static bool is_passed_over(const struct filter *f, const char *path)
 {
     char *above = xstrdup(path);

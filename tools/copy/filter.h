@@ -1,12 +1,12 @@
 /* Which names of a tree are copied: rsync's patterns, the first that matches decides; and a list of
  * names. Pure.
  *
- *   *.o        any name that ends so, at any depth      build/   folders only
+ *   *.o        any name that ends so, at any depth      build/   directories only
  *   /a         only at the top of what is copied        a/b      "b" in an "a", at any depth
  *   *  ?  [a-z]  do not match "/"; "**" does; "\" takes the next character as it is
- *   a/ and three stars: the folder "a" and all that is in it
+ *   a/ and three stars: the directory "a" and all that is in it
  *
- * What is in a folder that is left out is not looked at. */
+ * What is in a directory that is left out is not looked at. */
 #ifndef CAIRN_TOOLS_COPY_FILTER_H
 #define CAIRN_TOOLS_COPY_FILTER_H
 
@@ -28,15 +28,15 @@ struct filter {
 };
 
 void filter_add(struct filter *f, const char *pattern, bool include);
-/* A path below the top; what is in a folder that is named comes along. "./" and "/" in front of it
- * and "/" behind it mean nothing. */
+/* A path below the top; what is in a directory that is named comes along. "./" and "/" in front of
+ * it and "/" behind it mean nothing. */
 void filter_name(struct filter *f, const char *path);
 /* Once, after the last filter_name. */
 void filter_ready(struct filter *f);
 void filter_release(struct filter *f);
 
 /* `path` is below the top, without "/" in front: "a/b". */
-bool filter_takes(const struct filter *f, const char *path, bool is_folder);
+bool filter_takes(const struct filter *f, const char *path, bool is_dir);
 /* After all was asked for: the next name that nothing had, but for those that patterns leave out.
  * Start with *cursor = 0; NULL at the end. */
 const char *filter_missing(const struct filter *f, size_t *cursor);

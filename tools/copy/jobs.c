@@ -1,4 +1,4 @@
-/* Which name is dealt with next, and when a folder has all that belongs into it. */
+/* Which name is dealt with next, and when a directory has all that belongs into it. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -26,7 +26,7 @@ struct job *job_new(struct pair *in, const char *name, const char *target, const
     return j;
 }
 
-static bool is_folder(const struct job *j)
+static bool is_dir(const struct job *j)
 {
     return S_ISDIR(j->from.mode ? j->from.mode : j->to.mode);
 }
@@ -40,12 +40,12 @@ static struct job *take_first(struct list *list)
     return j;
 }
 
-static struct job *take_folder(struct bulk_copy *c)
+static struct job *take_dir(struct bulk_copy *c)
 {
-    if (list_empty(&c->folders) || c->folders_running >= c->folders_max ||
+    if (list_empty(&c->dirs) || c->dirs_running >= c->dirs_max ||
         (c->files_waiting > WAITING_MAX / 2 && !c->over))
         return NULL;
-    return take_first(&c->folders);
+    return take_first(&c->dirs);
 }
 
 static struct job *take_file(struct bulk_copy *c)
@@ -62,15 +62,15 @@ static void work(void *arg)
 {
     struct bulk_copy *c = arg;
     for (;;) {
-        struct job *folder = take_folder(c), *file = folder ? NULL : take_file(c);
-        if (!folder && !file)
+        struct job *dir = take_dir(c), *file = dir ? NULL : take_file(c);
+        if (!dir && !file)
             break;
         if (c->over) {
-            job_end(c, folder ? folder : file, c->over);
-        } else if (folder) {
-            c->folders_running++;
-            copy_folder(c, folder);
-            c->folders_running--;
+            job_end(c, dir ? dir : file, c->over);
+        } else if (dir) {
+            c->dirs_running++;
+            copy_dir(c, dir);
+            c->dirs_running--;
         } else {
             copy_name(c, file);
         }
@@ -84,8 +84,8 @@ static void work(void *arg)
 
 void job_add(struct bulk_copy *c, struct job *take_job)
 {
-    if (is_folder(take_job)) { /* the deepest first: then few are begun at a time */
-        list_prepend(&c->folders, &take_job->node);
+    if (is_dir(take_job)) { /* the deepest first: then few are begun at a time */
+        list_prepend(&c->dirs, &take_job->node);
     } else {
         list_append(&c->files, &take_job->node);
         c->files_waiting++;
@@ -130,9 +130,9 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
         if (p->is_top || p->is_void || !p->to)
             ; /* nothing was done to it */
         else if (p->from)
-            copy_folder_end(c, p);
+            copy_dir_end(c, p);
         else
-            remove_folder_end(c, p);
+            remove_dir_end(c, p);
         if (parent && p->has_failed)
             parent->has_failed = true;
         pair_free(p);
@@ -144,7 +144,7 @@ void job_end(struct bulk_copy *c, struct job *take_job, int status)
 {
     struct pair *in = take_job->in;
     bool is_source = take_job->from.mode != 0;
-    if (is_source && !is_folder(take_job))
+    if (is_source && !is_dir(take_job))
         c->counts.files_done++;
     if (status != 0) {
         in->has_failed = true;

@@ -1,4 +1,4 @@
-/* Files with several names: known by device and inode, so their names may be in any folders. */
+/* Files with several names: known by device and inode, so their names may be in any directories. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -179,10 +179,10 @@ static int local_rename(struct dir *d, const char *name, const char *new_name, b
     return local_status(result);
 }
 
-static int local_remove(struct dir *d, const char *name, bool is_folder)
+static int local_remove(struct dir *d, const char *name, bool is_dir)
 {
     int fd = local_fd(d);
-    return fd < 0 ? fd : local_status(unlinkat(fd, name, is_folder ? AT_REMOVEDIR : 0));
+    return fd < 0 ? fd : local_status(unlinkat(fd, name, is_dir ? AT_REMOVEDIR : 0));
 }
 
 static int local_read_link(struct dir *d, const char *name, const struct entry *entry,
@@ -270,7 +270,7 @@ static int xattr_path(const struct node *node, char path[PROC_PATH_SIZE])
     int fd = node->file ? node->file->fd : local_fd(node->dir);
     if (fd < 0)
         return fd;
-    /* "." is the file behind the descriptor only where that is a folder. */
+    /* "." is the file behind the descriptor only where that is a directory. */
     if (node->file)
         (void)snprintf(path, PROC_PATH_SIZE, "/proc/self/fd/%d", fd);
     else

@@ -1,6 +1,6 @@
-/* Folders that were not used for a while are closed, and found again from one that is open: from
- * the nearest above, or from the one below that the walk comes back from. A top is found by its
- * path. Their device and inode tell whether it is still the same folder. */
+/* Directories that were not used for a while are closed, and found again from one that is open:
+ * from the nearest above, or from the one below that the walk comes back from. A top is found by
+ * its path. Their device and inode tell whether it is still the same directory. */
 #include "tools/copy/local_dirs.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Descriptors of the folders of this machine, of which a tree may have more than a process. */
+/* Descriptors of the directories of this machine, of which a tree may have more than a process. */
 #ifndef CAIRN_TOOLS_COPY_LOCAL_DIRS_H
 #define CAIRN_TOOLS_COPY_LOCAL_DIRS_H
 

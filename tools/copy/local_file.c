@@ -36,7 +36,7 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
     *ret_file = file_new(d->side, fd, ret_now);
     if (S_ISREG(ret_now->mode))
         return 0;
-    local_close(*ret_file); /* it was a file when the folder was listed */
+    local_close(*ret_file); /* it was a file when the directory was listed */
     return -ERR_INVALID;
 }
 

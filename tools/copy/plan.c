@@ -33,7 +33,7 @@ static int plan_stream(struct plan *p, bool in, const struct end *from, const st
     if (in ? !to->is_remote : !from->is_remote)
         return complain_text(EXIT_USAGE, "neither side is in a cluster");
     if (S_ISDIR(in ? to->mode : from->mode))
-        return complain_text(EXIT_USAGE, "%s is a folder: which file in it is meant?",
+        return complain_text(EXIT_USAGE, "%s is a directory: which file in it is meant?",
                              p->a->words[in]);
     if (!in && from->mode == 0)
         return complain(-ERR_NO_ENTRY, "%s", p->a->words[0]);
@@ -51,7 +51,7 @@ static int plan_stream(struct plan *p, bool in, const struct end *from, const st
 
 static bool is_same_end(const struct end *a, const struct end *b)
 {
-    return strcmp(a->folder, b->folder) == 0 && strcmp(a->name, b->name) == 0 && *a->name;
+    return strcmp(a->dir, b->dir) == 0 && strcmp(a->name, b->name) == 0 && *a->name;
 }
 
 /* Of several files with one target the first one counts. */
@@ -66,8 +66,8 @@ static bool is_taken(const struct plan *p, const struct run_top *top)
     return false;
 }
 
-/* A folder that has the mark of this source is the copy that an earlier run of the same command did
- * not finish: it goes on there, and puts no second one into it. */
+/* A directory that has the mark of this source is the copy that an earlier run of the same command
+ * did not finish: it goes on there, and puts no second one into it. */
 static int find_mark(struct plan *p, const struct run_top *top, const struct end *to,
                      char ret_mark[TEMPORARY_SIZE], bool *ret_unfinished)
 {
@@ -83,13 +83,13 @@ static int find_mark(struct plan *p, const struct run_top *top, const struct end
     return status;
 }
 
-/* Where the source comes to when `to` is a folder that takes it in. */
+/* Where the source comes to when `to` is a directory that takes it in. */
 static int find_inside(struct plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
-    if (place_is_dots(p->a->words[i]) || place_split(p->places[i].path, folder, &name) != 0)
-        return 0; /* it has no name: what is in it comes right into the folder */
+    if (place_is_dots(p->a->words[i]) || place_split(p->places[i].path, dir, &name) != 0)
+        return 0; /* it has no name: what is in it comes right into the directory */
     return ends_below(&p->ends, to, name, &top->to);
 }
 
@@ -116,7 +116,7 @@ static int add_source(struct plan *p, unsigned i, const struct end *to)
     *top = (struct run_top){0};
     int status = find_source(p, i, to, top);
     if (status == 0 && S_ISDIR(top->from.mode) && !p->recursive)
-        return complain_text(EXIT_USAGE, "%s is a folder\n  try: cairn cp -r", word);
+        return complain_text(EXIT_USAGE, "%s is a directory\n  try: cairn cp -r", word);
     if (status == 0 && S_ISDIR(top->from.mode))
         status = ends_overlap(&p->ends, &top->from, &top->to, &overlaps);
     if (status != 0)
@@ -125,7 +125,7 @@ static int add_source(struct plan *p, unsigned i, const struct end *to)
         return complain_text(EXIT_REFUSED, "%s and the target lie in each other", word);
     if (is_taken(p, top))
         return complain_text(EXIT_PARTIAL, "will not overwrite just-created %s/%s with %s",
-                             top->to.folder, top->to.name, word);
+                             top->to.dir, top->to.name, word);
     p->run.count++;
     return EXIT_GOOD;
 }
@@ -135,12 +135,12 @@ static int check_target(struct plan *p, const struct end *first, const struct en
     unsigned last = p->a->word_count - 1;
     const char *word = p->a->words[last];
     if (last > 1 && !S_ISDIR(to->mode))
-        return complain_text(EXIT_USAGE, "%s is no folder, but there are several sources", word);
-    /* Only a folder may be copied to a name that is not there and written as one. */
-    if (!place_wants_folder(word) || S_ISDIR(to->mode) ||
+        return complain_text(EXIT_USAGE, "%s is no directory, but there are several sources", word);
+    /* Only a directory may be copied to a name that is not there and written as one. */
+    if (!place_wants_dir(word) || S_ISDIR(to->mode) ||
         (p->recursive && S_ISDIR(first->mode) && to->mode == 0))
         return EXIT_GOOD;
-    return complain_text(EXIT_ERROR, "%s is no folder\n  to make it: %smkdir %s", word,
+    return complain_text(EXIT_ERROR, "%s is no directory\n  to make it: %smkdir %s", word,
                          to->is_remote ? "cairn " : "", word);
 }
 
@@ -163,7 +163,7 @@ int plan_cp(struct plan *p)
     if (code != EXIT_GOOD)
         return code;
     if (status != 0)
-        return complain(status, "the folder of %s", target);
+        return complain(status, "the directory of %s", target);
     for (unsigned i = 0; i < last; i++) {
         int worse = add_source(p, i, &to);
         code = worse != EXIT_GOOD ? worse : code;
@@ -187,8 +187,8 @@ int plan_sync(struct plan *p)
     if (status != 0)
         return complain(status, "%s", to);
     if (top->to.mode != 0 && S_ISDIR(top->to.mode) != S_ISDIR(top->from.mode))
-        return complain_text(EXIT_REFUSED, "one of %s and %s is a folder, the other is not", from,
-                             to);
+        return complain_text(EXIT_REFUSED, "one of %s and %s is a directory, the other is not",
+                             from, to);
     status = ends_overlap(&p->ends, &top->from, &top->to, &overlaps);
     if (status == 0 && S_ISDIR(top->from.mode))
         status = ends_is_empty(&p->ends, &top->from, &is_empty);

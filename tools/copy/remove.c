@@ -44,7 +44,7 @@ void remove_name(struct bulk_copy *c, struct job *take_job)
     end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
 }
 
-void remove_folder_end(struct bulk_copy *c, struct pair *p)
+void remove_dir_end(struct bulk_copy *c, struct pair *p)
 {
     struct dir *above = p->parent->to;
     int status = p->has_failed || p->has_excluded ? -ERR_NOT_EMPTY : 0;
@@ -67,7 +67,7 @@ void remove_folder_end(struct bulk_copy *c, struct pair *p)
         job_end(c, p->then, status);
 }
 
-/* How many names would go, with all that is in folders. */
+/* How many names would go, with all that is in directories. */
 static uint64_t count_victims(struct bulk_copy *c, uint64_t *ret_tops)
 {
     static const struct entry nothing;

@@ -84,7 +84,7 @@ static void on_tick(void *arg)
     uint64_t now_ms = loop_now_ms();
     if (ended_by)
         copy_stop(c, -ERR_INTERRUPTED);
-    c->counts.is_listing = !list_empty(&c->folders) || c->folders_running > 0;
+    c->counts.is_listing = !list_empty(&c->dirs) || c->dirs_running > 0;
     report_sample(&r->rate, &c->counts, now_ms);
     show(r, now_ms);
     settle_check(c);
@@ -103,8 +103,8 @@ static void end(void *arg)
 static int open_end(struct running *r, const struct end *end, struct dir **ret_dir)
 {
     if (!end->is_remote)
-        return side_local_top(&r->local, end->folder, ret_dir);
-    *ret_dir = side_cluster_top(&r->cluster, end->folder, end->inode);
+        return side_local_top(&r->local, end->dir, ret_dir);
+    *ret_dir = side_cluster_top(&r->cluster, end->dir, end->inode);
     return 0;
 }
 

@@ -12,7 +12,7 @@
 
 enum {
     WAIT_MS = 1000, /* longer than this no complete file goes without its name */
-    FEW = 8,        /* folders are then made safe one by one, too */
+    FEW = 8,        /* directories are then made safe one by one, too */
 };
 
 struct finished {

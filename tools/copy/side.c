@@ -1,4 +1,4 @@
-/* Folders and lists of names, alike for both sides. */
+/* Directories and lists of names, alike for both sides. */
 #include "tools/copy/side.h"
 
 #include <stdlib.h>

@@ -32,7 +32,7 @@ struct side {
     unsigned open_count, open_max;
 };
 
-/* A folder; counted. Those of this machine have a descriptor while there are not too many. */
+/* A directory; counted. Those of this machine have a descriptor while there are not too many. */
 struct dir {
     struct side *side;
     unsigned references;
@@ -66,8 +66,8 @@ struct side_file {
     bool is_unread; /* one of them failed */
 };
 
-/* What attributes are read of and given to: an open file, a name in a folder, or, with neither, the
- * folder itself. */
+/* What attributes are read of and given to: an open file, a name in a directory, or, with neither,
+ * the directory itself. */
 struct node {
     struct dir *dir;
     const char *name;
@@ -78,12 +78,12 @@ struct node {
 struct side_ops {
     int (*list)(struct dir *d, struct names *ret_names);
     int (*look)(struct dir *d, const char *name, struct entry *ret_entry);
-    /* -ERR_NOT_DIR for anything but a folder, also for a link to one. */
+    /* -ERR_NOT_DIR for anything but a directory, also for a link to one. */
     int (*enter)(struct dir *d, const char *name, const struct entry *entry, struct dir **ret_dir);
     void (*leave)(struct dir *d);
 
-    /* New names. What exists is never overwritten: -ERR_EXISTS. Folders are made for their owner
-     * only. `text` is what a link means. */
+    /* New names. What exists is never overwritten: -ERR_EXISTS. Directories are made for their
+     * owner only. `text` is what a link means. */
     int (*make)(struct dir *d, const char *name, const struct entry *like, struct slice text,
                 struct entry *ret_made);
     /* `of` is a name in `of_dir`, in the same side. */
@@ -91,7 +91,7 @@ struct side_ops {
                 const struct entry *of);
     /* Replaces what is there, or answers -ERR_EXISTS. */
     int (*rename)(struct dir *d, const char *name, const char *new_name, bool replaces);
-    int (*remove)(struct dir *d, const char *name, bool is_folder);
+    int (*remove)(struct dir *d, const char *name, bool is_dir);
     int (*read_link)(struct dir *d, const char *name, const struct entry *entry,
                      struct bytes *text);
 
@@ -106,7 +106,7 @@ struct side_ops {
                 struct side_file **ret_file, struct entry *ret_now);
     /* In a cluster "" makes a file that has no name until it is linked (with `of_dir` NULL), and
      * ends when it is closed before that. `copies`: how many a cluster shall keep; 0 = as the
-     * folder says. */
+     * directory says. */
     int (*create)(struct dir *d, const char *name, uint8_t copies, struct side_file **ret_file,
                   struct entry *ret_made);
     int (*look_again)(struct side_file *f, struct entry *ret_now);
@@ -124,11 +124,11 @@ struct side_ops {
     void (*close)(struct side_file *f);
     /* Makes files safe that were finished. */
     int (*settle)(struct side_file *const *files, unsigned count);
-    /* The same for the names in a folder; `all`: and for all else in its file system. */
+    /* The same for the names in a directory; `all`: and for all else in its file system. */
     int (*settle_names)(struct dir *d, bool all);
 };
 
-/* ---- folders of both ---- */
+/* ---- directories of both ---- */
 struct dir *dir_new(struct side *side, struct dir *parent, const char *name);
 struct dir *dir_hold(struct dir *d);
 void dir_drop(struct dir *d);
@@ -143,7 +143,7 @@ bool side_is_in_mount(struct dir *d);
 /* It keeps up to `open_max` directories open. */
 void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who,
                      unsigned open_max);
-/* The top of what is copied; follows links. "" is the working folder. */
+/* The top of what is copied; follows links. "" is the working directory. */
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir);
 void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,
                        const struct client_caller *who);

@@ -58,33 +58,33 @@ static const struct command commands[] = {
     {.name = NULL},
 };
 
-bool inspect_folder(const char *folder, const char *mark, const char *inner,
-                    char ret_path[INSPECT_PATH_MAX])
+bool inspect_dir(const char *dir, const char *mark, const char *inner,
+                 char ret_path[INSPECT_PATH_MAX])
 {
     char path[INSPECT_PATH_MAX + 64];
     struct stat st;
-    (void)snprintf(path, sizeof path, "%s/%s", folder, mark);
-    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s", folder);
+    (void)snprintf(path, sizeof path, "%s/%s", dir, mark);
+    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s", dir);
     if (stat(path, &st) == 0)
         return true;
-    (void)snprintf(path, sizeof path, "%s/%s/%s", folder, inner, mark);
-    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s/%s", folder, inner);
+    (void)snprintf(path, sizeof path, "%s/%s/%s", dir, inner, mark);
+    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s/%s", dir, inner);
     if (stat(path, &st) == 0)
         return true;
     (void)complain_text(EXIT_USAGE,
                         "%s: neither %s nor %s/%s is in it\n"
-                        "  try: the data folder of a metaserver, such as ~/cairn-dev/m1/data",
-                        folder, mark, inner, mark);
+                        "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
+                        dir, mark, inner, mark);
     return false;
 }
 
-int inspect_owner(int folder_fd)
+int inspect_owner(int dir_fd)
 {
     struct stat st;
     char line[256], wanted[64];
     int owner = 0;
     FILE *locks = fopen("/proc/locks", "re");
-    if (!locks || fstat(folder_fd, &st) != 0)
+    if (!locks || fstat(dir_fd, &st) != 0)
         owner = 0;
     else {
         (void)snprintf(wanted, sizeof wanted, " %02x:%02x:%llu ", major(st.st_dev),

@@ -13,13 +13,13 @@ command_fn command_log, command_checkpoint, command_db, command_dump;
 
 enum { INSPECT_PATH_MAX = 4096 };
 
-/* `folder` itself when it holds `mark`, otherwise its folder `inner` (so that a metaserver's data
- * folder will do). False, with a complaint, when neither is. */
-bool inspect_folder(const char *folder, const char *mark, const char *inner,
-                    char ret_path[INSPECT_PATH_MAX]);
-/* The process that holds the lock of the log's folder; 0 = none. By /proc/locks, so that a daemon
- * which starts at this moment is not disturbed. */
-int inspect_owner(int folder_fd);
+/* `dir` itself when it holds `mark`, otherwise its directory `inner` (so that a metaserver's data
+ * directory will do). False, with a complaint, when neither is. */
+bool inspect_dir(const char *dir, const char *mark, const char *inner,
+                 char ret_path[INSPECT_PATH_MAX]);
+/* The process that holds the lock of the log's directory; 0 = none. By /proc/locks, so that a
+ * daemon which starts at this moment is not disturbed. */
+int inspect_owner(int dir_fd);
 
 /* Reads all of a checkpoint into a store. -ERR_CORRUPT and others with `why`. */
 int inspect_load(int fd, struct kv *kv, struct checkpoint_facts *ret_facts, struct err_text *why);

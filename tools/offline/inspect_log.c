@@ -22,7 +22,7 @@
 enum { LOOKS_MAX = 5, PAUSE_US = 200000 };
 
 struct log_look {
-    int folder_fd;
+    int dir_fd;
     struct log_identity identity;
     struct log_vote_record vote;
     struct log_listing listing;
@@ -35,9 +35,9 @@ struct log_look {
 
 /* ---- reading without a trace ---- */
 
-static int load_small(int folder_fd, const char *name, void *ret, size_t size, size_t *ret_size)
+static int load_small(int dir_fd, const char *name, void *ret, size_t size, size_t *ret_size)
 {
-    int fd = openat(folder_fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return err_from_errno(errno);
     ssize_t done = pread(fd, ret, size, 0);
@@ -63,8 +63,8 @@ static void load_blocks(int fd, uint8_t *image, uint64_t size)
 static bool is_still(struct log_look *l, const char *name, int fd)
 {
     struct stat by_name, by_fd;
-    return fstatat(l->folder_fd, name, &by_name, AT_SYMLINK_NOFOLLOW) == 0 &&
-           fstat(fd, &by_fd) == 0 && by_name.st_ino == by_fd.st_ino;
+    return fstatat(l->dir_fd, name, &by_name, AT_SYMLINK_NOFOLLOW) == 0 && fstat(fd, &by_fd) == 0 &&
+           by_name.st_ino == by_fd.st_ino;
 }
 
 /* ---- printing ---- */
@@ -204,7 +204,7 @@ static void look_at_segment(struct log_look *l, const struct log_file_name *name
     struct tally t = {0};
     uint32_t block_count = (uint32_t)(l->identity.segment_size_bytes / LOG_BLOCK_SIZE);
     log_file_name_format(name, text);
-    int fd = openat(l->folder_fd, text, O_RDONLY | O_CLOEXEC);
+    int fd = openat(l->dir_fd, text, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
         l->has_vanished = true;
         return;
@@ -231,7 +231,7 @@ static int load_vote(struct log_look *l, struct err_text *why)
     uint8_t image[LOG_VOTE_FILE_SIZE];
     size_t size = 0;
     bool repaired = false;
-    int status = load_small(l->folder_fd, "vote", image, sizeof image, &size);
+    int status = load_small(l->dir_fd, "vote", image, sizeof image, &size);
     if (status == 0 && size != sizeof image)
         status = err_set(ERR_FAULTY_LOG, why, "vote: wrong size");
     if (status == 0)
@@ -246,7 +246,7 @@ static int load_identity(struct log_look *l, struct err_text *why)
 {
     char text[LOG_IDENTITY_SIZE_MAX];
     size_t size = 0;
-    int status = load_small(l->folder_fd, "identity", text, sizeof text, &size);
+    int status = load_small(l->dir_fd, "identity", text, sizeof text, &size);
     if (status != 0)
         return err_set((enum err) - status, why, "identity: %s", err_text(status));
     return log_identity_parse(text, size, &l->identity, why);
@@ -275,7 +275,7 @@ static int look_until_quiet(struct log_look *l, bool in_use, struct err_text *wh
         log_listing_release(&l->listing);
         status = load_vote(l, why);
         if (status == 0)
-            status = log_folder_look(l->folder_fd, &l->listing);
+            status = log_dir_look(l->dir_fd, &l->listing);
         if (status != 0 || !in_use)
             break;
         look_once(l);
@@ -318,20 +318,20 @@ static int print_verdict(const struct log_look *l)
     return r->verdict == LOG_CLEAN && r->repaired_count == 0 ? EXIT_GOOD : EXIT_ERROR;
 }
 
-static void print_head(const struct log_look *l, const char *folder, int owner)
+static void print_head(const struct log_look *l, const char *dir, int owner)
 {
     char cluster[UUID_TEXT_SIZE], size[TEXT_SIZE];
     uuid_format(&l->identity.cluster, cluster);
     if (l->json) {
-        json_print_line(json_pack("{s:s s:o s:s s:i s:o s:o s:i s:i}", "kind", "log", "folder",
-                                  json_of_text(folder), "cluster", cluster, "node",
+        json_print_line(json_pack("{s:s s:o s:s s:i s:o s:o s:i s:i}", "kind", "log", "directory",
+                                  json_of_text(dir), "cluster", cluster, "node",
                                   (int)l->identity.node, "segment_bytes",
                                   json_of_number(l->identity.segment_size_bytes), "term",
                                   json_of_number(l->vote.vote.term), "voted_for",
                                   (int)l->vote.vote.voted_for, "in_use_by", owner));
         return;
     }
-    (void)printf("log      %s\n", folder);
+    (void)printf("log      %s\n", dir);
     (void)printf("of       m%u of cluster %s   segments of %s   %zu spare\n", l->identity.node,
                  cluster, text_bytes(l->identity.segment_size_bytes, size), l->listing.spare_count);
     (void)printf("vote     term %llu, for %s%u\n", (unsigned long long)l->vote.vote.term,
@@ -340,39 +340,38 @@ static void print_head(const struct log_look *l, const char *folder, int owner)
         (void)printf("in use   by process %d: the verdict is of a moment\n", owner);
 }
 
-static int inspect(struct log_look *l, const char *folder)
+static int inspect(struct log_look *l, const char *dir)
 {
     struct err_text why = {""};
     int status = load_identity(l, &why);
     if (status != 0)
-        return complain_text(status == -ERR_FAULTY_LOG ? EXIT_ERROR : EXIT_USAGE, "%s: %s", folder,
+        return complain_text(status == -ERR_FAULTY_LOG ? EXIT_ERROR : EXIT_USAGE, "%s: %s", dir,
                              why.text);
     l->image = aligned_alloc(LOG_BLOCK_SIZE, l->identity.segment_size_bytes);
     CHECK(l->image != NULL);
-    int owner = inspect_owner(l->folder_fd);
+    int owner = inspect_owner(l->dir_fd);
     status = look_until_quiet(l, owner != 0, &why);
     if (status != 0)
-        return complain_text(EXIT_ERROR, "%s: %s", folder,
-                             why.text[0] ? why.text : err_text(status));
-    print_head(l, folder, owner);
+        return complain_text(EXIT_ERROR, "%s: %s", dir, why.text[0] ? why.text : err_text(status));
+    print_head(l, dir, owner);
     look_once(l);
     return print_verdict(l);
 }
 
 int command_log(const struct arguments *a)
 {
-    char folder[INSPECT_PATH_MAX];
+    char dir[INSPECT_PATH_MAX];
     struct log_look l = {.json = a->is_json,
                          .show_batches = option_given(a, "batches"),
                          .show_entries = option_given(a, "entries")};
-    if (!inspect_folder(a->words[0], "identity", "log", folder))
+    if (!inspect_dir(a->words[0], "identity", "log", dir))
         return EXIT_USAGE;
-    l.folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (l.folder_fd < 0)
-        return complain_text(EXIT_USAGE, "%s: %s", folder, strerror(errno));
-    int code = inspect(&l, folder);
+    l.dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (l.dir_fd < 0)
+        return complain_text(EXIT_USAGE, "%s: %s", dir, strerror(errno));
+    int code = inspect(&l, dir);
     log_listing_release(&l.listing);
     free(l.image);
-    (void)close(l.folder_fd);
+    (void)close(l.dir_fd);
     return code;
 }

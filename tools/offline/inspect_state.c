@@ -169,7 +169,7 @@ static int inspect_file(const char *path, bool check, bool json)
     return code;
 }
 
-/* ---- a folder of them ---- */
+/* ---- a directory of them ---- */
 
 static bool is_checkpoint(const char *name)
 {
@@ -183,29 +183,30 @@ static int by_name(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-static int inspect_all(const char *folder, bool check, bool json)
+static int inspect_all(const char *dir, bool check, bool json)
 {
     static char names[FILES_MAX][CHECKPOINT_FILE_NAME_MAX];
     unsigned count = 0;
     int worst = EXIT_GOOD;
-    DIR *directory = opendir(folder);
+    DIR *directory = opendir(dir);
     if (!directory)
-        return complain_text(EXIT_USAGE, "%s: %s", folder, strerror(errno));
+        return complain_text(EXIT_USAGE, "%s: %s", dir, strerror(errno));
     for (struct dirent *d; count < FILES_MAX && (d = readdir(directory));)
         if (is_checkpoint(d->d_name))
             (void)snprintf(names[count++], sizeof names[0], "%s", d->d_name);
     (void)closedir(directory);
     if (count == 0)
-        return complain_text(EXIT_USAGE,
-                             "%s: no checkpoint-*.ckpt is in it\n"
-                             "  try: the data folder of a metaserver, such as ~/cairn-dev/m1/data",
-                             folder);
+        return complain_text(
+            EXIT_USAGE,
+            "%s: no checkpoint-*.ckpt is in it\n"
+            "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
+            dir);
     qsort(names, count, sizeof names[0], by_name);
     for (unsigned i = 0; i < count; i++) {
         char path[INSPECT_PATH_MAX + CHECKPOINT_FILE_NAME_MAX];
         struct stat st;
-        if (snprintf(path, sizeof path, "%s/%s", folder, names[i]) >= (int)sizeof path)
-            return complain_text(EXIT_USAGE, "%.100s...: the path is too long", folder);
+        if (snprintf(path, sizeof path, "%s/%s", dir, names[i]) >= (int)sizeof path)
+            return complain_text(EXIT_USAGE, "%.100s...: the path is too long", dir);
         if (stat(path, &st) != 0 && errno == ENOENT)
             continue; /* a running metaserver removes the older ones */
         int code = inspect_file(path, check, json);
@@ -216,20 +217,20 @@ static int inspect_all(const char *folder, bool check, bool json)
 
 int command_checkpoint(const struct arguments *a)
 {
-    char folder[INSPECT_PATH_MAX];
+    char dir[INSPECT_PATH_MAX];
     struct stat st;
     bool json = a->is_json, check = option_given(a, "check");
     if (stat(a->words[0], &st) == 0 && S_ISREG(st.st_mode))
         return inspect_file(a->words[0], check, json);
-    (void)snprintf(folder, sizeof folder, "%s/checkpoints", a->words[0]);
-    bool is_inner = stat(folder, &st) == 0 && S_ISDIR(st.st_mode);
-    return inspect_all(is_inner ? folder : a->words[0], check, json);
+    (void)snprintf(dir, sizeof dir, "%s/checkpoints", a->words[0]);
+    bool is_inner = stat(dir, &st) == 0 && S_ISDIR(st.st_mode);
+    return inspect_all(is_inner ? dir : a->words[0], check, json);
 }
 
 /* ---- the database ---- */
 
 /* Pages of a database that is being written are used again under a reader without a lock, so the
- * metaserver must stand still: its folder is locked as it would lock it. -1 when it runs. */
+ * metaserver must stand still: its directory is locked as it would lock it. -1 when it runs. */
 static int hold_still(const char *database)
 {
     char path[INSPECT_PATH_MAX + 16];
@@ -237,8 +238,8 @@ static int hold_still(const char *database)
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
         (void)complain_text(EXIT_USAGE,
-                            "%s: no folder ../log: nobody can tell whether a "
-                            "metaserver uses it\n  try: its data folder",
+                            "%s: no directory ../log: nobody can tell whether a "
+                            "metaserver uses it\n  try: its data directory",
                             database);
         return -1;
     }
@@ -257,29 +258,29 @@ static int hold_still(const char *database)
     return -1;
 }
 
-static int open_database(const char *folder, struct kv **ret_kv)
+static int open_database(const char *dir, struct kv **ret_kv)
 {
     char path[INSPECT_PATH_MAX + 16];
     struct stat st;
-    (void)snprintf(path, sizeof path, "%s/data.mdb", folder);
+    (void)snprintf(path, sizeof path, "%s/data.mdb", dir);
     if (stat(path, &st) != 0)
         return err_from_errno(errno);
-    return kv_lmdb_open_read(folder, (uint64_t)st.st_size, ret_kv);
+    return kv_lmdb_open_read(dir, (uint64_t)st.st_size, ret_kv);
 }
 
-static int inspect_database(const char *folder, bool json)
+static int inspect_database(const char *dir, bool json)
 {
     struct kv *kv = NULL;
     struct fs *fs = NULL;
     struct fs_view *view = NULL;
     unsigned findings = 0;
-    int status = open_database(folder, &kv);
+    int status = open_database(dir, &kv);
     if (status == 0)
         status = fs_open(kv, &fs);
     if (status == 0)
         status = fs_view_begin(fs, &view);
     if (status == 0 && !json)
-        (void)printf("database %s\n", folder);
+        (void)printf("database %s\n", dir);
     if (status == 0)
         status = inspect_check(view, json, &findings);
     fs_view_end(view);
@@ -291,20 +292,20 @@ static int inspect_database(const char *folder, bool json)
         return complain_text(EXIT_ERROR,
                              "%s: cannot be read: %s\n  a metaserver makes it anew from checkpoint "
                              "and log when it is removed (docs/guide/operations.md)",
-                             folder, err_text(status));
+                             dir, err_text(status));
     return findings ? EXIT_ERROR : EXIT_GOOD;
 }
 
 int command_db(const struct arguments *a)
 {
-    char folder[INSPECT_PATH_MAX];
+    char dir[INSPECT_PATH_MAX];
     bool json = a->is_json;
-    if (!inspect_folder(a->words[0], "data.mdb", "database", folder))
+    if (!inspect_dir(a->words[0], "data.mdb", "database", dir))
         return EXIT_USAGE;
-    int held = hold_still(folder);
+    int held = hold_still(dir);
     if (held < 0)
         return EXIT_USAGE;
-    int code = inspect_database(folder, json);
+    int code = inspect_database(dir, json);
     (void)close(held);
     return code;
 }

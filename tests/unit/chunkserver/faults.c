@@ -213,11 +213,11 @@ bool disk_lose_inode(const char *path)
     return true;
 }
 
-static bool is_lost(int folder, const char *name)
+static bool is_lost(int dir, const char *name)
 {
     struct stat st;
     unsigned count = atomic_load(&bad_inode_count), i = 0;
-    if (count == 0 || syscall(SYS_newfstatat, folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+    if (count == 0 || syscall(SYS_newfstatat, dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
         return false;
     while (i < count && atomic_load(&bad_inodes[i]) != st.st_ino)
         i++;
@@ -225,23 +225,23 @@ static bool is_lost(int folder, const char *name)
     return i < count;
 }
 
-static bool is_sealed(int folder)
+static bool is_sealed(int dir)
 {
-    if (!atomic_load(&sealed) || !is_under(folder, bad_part))
+    if (!atomic_load(&sealed) || !is_under(dir, bad_part))
         return false;
     errno = EIO;
     return true;
 }
 
-int openat(int folder, const char *name, int flags, ...)
+int openat(int dir, const char *name, int flags, ...)
 {
     va_list more;
     va_start(more, flags);
     mode_t mode = flags & (O_CREAT | O_TMPFILE) ? va_arg(more, mode_t) : 0;
     va_end(more);
-    if (is_lost(folder, name) || (flags & O_CREAT && is_sealed(folder)))
+    if (is_lost(dir, name) || (flags & O_CREAT && is_sealed(dir)))
         return -1;
-    return (int)syscall(SYS_openat, folder, name, flags, mode);
+    return (int)syscall(SYS_openat, dir, name, flags, mode);
 }
 
 int renameat(int from, const char *name, int to, const char *new_name)
@@ -258,11 +258,11 @@ int linkat(int from, const char *name, int to, const char *new_name, int flags)
     return (int)syscall(SYS_linkat, from, name, to, new_name, flags);
 }
 
-int unlinkat(int folder, const char *name, int flags)
+int unlinkat(int dir, const char *name, int flags)
 {
-    if (is_lost(folder, name) || is_sealed(folder))
+    if (is_lost(dir, name) || is_sealed(dir))
         return -1;
-    return (int)syscall(SYS_unlinkat, folder, name, flags);
+    return (int)syscall(SYS_unlinkat, dir, name, flags);
 }
 
 /* ---- a full disk ---- */

@@ -1,6 +1,6 @@
 /* Disks that hang, or have sectors that cannot be read. Calls of libc, in front of it for the whole
  * program: by default they do what they always do. A file is meant when its path contains `part`,
- * a folder's when it ends with a slash. */
+ * a directory's when it ends with a slash. */
 #ifndef CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 #define CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 
@@ -25,7 +25,7 @@ void disk_kill(const char *part);
 /* The file there can be neither opened nor renamed nor removed any more. False: there is none, or
  * there are four already. */
 bool disk_lose_inode(const char *path);
-/* A folder there takes no names and gives none away (EIO); its files are well. */
+/* A directory there takes no names and gives none away (EIO); its files are well. */
 void disk_seal(const char *part);
 void disk_fill(void); /* file systems say that nothing is free */
 void disk_mend(void); /* ends all five */

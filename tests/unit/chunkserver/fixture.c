@@ -34,9 +34,9 @@ void fixture_setup(void)
     f.cluster = cluster;
     f.stray_grace_ms = CHUNKSERVER_GRACE_ENDLESS;
     f.client = (struct rpc_identity){.role = ROLE_CLIENT, .tls = test_tls()};
-    (void)snprintf(f.folder, sizeof f.folder, "/tmp/cairn-test-chunkserver-%d", (int)getpid());
-    (void)nftw(f.folder, remove_one, 16, FTW_DEPTH | FTW_PHYS);
-    CHECK(mkdir(f.folder, 0755) == 0);
+    (void)snprintf(f.dir, sizeof f.dir, "/tmp/cairn-test-chunkserver-%d", (int)getpid());
+    (void)nftw(f.dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    CHECK(mkdir(f.dir, 0755) == 0);
     leader_start();
 }
 
@@ -50,7 +50,7 @@ void fixture_teardown(void)
     }
     leader_stop();
     loop_destroy(f.loop);
-    (void)nftw(f.folder, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    (void)nftw(f.dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
 /* ---- running the loop ---- */
@@ -102,7 +102,7 @@ void server_start(unsigned i)
     char name[8], data[96];
     struct err_text why = {""};
     (void)snprintf(name, sizeof name, "c%u", i + 1);
-    (void)snprintf(data, sizeof data, "%s/%s", f.folder, name);
+    (void)snprintf(data, sizeof data, "%s/%s", f.dir, name);
     struct chunkserver_config config = {.name = name,
                                         .host = name,
                                         .data = data,
@@ -340,7 +340,7 @@ int chunk_file_flip(unsigned server, const struct chunk_id *id, long at)
 {
     char command[256], path[200] = "", text[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(id, text);
-    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s'", f.folder, server + 1, text);
+    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s'", f.dir, server + 1, text);
     FILE *pipe = popen(command, "r");
     if (!pipe || !fgets(path, sizeof path, pipe) || pclose(pipe) != 0)
         return -1;
@@ -360,12 +360,12 @@ unsigned trash_count(unsigned server)
 {
     char path[128];
     unsigned count = 0;
-    (void)snprintf(path, sizeof path, "%s/c%u/trash", f.folder, server + 1);
-    DIR *folder = opendir(path);
-    for (struct dirent *d; folder && (d = readdir(folder));)
+    (void)snprintf(path, sizeof path, "%s/c%u/trash", f.dir, server + 1);
+    DIR *dir = opendir(path);
+    for (struct dirent *d; dir && (d = readdir(dir));)
         count += d->d_name[0] != '.';
-    if (folder)
-        (void)closedir(folder);
+    if (dir)
+        (void)closedir(dir);
     return count;
 }
 

@@ -48,7 +48,7 @@ struct leader {
 
 struct fixture {
     struct loop *loop;
-    char folder[64];
+    char dir[64];
     struct uuid cluster;
     uint32_t stray_grace_ms; /* of servers that are started; endless */
     uint32_t inventory_ms, doubt_ms, hang_ms, return_ms, probe_ms;

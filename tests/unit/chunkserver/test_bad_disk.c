@@ -11,10 +11,10 @@ enum { SIZE = 100000, SHARD = 3 };
 static uint8_t data[SIZE];
 static const struct chunk_id id = {500, 0, 1};
 
-static const char *folder_of(unsigned server)
+static const char *dir_of(unsigned server)
 {
     static char part[96];
-    (void)snprintf(part, sizeof part, "%s/c%u/", f.folder, server + 1);
+    (void)snprintf(part, sizeof part, "%s/c%u/", f.dir, server + 1);
     return part;
 }
 
@@ -33,7 +33,7 @@ static void hanging_head_gives_way(void)
     cluster_start(3, 2);
     unsigned head = member_at(SHARD, 0);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(folder_of(head));
+    disk_hold(dir_of(head));
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, "abc", 3, 0), -ERR_STALE);
     CU_ASSERT_TRUE(run_until(table_is_known, 2000));
     for (uint32_t shard = 0; shard < SHARDS; shard++)
@@ -63,7 +63,7 @@ static void hanging_disk_is_down(void)
     unsigned head = member_at(SHARD, 0);
     hanging = chunkserver_target(f.servers[head]);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(folder_of(head));
+    disk_hold(dir_of(head));
     CU_ASSERT_NOT_EQUAL(client_write(head, &id, SHARD, 0, "abc", 3, 0), 0);
     CU_ASSERT_TRUE(run_until(hanging_is_down, 20000));
     disk_let_go();
@@ -82,7 +82,7 @@ static void dead_disk_is_noticed_without_writes(void)
     f.probe_ms = 200;
     cluster_start(2, 2);
     run_ms(1000);
-    disk_kill(folder_of(1));
+    disk_kill(dir_of(1));
     CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
     disk_mend();
     CU_ASSERT_FALSE(f.ended[0]);
@@ -96,7 +96,7 @@ static void hanging_disk_is_noticed_without_writes(void)
     cluster_start(2, 2);
     hanging = chunkserver_target(f.servers[1]);
     run_ms(1000);
-    disk_hold_reads(folder_of(1));
+    disk_hold_reads(dir_of(1));
     CU_ASSERT_TRUE(run_until(hanging_is_down, 20000));
     disk_let_go();
     CU_ASSERT_TRUE(run_until(all_insync, 20000));
@@ -112,7 +112,7 @@ static void slow_disk_does_not_hang(void)
     cluster_start(2, 2);
     unsigned head = member_at(SHARD, 0);
     hanging = chunkserver_target(f.servers[head]);
-    disk_slow(folder_of(head), SLOW_US);
+    disk_slow(dir_of(head), SLOW_US);
     for (uint32_t i = 0; i < MANY; i++) {
         struct chunk_id other = {1000 + i, 0, 1};
         client_write_begin(head, &other, SHARD, 0, data, BLOCK_SIZE, CHUNK_WRITE_CREATE,
@@ -150,14 +150,14 @@ static void failed_flush_at_the_end_is_told(void)
     is_closed = false;
     cluster_start(1, 1);
     CU_ASSERT_EQUAL(client_write(0, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
-    disk_hold(folder_of(0));
+    disk_hold(dir_of(0));
     CU_ASSERT_TRUE(run_until(disk_holds_somebody, 10000));
     chunkserver_stop(f.servers[0]);
     CU_ASSERT_TRUE(run_until(stop_is_over, 5000));
     CU_ASSERT_EQUAL(f.ends[0], CHUNKSERVER_STOPPED);
     chunkserver_close(f.servers[0], on_closed);
     f.servers[0] = NULL;
-    disk_kill(folder_of(0));
+    disk_kill(dir_of(0));
     disk_let_go();
     CU_ASSERT_TRUE(run_until(close_is_over, 10000));
     disk_mend();
@@ -185,7 +185,7 @@ static unsigned spoil_source(unsigned copies)
         client_write(member_at(SHARD, 0), &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     unsigned source = member_at(SHARD, copies - 2);
     chunk_id_format(&id, chunk);
-    (void)snprintf(part, sizeof part, "%s%x-%04x/%s", folder_of(source), copies, (unsigned)SHARD,
+    (void)snprintf(part, sizeof part, "%s%x-%04x/%s", dir_of(source), copies, (unsigned)SHARD,
                    chunk);
     disk_spoil(part, 3 * BLOCK_SIZE, 512);
     server_start(away);
@@ -227,7 +227,7 @@ static void disk_of_the_other_copy_is_waited_for(void)
     unsigned head = member_at(SHARD, 0), other = member_at(SHARD, 1);
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     CU_ASSERT_EQUAL_FATAL(chunk_file_flip(head, &id, 1000), 0);
-    disk_spoil(folder_of(other), 0, 1ul << 40); /* all of it; a flush that fails would be the end */
+    disk_spoil(dir_of(other), 0, 1ul << 40); /* all of it; a flush that fails would be the end */
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), -ERR_UNREACHABLE);
     disk_mend();
     CU_ASSERT_EQUAL(client_suspect(head, &id, SHARD, SIZE / BLOCK_SIZE), 0);
@@ -248,7 +248,7 @@ static void bad_inode_heals(void)
     CU_ASSERT_EQUAL(client_write(head, &id, SHARD, 0, data, SIZE, CHUNK_WRITE_CREATE), 0);
     server_stop(tail);
     chunk_id_format(&id, chunk);
-    (void)snprintf(path, sizeof path, "%s2-%04x/%s", folder_of(tail), (unsigned)SHARD, chunk);
+    (void)snprintf(path, sizeof path, "%s2-%04x/%s", dir_of(tail), (unsigned)SHARD, chunk);
     CU_ASSERT_TRUE_FATAL(disk_lose_inode(path));
     server_start(tail);
     CU_ASSERT_TRUE(run_until(all_insync, 20000));

@@ -84,7 +84,7 @@ static void append_outlives_a_lost_file(void)
     CU_ASSERT_EQUAL(client_write(head, &appended, 0, 0, data, BLOCK_SIZE, CHUNK_WRITE_CREATE), 0);
     server_stop(head);
     chunk_id_format(&appended, name);
-    (void)snprintf(path, sizeof path, "%s/c%u/2-0000/%s", f.folder, head + 1, name);
+    (void)snprintf(path, sizeof path, "%s/c%u/2-0000/%s", f.dir, head + 1, name);
     CU_ASSERT_EQUAL_FATAL(unlink(path), 0);
     server_start(head);
     CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));

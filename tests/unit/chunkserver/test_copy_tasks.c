@@ -301,7 +301,7 @@ static void unsynced_is_written_again(void)
     CU_ASSERT_TRUE_FATAL(run_until(holder_has_acknowledged, 10000));
     server_kill(holder);
     chunk_id_format(&new_id, text);
-    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s' -delete", f.folder, holder + 1,
+    (void)snprintf(command, sizeof command, "find %s/c%u -name '%s' -delete", f.dir, holder + 1,
                    text);
     CU_ASSERT_EQUAL(system(command), 0);
     server_start(holder);

@@ -17,7 +17,7 @@ enum { WORKERS = 2, WAIT_MS = 60000 /* a disk under load takes its time */ };
 
 static struct daemon *d;
 static struct daemon_config config;
-static char folders[4][128];
+static char dirs[4][128];
 static bool ended, hangs;
 static enum daemon_exit result;
 
@@ -42,8 +42,8 @@ static void config_make(unsigned count)
                                     .worker_count = WORKERS};
     for (unsigned i = 0; i < count; i++) {
         struct daemon_target *t = &config.targets[i];
-        (void)snprintf(folders[i], sizeof folders[i], "%s/d%u", f.folder, i + 1);
-        *t = (struct daemon_target){.number = i + 1, .data = folders[i]};
+        (void)snprintf(dirs[i], sizeof dirs[i], "%s/d%u", f.dir, i + 1);
+        *t = (struct daemon_target){.number = i + 1, .data = dirs[i]};
         (void)snprintf(t->name, sizeof t->name, "c1.%u", i + 1);
         (void)snprintf(t->listen, sizeof t->listen, "127.0.0.1:0");
     }
@@ -151,11 +151,11 @@ static bool exists(const char *path)
 static unsigned entries_in(const char *path)
 {
     unsigned count = 0;
-    DIR *folder = opendir(path);
-    CHECK(folder != NULL);
-    while (readdir(folder))
+    DIR *dir = opendir(path);
+    CHECK(dir != NULL);
+    while (readdir(dir))
         count++;
-    (void)closedir(folder);
+    (void)closedir(dir);
     return count - 2;
 }
 
@@ -307,27 +307,27 @@ static bool second_is_in_trouble(void)
     return daemon_serving(d) == 1 && strstr(daemon_trouble(d), "is its disk mounted") != NULL;
 }
 
-/* D16, D17: a folder that is missing or empty where a target was before is left alone; the others
- * serve, the end tells, and when the disk is back a reload serves it as what it was. */
+/* D16, D17: a directory that is missing or empty where a target was before is left alone; the
+ * others serve, the end tells, and when the disk is back a reload serves it as what it was. */
 static void missing_disk_is_not_made_anew(void)
 {
     char away[160];
-    (void)snprintf(away, sizeof away, "%s/away", f.folder);
+    (void)snprintf(away, sizeof away, "%s/away", f.dir);
     start_formed(2);
     stop(DAEMON_GOOD);
     for (unsigned empty = 0; empty < 2; empty++) {
-        CHECK(rename(folders[1], away) == 0 && (!empty || mkdir(folders[1], 0755) == 0));
+        CHECK(rename(dirs[1], away) == 0 && (!empty || mkdir(dirs[1], 0755) == 0));
         start();
         CU_ASSERT_TRUE(run_until(second_is_in_trouble, WAIT_MS));
         CU_ASSERT_TRUE(wait_serving(1));
-        CU_ASSERT_EQUAL(exists(folders[1]), empty);
-        CU_ASSERT_TRUE(!empty || entries_in(folders[1]) == 0);
+        CU_ASSERT_EQUAL(exists(dirs[1]), empty);
+        CU_ASSERT_TRUE(!empty || entries_in(dirs[1]) == 0);
         if (!empty) {
             stop(DAEMON_STARTUP);
-            CHECK(rename(away, folders[1]) == 0);
+            CHECK(rename(away, dirs[1]) == 0);
         }
     }
-    CHECK(rmdir(folders[1]) == 0 && rename(away, folders[1]) == 0);
+    CHECK(rmdir(dirs[1]) == 0 && rename(away, dirs[1]) == 0);
     struct err_text why;
     CU_ASSERT_EQUAL(daemon_reload(d, &config, &why), 0);
     CU_ASSERT_TRUE(wait_serving(2));
@@ -336,7 +336,7 @@ static void missing_disk_is_not_made_anew(void)
     stop(DAEMON_GOOD);
 }
 
-/* The first start makes the folders; later ones are made when somebody says so, and are served
+/* The first start makes the directories; later ones are made when somebody says so, and are served
  * after a reload. What is a target already is not made again. */
 static void later_disks_are_made_by_command(void)
 {
@@ -390,15 +390,15 @@ static void reload_follows_the_configuration(void)
     stop(DAEMON_GOOD);
 }
 
-/* Two copies of a target are one target: the second folder is refused, whoever is first. */
-static void copied_folder_is_refused(void)
+/* Two copies of a target are one target: the second directory is refused, whoever is first. */
+static void copied_dir_is_refused(void)
 {
     char command[400];
     struct err_text why;
     start_formed(1);
     stop(DAEMON_GOOD);
     config_make(2);
-    (void)snprintf(command, sizeof command, "cp -a '%s' '%s'", folders[0], folders[1]);
+    (void)snprintf(command, sizeof command, "cp -a '%s' '%s'", dirs[0], dirs[1]);
     CHECK(system(command) == 0); // NOLINT(cert-env33-c)
     start();
     CU_ASSERT_TRUE(wait_serving(1));
@@ -432,8 +432,8 @@ static void one_target_alone_ends(void)
 {
     char file[160];
     config_make(1);
-    CHECK(mkdir(folders[0], 0755) == 0);
-    (void)snprintf(file, sizeof file, "%s/something", folders[0]);
+    CHECK(mkdir(dirs[0], 0755) == 0);
+    (void)snprintf(file, sizeof file, "%s/something", dirs[0]);
     CHECK(mkdir(file, 0755) == 0);
     start();
     CU_ASSERT_TRUE(run_until(has_ended, WAIT_MS));
@@ -450,7 +450,7 @@ static void one_target_alone_ends(void)
     T(missing_disk_is_not_made_anew)    \
     T(later_disks_are_made_by_command)  \
     T(reload_follows_the_configuration) \
-    T(copied_folder_is_refused)         \
+    T(copied_dir_is_refused)            \
     T(older_metadata_begins_anew)       \
     T(one_target_alone_ends)
 CU_TestInfo daemon_tests[] = {

@@ -145,8 +145,8 @@ static void bad_targets(void)
     static const struct {
         const char *first, *second, *text;
     } rows[] = {
-        {"--target=2=/tmp/x", NULL, "targets c1 and c1.2 have the same folder"},
-        {"--target=2=/tmp/../tmp/x/", NULL, "the same folder"},
+        {"--target=2=/tmp/x", NULL, "targets c1 and c1.2 have the same directory"},
+        {"--target=2=/tmp/../tmp/x/", NULL, "the same directory"},
         {"--target=2=/tmp/x/y", NULL, "lie in one another"},
         {"--target=2=/tmp/y/z", "--target=3=/tmp/y", "lie in one another"},
         {"--target=2=/", NULL, "lie in one another"},
@@ -156,7 +156,7 @@ static void bad_targets(void)
         {"--target=1000=/tmp/y", NULL, "give it a number"},
         {"--target=d2=/tmp/y", NULL, "give it a number"},
         {"--target=/tmp/y", NULL, "NAME=VALUE"},
-        {"--target=2=", NULL, "has no folder"},
+        {"--target=2=", NULL, "has no directory"},
         {"--target=9=/tmp/y", "--listen=127.0.0.1:65530", "has no port"},
     };
     for (unsigned i = 0; i < sizeof rows / sizeof rows[0]; i++) {

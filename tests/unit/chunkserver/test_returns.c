@@ -61,7 +61,7 @@ static unsigned count_files(const char *pattern, bool damage)
 {
     char path[200];
     glob_t found;
-    (void)snprintf(path, sizeof path, "%s/%s", f.folder, pattern);
+    (void)snprintf(path, sizeof path, "%s/%s", f.dir, pattern);
     unsigned count = glob(path, 0, NULL, &found) == 0 ? (unsigned)found.gl_pathc : 0;
     for (unsigned i = 0; damage && i < count; i++) {
         int fd = open(found.gl_pathv[i], O_WRONLY | O_CLOEXEC);
@@ -79,7 +79,7 @@ static void lose_header(unsigned server)
     chunk_id_format(&id, text);
     (void)snprintf(path, sizeof path, "c%u/*-%04x/%s", server + 1, (unsigned)SHARD, text);
     CU_ASSERT_EQUAL(count_files(path, true), 1);
-    (void)snprintf(path, sizeof path, "%s/c%u/index/data.mdb", f.folder, server + 1);
+    (void)snprintf(path, sizeof path, "%s/c%u/index/data.mdb", f.dir, server + 1);
     CU_ASSERT_EQUAL(unlink(path), 0);
 }
 

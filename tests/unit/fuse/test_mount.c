@@ -279,7 +279,7 @@ static int set_replicas(const char *path, const char *value)
     return setxattr(path, "user.cairn.replicas", value, strlen(value), 0) == 0 ? 0 : errno;
 }
 
-/* The number of copies of folders and files, as an attribute that is not listed. */
+/* The number of copies of directories and files, as an attribute that is not listed. */
 static void replicas(void)
 {
     char text[8];

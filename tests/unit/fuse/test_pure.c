@@ -49,16 +49,16 @@ static void options(void)
     CU_ASSERT_EQUAL(options_parse(2, bad, false, &o, &why), -ERR_CONFIG);
 }
 
-/* A mount point with files in it, or that is no folder, is refused with the reason. */
+/* A mount point with files in it, or that is no directory, is refused with the reason. */
 static void mount_points(void)
 {
     struct options o = {0};
     struct err_text why = {""};
-    char real[OPTIONS_PATH_SIZE], folder[] = "/tmp/cairn-fuse-XXXXXX", path[64];
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    o.mount_point = folder;
+    char real[OPTIONS_PATH_SIZE], dir[] = "/tmp/cairn-fuse-XXXXXX", path[64];
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    o.mount_point = dir;
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), 0);
-    snprintf(path, sizeof path, "%s/file", folder);
+    snprintf(path, sizeof path, "%s/file", dir);
     close(open(path, O_CREAT | O_WRONLY, 0600));
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_NOT_EMPTY);
     o.nonempty = true;
@@ -67,7 +67,7 @@ static void mount_points(void)
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_NOT_DIR);
     unlink(path);
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_CONFIG);
-    rmdir(folder);
+    rmdir(dir);
 }
 
 /* Attributes and flags survive the way to the kernel and back, times before 1970 too. */

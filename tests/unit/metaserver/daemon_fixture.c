@@ -19,7 +19,7 @@ enum way { AS_CLIENT, AS_OTHER, AS_STRANGER, AS_TOOL, AS_CHUNKSERVER, WAYS };
 unsigned daemons_leaders_lost;
 
 static struct {
-    char folder[64], peers[160], addresses[METAS][32];
+    char dir[64], peers[160], addresses[METAS][32];
     pid_t pids[METAS];
     struct loop *loop;
     struct rpc_identity identities[WAYS];
@@ -33,7 +33,7 @@ static struct {
     struct faults *faults[METAS]; /* NULL: they run as they are */
 } f;
 
-/* Beside this program, whatever folder it is run in. */
+/* Beside this program, whatever directory it is run in. */
 static const char *program_with_faults(void)
 {
     static char path[512];
@@ -73,15 +73,15 @@ static unsigned free_port(unsigned from)
 
 static void faults_path(unsigned which, char ret_path[96])
 {
-    (void)snprintf(ret_path, 96, "%s/m%u.faults", f.folder, which + 1);
+    (void)snprintf(ret_path, 96, "%s/m%u.faults", f.dir, which + 1);
 }
 
 void daemons_start(unsigned which)
 {
     char id[8], data[96], log[96], faulty[96];
     (void)snprintf(id, sizeof id, "%u", which + 1);
-    (void)snprintf(data, sizeof data, "%s/m%u", f.folder, which + 1);
-    (void)snprintf(log, sizeof log, "%s/m%u.log", f.folder, which + 1);
+    (void)snprintf(data, sizeof data, "%s/m%u", f.dir, which + 1);
+    (void)snprintf(log, sizeof log, "%s/m%u.log", f.dir, which + 1);
     faults_path(which, faulty);
     pid_t pid = fork();
     CHECK(pid >= 0);
@@ -200,8 +200,8 @@ static int set_up(bool with_faults)
     const char *base = getenv("CAIRN_TEST_DIR");
     if (!base || strlen(base) > 40)
         base = "/var/tmp";
-    (void)snprintf(f.folder, sizeof f.folder, "%s/cairn-meta-XXXXXX", base);
-    CHECK(mkdtemp(f.folder) != NULL);
+    (void)snprintf(f.dir, sizeof f.dir, "%s/cairn-meta-XXXXXX", base);
+    CHECK(mkdtemp(f.dir) != NULL);
     /* Below those that the kernel gives away, and apart from those of other programs. */
     unsigned port = 20000 + (unsigned)getpid() % 1200 * 10;
     for (unsigned i = 0; with_faults && i < METAS; i++) {
@@ -243,7 +243,7 @@ static void look_into_log(unsigned which)
     (void)snprintf(command, sizeof command,
                    "! grep -E 'check failed|meta.diverged|other_history|ERROR: "
                    "(Address|Leak)|runtime error' %s/m%u.log",
-                   f.folder, which + 1);
+                   f.dir, which + 1);
     f.failures += system(command) != 0;
 }
 
@@ -260,11 +260,11 @@ int daemons_teardown(void)
     }
     bytes_release(&f.answer.body);
     loop_destroy(f.loop);
-    (void)snprintf(command, sizeof command, "rm -rf %s", f.folder);
+    (void)snprintf(command, sizeof command, "rm -rf %s", f.dir);
     if (f.failures == 0 && !getenv("KEEP"))
         f.failures += system(command) != 0;
     if (f.failures != 0)
-        (void)printf("not ok daemons ended cleanly; see %s\n", f.folder);
+        (void)printf("not ok daemons ended cleanly; see %s\n", f.dir);
     return f.failures == 0 ? 0 : -1;
 }
 
@@ -429,7 +429,7 @@ void alone_start(void)
     char data[80];
     const char *addresses[] = {f.alone_address};
     f.is_alone = false;
-    (void)snprintf(data, sizeof data, "%s/single", f.folder);
+    (void)snprintf(data, sizeof data, "%s/single", f.dir);
     if (f.alone_address[0] == '\0')
         (void)snprintf(f.alone_address, sizeof f.alone_address, "127.0.0.1:%u",
                        free_port(32100 + (unsigned)getpid() % 500));
@@ -470,7 +470,7 @@ int alone_end(int signal_number, unsigned within_ms)
 
 void alone_path(const char *name, char ret_path[96])
 {
-    (void)snprintf(ret_path, 96, "%s/single/%s", f.folder, name);
+    (void)snprintf(ret_path, 96, "%s/single/%s", f.dir, name);
 }
 
 const struct uuid *daemons_cluster(void)
@@ -488,7 +488,7 @@ bool daemons_alone_answers(void)
     char data[96], address[32];
     const char *addresses[] = {address};
     unsigned answered = 0;
-    (void)snprintf(data, sizeof data, "%s/alone", f.folder);
+    (void)snprintf(data, sizeof data, "%s/alone", f.dir);
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", free_port(7900));
     struct rpc_leader_options options = {.addresses = addresses,
                                          .address_count = 1,

@@ -32,17 +32,17 @@ void daemons_signal(unsigned which, int signal_number);
 int daemons_end(unsigned which, unsigned within_ms);
 /* kill -9 of the leader, and start it again. Returns when another one answers. */
 void daemons_change_leader(void);
-/* A metaserver without others, started twice on the same folder: it answers each time. */
+/* A metaserver without others, started twice on the same directory: it answers each time. */
 bool daemons_alone_answers(void);
 
-/* One without others, on a folder of its own: until alone_end all calls below go to it, unless
+/* One without others, on a directory of its own: until alone_end all calls below go to it, unless
  * alone_use says that they go to the three. The end is
  * as of daemons_end, after the signal if it is not 0; one that does not end is killed. */
 void alone_start(void);
 void alone_use(bool is_used);
 void alone_signal(int signal_number);
 int alone_end(int signal_number, unsigned within_ms);
-void alone_path(const char *name, char ret_path[96]); /* of a file in its folder */
+void alone_path(const char *name, char ret_path[96]); /* of a file in its directory */
 const struct uuid *daemons_cluster(void);
 const struct uuid *daemons_client(void); /* who asks */
 

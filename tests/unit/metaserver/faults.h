@@ -12,7 +12,7 @@
 
 struct faults {
     _Atomic int64_t wall_ns; /* added to CLOCK_REALTIME */
-    /* Of fsync and fdatasync of the log's folder and the files in it: */
+    /* Of fsync and fdatasync of the log's directory and the files in it: */
     _Atomic uint32_t sync_skip;       /* so many more succeed before the first that fails */
     _Atomic uint32_t sync_errors;     /* so many then fail with EIO, as the kernel says it: once */
     _Atomic uint64_t sync_inode;      /* of the file whose sync failed last */

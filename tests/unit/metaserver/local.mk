@@ -15,7 +15,7 @@ check_PROGRAMS += %D%/test-metaserver-store
     %D%/test_vote.c
 %C%_test_metaserver_store_LDADD = $(TEST_LIBS) $(METASTORE_LIBS)
 
-# Starts metaserver/cairn-metaserver of the build folder it is run in.
+# Starts metaserver/cairn-metaserver of the build directory it is run in.
 check_PROGRAMS += %D%/test-metaserver
 %C%_test_metaserver_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.c %D%/daemon_fixture.h \

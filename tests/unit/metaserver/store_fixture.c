@@ -1,4 +1,4 @@
-/* A fresh folder per test, entries that can be recognised, and a model of a log. */
+/* A fresh directory per test, entries that can be recognised, and a model of a log. */
 #include "tests/unit/metaserver/store_fixture.h"
 
 #include <dirent.h>
@@ -11,7 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
-char fixture_folder[256];
+char fixture_dir[256];
 const struct uuid fixture_cluster = {{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}};
 
 void fixture_setup(void)
@@ -19,14 +19,14 @@ void fixture_setup(void)
     const char *base = getenv("CAIRN_TEST_DIR");
     if (!base || strlen(base) > 200)
         base = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
-    (void)snprintf(fixture_folder, sizeof fixture_folder, "%s/metastore-XXXXXX", base);
-    CHECK(mkdtemp(fixture_folder) != NULL);
+    (void)snprintf(fixture_dir, sizeof fixture_dir, "%s/metastore-XXXXXX", base);
+    CHECK(mkdtemp(fixture_dir) != NULL);
 }
 
 void fixture_teardown(void)
 {
-    char command[sizeof fixture_folder + 16];
-    (void)snprintf(command, sizeof command, "rm -rf '%s'", fixture_folder);
+    char command[sizeof fixture_dir + 16];
+    (void)snprintf(command, sizeof command, "rm -rf '%s'", fixture_dir);
     CHECK(system(command) == 0);
 }
 
@@ -102,8 +102,8 @@ int log_reopen(struct log_store **store, struct log_recovery *ret_recovery, uint
 {
     log_store_close(*store);
     *store = NULL;
-    char folder[300];
-    (void)snprintf(folder, sizeof folder, "%s/log", fixture_folder);
+    char dir[300];
+    (void)snprintf(dir, sizeof dir, "%s/log", fixture_dir);
     struct log_store_options options = {
         .segment_size_bytes = segment_size, .ballast_size_bytes = 8192, .create = true};
     struct log_gather gathered = {.entries = NULL};
@@ -111,7 +111,7 @@ int log_reopen(struct log_store **store, struct log_recovery *ret_recovery, uint
     struct err_text why = {""};
     options.sink = log_gather_sink(&gathered);
     int result =
-        log_store_open(folder, &fixture_cluster, FIXTURE_NODE, &options, store, &recovery, &why);
+        log_store_open(dir, &fixture_cluster, FIXTURE_NODE, &options, store, &recovery, &why);
     if (result != 0)
         printf("# open: %s: %s\n", err_name(result), why.text);
     else
@@ -173,7 +173,7 @@ bool log_equals(struct log_store *store, const struct model *m)
 void file_flip(const char *name, uint64_t offset, uint8_t mask)
 {
     char path[600];
-    (void)snprintf(path, sizeof path, "%s/%s", fixture_folder, name);
+    (void)snprintf(path, sizeof path, "%s/%s", fixture_dir, name);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     uint8_t byte;
     CHECK(fd >= 0 && pread(fd, &byte, 1, (off_t)offset) == 1);
@@ -187,17 +187,17 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-const char *file_find(const char *folder, const char *prefix, unsigned n)
+const char *file_find(const char *dir, const char *prefix, unsigned n)
 {
     static char found[512];
     char path[600];
-    (void)snprintf(path, sizeof path, "%s/%s", fixture_folder, folder);
+    (void)snprintf(path, sizeof path, "%s/%s", fixture_dir, dir);
     struct dirent **names = NULL;
     int count = scandir(path, &names, NULL, by_name);
     found[0] = '\0';
     for (int i = 0; i < count; i++) {
         if (strncmp(names[i]->d_name, prefix, strlen(prefix)) == 0 && n-- == 0)
-            (void)snprintf(found, sizeof found, "%s/%s", folder, names[i]->d_name);
+            (void)snprintf(found, sizeof found, "%s/%s", dir, names[i]->d_name);
         free(names[i]);
     }
     free(names);

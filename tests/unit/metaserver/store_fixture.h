@@ -1,4 +1,4 @@
-/* A fresh folder per test, entries that can be recognised, and a model of a log. */
+/* A fresh directory per test, entries that can be recognised, and a model of a log. */
 #ifndef CAIRN_TESTS_UNIT_METASERVER_STORE_FIXTURE_H
 #define CAIRN_TESTS_UNIT_METASERVER_STORE_FIXTURE_H
 
@@ -19,7 +19,7 @@ extern CU_TestInfo vote_tests[];
 extern CU_TestInfo member_file_tests[];
 extern CU_TestInfo checkpoint_tests[];
 
-extern char fixture_folder[]; /* empty, exists */
+extern char fixture_dir[]; /* empty, exists */
 extern const struct uuid fixture_cluster;
 enum { FIXTURE_NODE = 3 };
 
@@ -40,7 +40,7 @@ struct model {
 };
 void model_init(struct model *m);
 
-/* Opens fixture_folder/log with small segments, and compares what recovery handed over with what is
+/* Opens fixture_dir/log with small segments, and compares what recovery handed over with what is
  * read back. */
 int log_reopen(struct log_store **store, struct log_recovery *ret_recovery, uint64_t segment_size);
 /* Appends model entries [from..from + count) with `term`, to the model, too. */
@@ -48,9 +48,9 @@ int log_put(struct log_store *store, struct model *m, uint64_t from, unsigned co
 /* Reads first..last of the model back and compares. */
 bool log_equals(struct log_store *store, const struct model *m);
 
-/* Flips bits at an offset of a file in fixture_folder. */
+/* Flips bits at an offset of a file in fixture_dir. */
 void file_flip(const char *name, uint64_t offset, uint8_t mask);
 /* The name of the n-th file whose name begins so, in order; "" when there is none. */
-const char *file_find(const char *folder, const char *prefix, unsigned n);
+const char *file_find(const char *dir, const char *prefix, unsigned n);
 
 #endif

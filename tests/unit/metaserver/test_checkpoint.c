@@ -69,10 +69,10 @@ static int consume(void *arg, struct slice piece)
 
 static struct checkpoint_store *open_store(const char *name)
 {
-    char folder[300];
+    char dir[300];
     struct checkpoint_store *store = NULL;
-    (void)snprintf(folder, sizeof folder, "%s/%s", fixture_folder, name);
-    CHECK(checkpoint_store_open(folder, &fixture_cluster, FIXTURE_NODE, &store, NULL) == 0);
+    (void)snprintf(dir, sizeof dir, "%s/%s", fixture_dir, name);
+    CHECK(checkpoint_store_open(dir, &fixture_cluster, FIXTURE_NODE, &store, NULL) == 0);
     return store;
 }
 
@@ -114,7 +114,7 @@ static void round_trips(void)
     CU_ASSERT_EQUAL(checkpoint_store_list(store, infos), 2);
     checkpoint_store_close(store);
     char path[300];
-    (void)snprintf(path, sizeof path, "%s/c/checkpoint-99-2.tmp", fixture_folder);
+    (void)snprintf(path, sizeof path, "%s/c/checkpoint-99-2.tmp", fixture_dir);
     int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     CU_ASSERT(fd >= 0);
     (void)close(fd);
@@ -138,7 +138,7 @@ static void damage(void)
     char path[300];
     unsigned refused = 0, silent = 0, correct = 0;
     CU_ASSERT_EQUAL_FATAL(write_one(store, 5, SIZE), 0);
-    (void)snprintf(path, sizeof path, "%s/c/checkpoint-5-2.ckpt", fixture_folder);
+    (void)snprintf(path, sizeof path, "%s/c/checkpoint-5-2.ckpt", fixture_dir);
     struct stat status;
     CU_ASSERT_EQUAL_FATAL(stat(path, &status), 0);
     for (off_t at = 0; at < status.st_size; at += 64) {
@@ -220,11 +220,11 @@ static void foreign(void)
 {
     struct checkpoint_store *store = open_store("c"), *other = NULL;
     CU_ASSERT_EQUAL(write_one(store, 5, 640), 0);
-    char folder[300];
-    (void)snprintf(folder, sizeof folder, "%s/c", fixture_folder);
+    char dir[300];
+    (void)snprintf(dir, sizeof dir, "%s/c", fixture_dir);
     struct uuid cluster = fixture_cluster;
     cluster.bytes[1] ^= 4;
-    CU_ASSERT_EQUAL_FATAL(checkpoint_store_open(folder, &cluster, 1, &other, NULL), 0);
+    CU_ASSERT_EQUAL_FATAL(checkpoint_store_open(dir, &cluster, 1, &other, NULL), 0);
     CU_ASSERT_EQUAL(checkpoint_store_verify(other, (struct checkpoint_id){5, 2}, NULL),
                     -ERR_WRONG_CLUSTER);
     checkpoint_store_close(store);
@@ -239,7 +239,7 @@ static void unreadable(void)
     struct checkpoint_store *store = open_store("r");
     struct checkpoint_id id = {10, 2};
     CU_ASSERT_EQUAL(write_one(store, id.index, 64), 0);
-    (void)snprintf(path, sizeof path, "%s/r/checkpoint-10-2.ckpt", fixture_folder);
+    (void)snprintf(path, sizeof path, "%s/r/checkpoint-10-2.ckpt", fixture_dir);
     int fd = open(path, O_WRONLY | O_CLOEXEC); /* every read of it fails */
     int status = checkpoint_scan(store, fd, id, NULL, NULL, &why);
     CU_ASSERT(status < 0 && status != -ERR_CORRUPT);
@@ -250,16 +250,16 @@ static void unreadable(void)
     checkpoint_store_close(store);
 }
 
-/* R19: a folder that cannot be listed is not an empty one. */
+/* R19: a directory that cannot be listed is not an empty one. */
 static void unlisted(void)
 {
     struct checkpoint_store *store = open_store("u");
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
     CU_ASSERT_EQUAL(write_one(store, 10, 64), 0);
-    int kept = dup(store->folder_fd), dead = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    CU_ASSERT(dup2(dead, store->folder_fd) >= 0);
+    int kept = dup(store->dir_fd), dead = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    CU_ASSERT(dup2(dead, store->dir_fd) >= 0);
     CU_ASSERT(checkpoint_store_list(store, infos) < 0);
-    CU_ASSERT(dup2(kept, store->folder_fd) >= 0);
+    CU_ASSERT(dup2(kept, store->dir_fd) >= 0);
     CU_ASSERT_EQUAL(checkpoint_store_list(store, infos), 1);
     (void)close(kept);
     (void)close(dead);

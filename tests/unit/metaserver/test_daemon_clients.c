@@ -333,7 +333,8 @@ static void send_mkdir(struct client_session *s, const char *name, struct answer
     ask_async(MSG_meta_mkdir, &body, answer);
 }
 
-/* A change waits until the client that keeps the folder has forgotten it, or was silent for 5 s. */
+/* A change waits until the client that keeps the directory has forgotten it, or was silent for 5 s.
+ */
 static void lent_and_recalled(void)
 {
     static struct answer alive, made;

@@ -53,14 +53,13 @@ static int look_for_hash(void *arg, const struct log_entry *entry)
 
 static struct log_store *open_log(struct log_range *ret_range)
 {
-    char folder[96];
+    char dir[96];
     struct log_store_options options;
     struct log_store *log = NULL;
     struct err_text why = {""};
-    alone_path("log", folder);
+    alone_path("log", dir);
     log_store_options_defaults(&options);
-    CU_ASSERT_EQUAL_FATAL(log_store_open(folder, daemons_cluster(), 1, &options, &log, NULL, &why),
-                          0);
+    CU_ASSERT_EQUAL_FATAL(log_store_open(dir, daemons_cluster(), 1, &options, &log, NULL, &why), 0);
     log_store_range(log, ret_range);
     return log;
 }
@@ -122,7 +121,7 @@ static void hashes_are_told_and_compared(void)
     CU_ASSERT_EQUAL(system(command), 0);
 }
 
-/* Of a file beside the data folders of the three. */
+/* Of a file beside the data directories of the three. */
 static void path_beside(const char *name, char ret_path[96])
 {
     alone_path("", ret_path);
@@ -133,14 +132,14 @@ static void path_beside(const char *name, char ret_path[96])
 static void change_state(unsigned which)
 {
     enum { HASH_AT = 131 }; /* in the row M */
-    char name[32], folder[96];
+    char name[32], dir[96];
     struct kv *kv;
     struct kv_view *writer;
     struct slice value;
     struct bytes changed = {0};
     (void)snprintf(name, sizeof name, "m%u/database", which + 1);
-    path_beside(name, folder);
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 1ull << 30, &kv), 0);
+    path_beside(name, dir);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 1ull << 30, &kv), 0);
     CU_ASSERT_EQUAL_FATAL(kv->ops->begin(kv, &writer), 0);
     CU_ASSERT_EQUAL_FATAL(kv->ops->get(writer, slice_of("M", 1), &value), 0);
     bytes_append(&changed, value.data, value.size);

@@ -339,7 +339,7 @@ static void checkpoint_damage(void)
     CHECK(stream != NULL);
     for (size_t at = 0; at < STREAM_SIZE; at++) /* compresses to about five eighths */
         stream[at] = at / 64 % 8 < 3 ? (uint8_t)(at >> 9) : (uint8_t)prng_next(&p);
-    (void)snprintf(path, sizeof path, "%s/big", fixture_folder);
+    (void)snprintf(path, sizeof path, "%s/big", fixture_dir);
     CHECK(checkpoint_store_open(path, &fixture_cluster, FIXTURE_NODE, &store, NULL) == 0);
     CU_ASSERT_EQUAL_FATAL(checkpoint_store_write(store, (struct checkpoint_id){ID_INDEX, ID_TERM},
                                                  produce, NULL, NULL),
@@ -354,7 +354,7 @@ static void checkpoint_damage(void)
     }
     report("1 MiB checkpoint, flips", &flips);
     step = CUT_STEP, start = places_start(&step, 13);
-    (void)snprintf(path, sizeof path, "%s/%s", fixture_folder, name);
+    (void)snprintf(path, sizeof path, "%s/%s", fixture_dir, name);
     size_t count = (infos[0].size_bytes - 1 - start) / step + 1;
     for (size_t i = count; i-- > 0;) { /* from the longest: each cut leaves less */
         CU_ASSERT_EQUAL(truncate(path, (off_t)(start + i * step)), 0);
@@ -370,14 +370,14 @@ static void checkpoint_damage(void)
 
 static void judge_open(struct outcomes *o)
 {
-    char folder[300];
+    char dir[300];
     struct err_text why = {""};
     struct log_store_options options;
     struct log_store *store = NULL;
     log_store_options_defaults(&options);
-    (void)snprintf(folder, sizeof folder, "%s/log", fixture_folder);
+    (void)snprintf(dir, sizeof dir, "%s/log", fixture_dir);
     bool is_refused =
-        log_store_open(folder, &fixture_cluster, FIXTURE_NODE, &options, &store, NULL, &why) != 0 &&
+        log_store_open(dir, &fixture_cluster, FIXTURE_NODE, &options, &store, NULL, &why) != 0 &&
         why.text[0] != '\0';
     o->refused += is_refused;
     o->silent += !is_refused;
@@ -397,7 +397,7 @@ static void small_files(void)
     for (int file = 0; file < 2; file++) {
         uint8_t bytes[8192 + 1];
         char path[300];
-        (void)snprintf(path, sizeof path, "%s/%s", fixture_folder, names[file]);
+        (void)snprintf(path, sizeof path, "%s/%s", fixture_dir, names[file]);
         FILE *f = fopen(path, "r+e");
         CU_ASSERT_FATAL(f != NULL);
         size_t size = fread(bytes, 1, sizeof bytes, f);

@@ -106,22 +106,22 @@ static void trim_and_reset(void)
 
 static int open_as(const struct uuid *cluster, uint32_t node, bool create)
 {
-    char folder[300];
-    (void)snprintf(folder, sizeof folder, "%s/log", fixture_folder);
+    char dir[300];
+    (void)snprintf(dir, sizeof dir, "%s/log", fixture_dir);
     struct log_store_options options;
     log_store_options_defaults(&options);
     options.segment_size_bytes = SEGMENT;
     options.create = create;
     struct log_store *store = NULL;
     struct err_text why = {""};
-    int result = log_store_open(folder, cluster, node, &options, &store, NULL, &why);
+    int result = log_store_open(dir, cluster, node, &options, &store, NULL, &why);
     CU_ASSERT(result == 0 || why.text[0] != '\0');
     log_store_close(store);
     return result;
 }
 
-/* D17: a folder that is absent, in use, foreign or damaged in its identity is refused with a text;
- * every byte of the identity counts. */
+/* D17: a directory that is absent, in use, foreign or damaged in its identity is refused with a
+ * text; every byte of the identity counts. */
 static void identity(void)
 {
     struct log_store *store = NULL;
@@ -160,7 +160,7 @@ static void votes(void)
     }
     log_store_close(store);
     char path[300];
-    (void)snprintf(path, sizeof path, "%s/log/vote", fixture_folder);
+    (void)snprintf(path, sizeof path, "%s/log/vote", fixture_dir);
     CU_ASSERT_EQUAL(truncate(path, 4096), 0);
     CU_ASSERT_EQUAL(open_as(&fixture_cluster, FIXTURE_NODE, true), -ERR_FAULTY_LOG);
     CU_ASSERT_EQUAL(unlink(path), 0);
@@ -293,7 +293,7 @@ static void missing_segments(void)
         log_store_close(store);
         store = NULL;
         char path[900];
-        (void)snprintf(path, sizeof path, "%s/%s", fixture_folder,
+        (void)snprintf(path, sizeof path, "%s/%s", fixture_dir,
                        file_find("log", "log-", n < 3 ? n : 1));
         if (n < 3)
             CU_ASSERT_EQUAL(unlink(path), 0);

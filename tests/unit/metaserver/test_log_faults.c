@@ -73,8 +73,8 @@ static void vote_sync_fails(void)
     expect_failed_for_ever();
 }
 
-/* R19: each sync of a new spare, its file's and its folder's. The folder's error is told once, and
- * might be of the name of the segment in use. */
+/* R19: each sync of a new spare, its file's and its directory's. The directory's error is told
+ * once, and might be of the name of the segment in use. */
 static void spare_sync_fails(void)
 {
     for (unsigned skip = 0; skip < 2; skip++) {

@@ -25,11 +25,11 @@ __attribute__((format(printf, 1, 2))) static bool run(const char *format, ...)
 static bool mount_small(char *image, size_t size)
 {
     (void)snprintf(image, size, "/tmp/metastore-%d.img", (int)getpid());
-    char folder[300];
-    (void)snprintf(folder, sizeof folder, "%s/log", fixture_folder);
+    char dir[300];
+    (void)snprintf(dir, sizeof dir, "%s/log", fixture_dir);
     return geteuid() == 0 &&
            run("truncate -s 7M '%s' && mkfs.ext4 -q -F '%s' 2>/dev/null", image, image) &&
-           run("mkdir '%s'", folder) && run("mount -o loop '%s' '%s' 2>&1", image, folder);
+           run("mkdir '%s'", dir) && run("mount -o loop '%s' '%s' 2>&1", image, dir);
 }
 
 /* Appends until there is no room; how many entries went in is in the model. */
@@ -92,9 +92,9 @@ static void disk_full(void)
     CU_ASSERT(log_equals(store, &model));
     CU_ASSERT_EQUAL(fill(store), -ERR_NO_SPACE);
     log_store_close(store);
-    char folder[300];
-    (void)snprintf(folder, sizeof folder, "%s/log", fixture_folder);
-    CU_ASSERT(run("umount '%s' && rm -f '%s'", folder, image));
+    char dir[300];
+    (void)snprintf(dir, sizeof dir, "%s/log", fixture_dir);
+    CU_ASSERT(run("umount '%s' && rm -f '%s'", dir, image));
 }
 
 CU_TestInfo log_space_tests[] = {{"disk full", disk_full}, CU_TEST_INFO_NULL};

@@ -1,6 +1,6 @@
-/* The file `member`, and the rule by which a new folder founds a cluster or joins one: no life
- * that promised something is forgotten and then votes again. Hazards R17, R18 (a folder without its
- * past must not vote), R26 (bytes of others are not believed). */
+/* The file `member`, and the rule by which a new directory founds a cluster or joins one: no life
+ * that promised something is forgotten and then votes again. Hazards R17, R18 (a directory without
+ * its past must not vote), R26 (bytes of others are not believed). */
 #include "metaserver/store/member_file.h"
 
 #include <stdio.h>
@@ -57,21 +57,21 @@ static void bytes_are_checked(void)
 
 static void file_is_kept(void)
 {
-    char folder[] = "/var/tmp/cairn-member-XXXXXX", path[64];
+    char dir[] = "/var/tmp/cairn-member-XXXXXX", path[64];
     struct member_file s = example(), back;
     struct err_text why = {""};
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    CU_ASSERT_EQUAL(member_file_load(folder, &fixture_cluster, FIXTURE_NODE, &back, &why),
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    CU_ASSERT_EQUAL(member_file_load(dir, &fixture_cluster, FIXTURE_NODE, &back, &why),
                     -ERR_NO_ENTRY);
-    CU_ASSERT_EQUAL(member_file_store(folder, &fixture_cluster, FIXTURE_NODE, &s), 0);
+    CU_ASSERT_EQUAL(member_file_store(dir, &fixture_cluster, FIXTURE_NODE, &s), 0);
     s.state = MEMBER_FULL;
-    CU_ASSERT_EQUAL(member_file_store(folder, &fixture_cluster, FIXTURE_NODE, &s), 0);
-    CU_ASSERT_EQUAL_FATAL(member_file_load(folder, &fixture_cluster, FIXTURE_NODE, &back, &why), 0);
+    CU_ASSERT_EQUAL(member_file_store(dir, &fixture_cluster, FIXTURE_NODE, &s), 0);
+    CU_ASSERT_EQUAL_FATAL(member_file_load(dir, &fixture_cluster, FIXTURE_NODE, &back, &why), 0);
     CU_ASSERT(back.state == MEMBER_FULL && back.life == 77 && back.life_count == 2 &&
               raft_config_equal(&back.first, &s.first));
-    (void)snprintf(path, sizeof path, "%s/member", folder);
+    (void)snprintf(path, sizeof path, "%s/member", dir);
     CU_ASSERT_EQUAL(remove(path), 0);
-    CU_ASSERT_EQUAL(remove(folder), 0);
+    CU_ASSERT_EQUAL(remove(dir), 0);
 }
 
 static void rule_by_example(void)

@@ -224,7 +224,7 @@ static void give_up(struct mount *m, uint64_t from)
     m->is_asked = false;
 }
 
-static int make_folder(struct mount *m, const char *name, uint64_t number)
+static int make_dir(struct mount *m, const char *name, uint64_t number)
 {
     struct bytes body = {0};
     ENCODE(meta_mkdir, &body, .caller = caller_of(&m->s, true), .parent = ROOT_INODE,
@@ -267,12 +267,12 @@ static void list_async(struct answer *answer)
     ask_async(MSG_meta_readdir, &body, answer);
 }
 
-/* Who lists a folder with things of two mounts waits once, not for one after the other. */
+/* Who lists a directory with things of two mounts waits once, not for one after the other. */
 static void asked_at_once(void)
 {
     static struct answer list;
-    CU_ASSERT_EQUAL(make_folder(&one, "of one", one.first), 0);
-    CU_ASSERT_EQUAL(make_folder(&two, "of two", two.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "of one", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&two, "of two", two.first), 0);
     list_async(&list);
     CU_ASSERT_TRUE(is_asked(&one));
     CU_ASSERT_TRUE(is_asked(&two));
@@ -287,7 +287,7 @@ static void asked_at_once(void)
 /* Many changes may touch what is the session's own now, not what it has given up. */
 static void only_its_own(void)
 {
-    CU_ASSERT_EQUAL(make_folder(&one, "given", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "given", one.first), 0);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), 0);
     give_up(&one, one.first + 2);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "g", OPEN_EXCLUSIVE, one.first + 2), -ERR_REFUSED);
@@ -300,7 +300,7 @@ static void given_too_early(void)
     static struct answer told, said, seen;
     struct msg_meta_entry_r r = {0};
     struct bytes body = {0};
-    CU_ASSERT_EQUAL(make_folder(&one, "early", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "early", one.first), 0);
     ENCODE(meta_setattr, &body, .inode = one.first, .valid = SETATTR_MODE, .mode = 0700);
     tell_async(&one, MSG_meta_setattr, &body, &told);
     one.from = one.first + 1;
@@ -320,7 +320,7 @@ static void given_too_early(void)
 static void refused(void)
 {
     static struct answer list;
-    CU_ASSERT_EQUAL(make_folder(&one, "refused", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "refused", one.first), 0);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, 0), -ERR_INVALID);
     uint64_t begun = loop_now_ms();
     list_async(&list);
@@ -334,14 +334,14 @@ static void refused(void)
  * changes of what is own: others may remember it. */
 static void new_leader(void)
 {
-    CU_ASSERT_EQUAL(make_folder(&one, "led", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "led", one.first), 0);
     give_up(&one, one.first + 1);
     one.is_up = false;
     wait_answer(&one.alive);
     leader_fall(10);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), -ERR_BUSY);
     one.is_up = true;
-    CU_ASSERT_EQUAL(make_folder(&one, "next", one.first + 1), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "next", one.first + 1), 0);
     CU_ASSERT_EQUAL(tell_create(&one, one.first + 1, "f", OPEN_EXCLUSIVE, one.first + 2), 0);
 }
 
@@ -360,13 +360,13 @@ static bool claim(struct mount *m, uint64_t inode, struct answer *answer, unsign
 }
 
 /* L18: a mount that has got another number writes out all that it has, over a slow line. Who lists
- * a folder does not wait for that; only who wants a file that it has, also one that it has made
+ * a directory does not wait for that; only who wants a file that it has, also one that it has made
  * since. */
 static void at_work(void)
 {
     static struct answer list, read;
     uint64_t file = one.first + 1;
-    CU_ASSERT_EQUAL(make_folder(&one, "slow", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "slow", one.first), 0);
     one.is_slow = true;
     net_break(0);
     pause_ms(1000);
@@ -393,7 +393,7 @@ static void claimed_before(void)
     static struct answer taken;
     struct bytes bodies[2] = {{0}}, body = {0};
     struct rec_change changes[2];
-    CU_ASSERT_EQUAL(make_folder(&one, "claimed", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "claimed", one.first), 0);
     CU_ASSERT_TRUE(claim(&two, one.first + 1, &taken, 3000));
     for (unsigned i = 0; i < 2; i++) {
         ENCODE(meta_create, &bodies[i], .parent = one.first, .name = slice_str(i ? "b" : "a"),
@@ -430,16 +430,16 @@ static void opened_by_create(void)
     bytes_release(&opened.body);
 }
 
-/* A folder that is empty in the log is closed, which makes another one of it: not before its mount
- * has told what is in it. */
+/* A directory that is empty in the log is closed, which makes another one of it: not before its
+ * mount has told what is in it. */
 static void closed_for_a_client(void)
 {
     static struct answer added;
     struct bytes body = {0};
-    CU_ASSERT_EQUAL(make_folder(&one, "data", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "data", one.first), 0);
     ENCODE(client_add, &body, .client = {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 2, 1}},
            .name = slice_str("nas"), .path = slice_str("/data"), .parent = ROOT_INODE,
-           .folder = slice_str("data"));
+           .dir = slice_str("data"));
     ask_by(ways[1], MSG_client_add, &body, &added);
     CU_ASSERT_TRUE(is_asked(&one));
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), 0);
@@ -462,7 +462,7 @@ static void says_of_others(void)
 {
     struct bytes body = {0};
     uint64_t kept = 0, removed = 0;
-    CU_ASSERT_EQUAL(make_folder(&one, "says", one.first), 0);
+    CU_ASSERT_EQUAL(make_dir(&one, "says", one.first), 0);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, one.first + 1), 0);
     CU_ASSERT_EQUAL(file_create(&two.s, "kept", &kept), 0);
     CU_ASSERT_EQUAL(file_create(&two.s, "removed", &removed), 0);
@@ -518,7 +518,7 @@ static void stubborn(void)
     char name[16];
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(name, sizeof name, "stubborn%u", i);
-        CU_ASSERT_EQUAL(make_folder(&two, name, two.first + i), 0);
+        CU_ASSERT_EQUAL(make_dir(&two, name, two.first + i), 0);
     }
     uint64_t end = loop_now_ms() + PATIENCE_MS;
     for (list_async(&list); two.is_up && loop_now_ms() < end; pause_ms(700)) {

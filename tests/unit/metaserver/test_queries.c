@@ -25,7 +25,7 @@ struct ask {
 };
 
 static struct {
-    char folder[64];
+    char dir[64];
     struct loop *loop;
     struct fs *fs;
     struct fs_view *view;
@@ -195,9 +195,9 @@ static void open_state(unsigned helpers)
     memset(&f, 0, sizeof f);
     (void)printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&f.prng, seed);
-    (void)snprintf(f.folder, sizeof f.folder, "/var/tmp/cairn-queries-XXXXXX");
-    CHECK(mkdtemp(f.folder) != NULL);
-    CHECK(kv_lmdb_open(f.folder, 64 << 20, &kv) == 0);
+    (void)snprintf(f.dir, sizeof f.dir, "/var/tmp/cairn-queries-XXXXXX");
+    CHECK(mkdtemp(f.dir) != NULL);
+    CHECK(kv_lmdb_open(f.dir, 64 << 20, &kv) == 0);
     CHECK(fs_open(kv, &f.fs) == 0);
     make_files();
     CHECK(fs_view_begin(f.fs, &f.view) == 0);
@@ -217,11 +217,11 @@ static void close_state(void)
     loop_destroy(f.loop);
     bytes_release(&f.body);
     bytes_release(&f.envelope);
-    (void)snprintf(path, sizeof path, "%s/data.mdb", f.folder);
+    (void)snprintf(path, sizeof path, "%s/data.mdb", f.dir);
     (void)unlink(path);
-    (void)snprintf(path, sizeof path, "%s/lock.mdb", f.folder);
+    (void)snprintf(path, sizeof path, "%s/lock.mdb", f.dir);
     (void)unlink(path);
-    (void)rmdir(f.folder);
+    (void)rmdir(f.dir);
 }
 
 static void run(unsigned helpers)

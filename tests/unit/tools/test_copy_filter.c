@@ -8,12 +8,12 @@
 
 static struct filter f;
 
-static bool takes_with(const char *pattern, const char *path, bool is_folder)
+static bool takes_with(const char *pattern, const char *path, bool is_dir)
 {
     f = (struct filter){0};
     filter_add(&f, pattern, false);
     filter_ready(&f);
-    bool is_taken = filter_takes(&f, path, is_folder);
+    bool is_taken = filter_takes(&f, path, is_dir);
     filter_release(&f);
     return is_taken;
 }
@@ -44,7 +44,7 @@ static void patterns_match_as_in_rsync(void)
     CU_ASSERT_TRUE(leaves_out("[]x]", "]"));
 }
 
-static void a_slash_at_the_end_means_folders(void)
+static void a_slash_at_the_end_means_dirs(void)
 {
     CU_ASSERT_FALSE(takes_with("build/", "x/build", true));
     CU_ASSERT_TRUE(takes_with("build/", "x/build", false));
@@ -75,13 +75,13 @@ static void many_stars_end(void)
     CU_ASSERT_FALSE(leaves_out("a*a*a*a*a*a*a*a*a*a*a*a*b", text));
 }
 
-/* A listed folder comes with all that is in it, and those above it are walked through. */
+/* A listed directory comes with all that is in it, and those above it are walked through. */
 static void lists_name_trees(void)
 {
     static const char *const names[] = {"./a/b/", "a-b", "a/c/d", "/z"};
     static const struct {
         const char *path;
-        bool is_folder, is_taken;
+        bool is_dir, is_taken;
     } rows[] = {{"a", true, true},       {"a/b", true, true},     {"a/b/x/y", false, true},
                 {"a/bb", false, false},  {"a/c", true, true},     {"a/c", false, false},
                 {"a/c/d", false, true},  {"a/c/e", false, false}, {"a-b", false, true},
@@ -92,11 +92,11 @@ static void lists_name_trees(void)
         filter_name(&f, names[i]);
     filter_ready(&f);
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        CU_ASSERT_EQUAL(filter_takes(&f, rows[i].path, rows[i].is_folder), rows[i].is_taken);
+        CU_ASSERT_EQUAL(filter_takes(&f, rows[i].path, rows[i].is_dir), rows[i].is_taken);
     filter_release(&f);
 }
 
-/* Names of a list that nobody asked for are not there, but for those in a folder left out. */
+/* Names of a list that nobody asked for are not there, but for those in a directory left out. */
 static void names_are_missed(void)
 {
     static const char *const names[] = {"a/b", "../up", "gone", "gone", "out/x", "a"};
@@ -114,12 +114,12 @@ static void names_are_missed(void)
     filter_release(&f);
 }
 
-#define TESTS(T)                        \
-    T(patterns_match_as_in_rsync)       \
-    T(a_slash_at_the_end_means_folders) \
-    T(the_first_match_decides)          \
-    T(many_stars_end)                   \
-    T(lists_name_trees)                 \
+#define TESTS(T)                     \
+    T(patterns_match_as_in_rsync)    \
+    T(a_slash_at_the_end_means_dirs) \
+    T(the_first_match_decides)       \
+    T(many_stars_end)                \
+    T(lists_name_trees)              \
     T(names_are_missed)
 CU_TestInfo tests_copy_filter[] = {
 #define T(name) {#name, name},

@@ -1,5 +1,6 @@
-/* The engine between two folders of this machine: trees that are deeper than there are descriptors,
- * links, what mirrors remove and refuse. What needs a cluster is in tests/integration. */
+/* The engine between two directories of this machine: trees that are deeper than there are
+ * descriptors, links, what mirrors remove and refuse. What needs a cluster is in tests/integration.
+ */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -101,7 +102,7 @@ static bool holds(const char *path, const char *text)
 static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF};
 static const struct copy_options mirror = {.at_once = 8, .max_delete = COPY_HALF, .mirrors = true};
 
-/* Upper folders are closed and found again, on the way down and on the way back. */
+/* Upper directories are closed and found again, on the way down and on the way back. */
 static void trees_are_deeper_than_descriptors(void)
 {
     enum { LEVELS = 300 };
@@ -175,7 +176,8 @@ static void names_far_from_each_other(void)
     end();
 }
 
-/* A link where the source has a folder is not followed: an error for a copy, replaced by a mirror.
+/* A link where the source has a directory is not followed: an error for a copy, replaced by a
+ * mirror.
  */
 static void links_in_the_way(void)
 {
@@ -220,7 +222,7 @@ static void mirrors_remove_little(void)
     CU_ASSERT_EQUAL(n.removed, 5);
     CU_ASSERT_EQUAL(n.failed, 0);
     CU_ASSERT_EQUAL(access("to/old", F_OK), -1);
-    CU_ASSERT_TRUE(holds("to/f1", "text")); /* a file in the place of a folder */
+    CU_ASSERT_TRUE(holds("to/f1", "text")); /* a file in the place of a directory */
     end();
 }
 

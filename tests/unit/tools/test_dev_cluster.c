@@ -1,4 +1,4 @@
-/* The folder of a local cluster: made, read back, names of its daemons. */
+/* The directory of a local cluster: made, read back, names of its daemons. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,16 +10,16 @@
 
 #include "common/base/banned.h"
 
-static char folder[64];
+static char dir[64];
 static struct dev_cluster made;
 static struct err_text why;
 
 static void make(void)
 {
     struct dev_cluster wanted = {.meta_count = 3, .chunk_count = 2, .copies = 2};
-    (void)snprintf(folder, sizeof folder, "/tmp/test-tools-XXXXXX");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    CU_ASSERT_EQUAL_FATAL(dev_cluster_make(folder, &wanted, &made, &why), 0);
+    (void)snprintf(dir, sizeof dir, "/tmp/test-tools-XXXXXX");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_make(dir, &wanted, &made, &why), 0);
 }
 
 static void clean(void)
@@ -42,7 +42,7 @@ static void clean(void)
                                         ""};
     char path[160];
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", folder, files[i]);
+        (void)snprintf(path, sizeof path, "%s/%s", dir, files[i]);
         (void)remove(path);
     }
 }
@@ -52,7 +52,7 @@ static void made_is_read_back(void)
 {
     struct dev_cluster read;
     make();
-    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(folder, &read, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(dir, &read, &why), 0);
     CU_ASSERT_EQUAL(read.meta_count, 3);
     CU_ASSERT_EQUAL(read.chunk_count, 2);
     CU_ASSERT_EQUAL(read.copies, 2);
@@ -75,7 +75,7 @@ static void chosen_ports_are_taken(void)
     CU_ASSERT_NOT_EQUAL(made.chunk_port, chunk_port);
 }
 
-/* A folder without cluster.ini is no cluster; more copies than servers are refused. */
+/* A directory without cluster.ini is no cluster; more copies than servers are refused. */
 static void no_cluster_is_told(void)
 {
     struct dev_cluster read, wanted = {.meta_count = 3, .chunk_count = 2, .copies = 3};
@@ -84,30 +84,30 @@ static void no_cluster_is_told(void)
     CU_ASSERT_EQUAL(dev_cluster_make("/nonexistent", &wanted, &read, &why), -ERR_CONFIG);
 }
 
-/* A folder with something in it is not filled with ours, but places that were made for us are
- * taken. What failed for want of ports is tried again in the same folder. */
+/* A directory with something in it is not filled with ours, but places that were made for us are
+ * taken. What failed for want of ports is tried again in the same directory. */
 static void only_our_places_are_filled(void)
 {
     static const char *const others[] = {"main.c", ".git", "c", "c1a", "mnt2", "data"};
     struct dev_cluster wanted = {.meta_count = 1, .chunk_count = 1, .copies = 1}, many = wanted;
     char path[160];
     many.target_count = 32000;
-    (void)snprintf(folder, sizeof folder, "/tmp/test-tools-XXXXXX");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
+    (void)snprintf(dir, sizeof dir, "/tmp/test-tools-XXXXXX");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", folder, others[i]);
+        (void)snprintf(path, sizeof path, "%s/%s", dir, others[i]);
         CU_ASSERT_EQUAL(mkdir(path, 0755), 0);
-        CU_ASSERT_EQUAL(dev_cluster_make(folder, &wanted, &made, &why), -ERR_REFUSED);
+        CU_ASSERT_EQUAL(dev_cluster_make(dir, &wanted, &made, &why), -ERR_REFUSED);
         CU_ASSERT_EQUAL(rmdir(path), 0);
     }
     static const char *const places[] = {"mnt", "c1", "m1", "m12"};
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", folder, places[i]);
+        (void)snprintf(path, sizeof path, "%s/%s", dir, places[i]);
         CU_ASSERT_EQUAL(mkdir(path, 0755), 0);
     }
-    CU_ASSERT_EQUAL(dev_cluster_make(folder, &many, &made, &why), -ERR_ADDRESS_IN_USE);
-    CU_ASSERT_EQUAL(dev_cluster_make(folder, &wanted, &made, &why), 0);
-    CU_ASSERT_EQUAL(dev_cluster_make(folder, &wanted, &made, &why), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(dev_cluster_make(dir, &many, &made, &why), -ERR_ADDRESS_IN_USE);
+    CU_ASSERT_EQUAL(dev_cluster_make(dir, &wanted, &made, &why), 0);
+    CU_ASSERT_EQUAL(dev_cluster_make(dir, &wanted, &made, &why), -ERR_REFUSED);
     (void)rmdir(path);
     clean();
 }
@@ -148,23 +148,24 @@ static void chunkservers_come_and_go(void)
     CU_ASSERT_EQUAL_FATAL(dev_cluster_add_chunk(&made, &d, &why), 0);
     CU_ASSERT_EQUAL(d.number, 4);
     CU_ASSERT_NOT_EQUAL(dev_daemon_port(&made, d), port);
-    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(folder, &read, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(dir, &read, &why), 0);
     CU_ASSERT_EQUAL(read.chunk_count, 2);
     CU_ASSERT_EQUAL(read.chunk_last, 4);
     CU_ASSERT_EQUAL(dev_daemon_parse(&read, "c1", &d, &why), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(dev_daemon_parse(&read, "c4", &d, &why), 0);
     CU_ASSERT_EQUAL(dev_daemon_port(&read, d), made.chunks[1].port);
     for (unsigned i = 3; i <= 4; i++) {
-        (void)snprintf(path, sizeof path, "%s/c%u/chunkserver.conf", folder, i);
+        (void)snprintf(path, sizeof path, "%s/c%u/chunkserver.conf", dir, i);
         (void)remove(path);
-        (void)snprintf(path, sizeof path, "%s/c%u", folder, i);
+        (void)snprintf(path, sizeof path, "%s/c%u", dir, i);
         (void)remove(path);
     }
     clean();
 }
 
-/* With several targets in each chunkserver, each has as many ports, and its folders by number. */
-static void targets_have_folders_and_ports(void)
+/* With several targets in each chunkserver, each has as many ports, and its directories by number.
+ */
+static void targets_have_dirs_and_ports(void)
 {
     struct dev_cluster read, wanted;
     struct dev_daemon d;
@@ -173,8 +174,8 @@ static void targets_have_folders_and_ports(void)
     clean();
     wanted = made;
     wanted.target_count = 3;
-    CU_ASSERT_EQUAL_FATAL(dev_cluster_make(folder, &wanted, &made, &why), 0);
-    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(folder, &read, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_make(dir, &wanted, &made, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(dir, &read, &why), 0);
     CU_ASSERT_EQUAL(read.target_count, 3);
     CU_ASSERT_EQUAL(dev_daemon_parse(&read, "c2", &d, &why), 0);
     CU_ASSERT_EQUAL(dev_daemon_port(&read, d), made.chunk_port + 3);
@@ -183,19 +184,19 @@ static void targets_have_folders_and_ports(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(in);
     CU_ASSERT_TRUE(fread(text, 1, sizeof text - 1, in) > 0);
     (void)fclose(in);
-    (void)snprintf(expected, sizeof expected, "3 = %s/c2/data3\n", folder);
+    (void)snprintf(expected, sizeof expected, "3 = %s/c2/data3\n", dir);
     CU_ASSERT_PTR_NOT_NULL(strstr(text, expected));
     CU_ASSERT_PTR_NULL(strstr(text, "data ="));
     clean();
 }
 
-#define TESTS(T)                      \
-    T(made_is_read_back)              \
-    T(targets_have_folders_and_ports) \
-    T(chosen_ports_are_taken)         \
-    T(no_cluster_is_told)             \
-    T(only_our_places_are_filled)     \
-    T(daemons_have_names)             \
+#define TESTS(T)                   \
+    T(made_is_read_back)           \
+    T(targets_have_dirs_and_ports) \
+    T(chosen_ports_are_taken)      \
+    T(no_cluster_is_told)          \
+    T(only_our_places_are_filled)  \
+    T(daemons_have_names)          \
     T(chunkservers_come_and_go)
 CU_TestInfo tests_dev_cluster[] = {
 #define T(name) {#name, name},

@@ -330,11 +330,11 @@ static void worst_counts(void)
     CU_ASSERT_EQUAL(r.line_count, 3);
 }
 
-static void lacks_room(unsigned i, uint8_t level, const char *folder)
+static void lacks_room(unsigned i, uint8_t level, const char *dir)
 {
     metas[i].space_level = level;
     metas[i].space_free = 1230ull << 20;
-    metas[i].space_place = slice_str(folder);
+    metas[i].space_place = slice_str(dir);
 }
 
 static bool says(const char *text)

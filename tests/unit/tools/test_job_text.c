@@ -423,7 +423,7 @@ static void progress_is_drawn(void)
     finish();
 }
 
-/* A change of copies is about files, and is called by its folder. */
+/* A change of copies is about files, and is called by its directory. */
 static void copies_are_about_files(void)
 {
     struct rec_job_info job, info = {.job = 5,

@@ -18,7 +18,7 @@ static void make(const char *addresses, uint64_t end_s, char ret_line[JOIN_LINE_
     (void)snprintf(ret_line, JOIN_LINE_SIZE, "%s/%s", addresses, text);
 }
 
-/* Alone, with the command, quoted, with the end of the line; for a client with its folder. */
+/* Alone, with the command, quoted, with the end of the line; for a client with its directory. */
 static void lines_are_read_as_they_are_pasted(void)
 {
     static const char *const forms[] = {"%s", "  sudo cairn join '%s'\r\n", "cairn join %s \n",

@@ -66,7 +66,7 @@ static void names_come_back(void)
     }
 }
 
-/* The job of a folder with such a name has all its keys. */
+/* The job of a directory with such a name has all its keys. */
 static void jobs_keep_their_keys(void)
 {
     static const struct msg_status_r no_names;

@@ -1,4 +1,4 @@
-/* What a folder holds is read as the daemon tells it, whole or not at all; only "yes" in full or
+/* What a directory holds is read as the daemon tells it, whole or not at all; only "yes" in full or
  * the cluster's id confirms (R12). */
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 #define ID "0a1b2c3d-0000-4000-8000-000000000001"
 
 static const char whole[] =
-    "node 3\ncluster " ID "\ndata /a folder/m3\nwhole 1\napplied 812\nlast 815\nterm 4\n"
+    "node 3\ncluster " ID "\ndata /a place/m3\nwhole 1\napplied 812\nlast 815\nterm 4\n"
     "time_ns 1763751851000000000\nlater-version 1 2 3\n"
     "voter 1 10.0.0.1:7001\nlearner 3 [::1]:7003\nend\n";
 
@@ -21,7 +21,7 @@ static void a_survey_is_read(void)
     CU_ASSERT_TRUE_FATAL(recover_survey_parse(whole, &s));
     CU_ASSERT_EQUAL(s.node, 3);
     CU_ASSERT_STRING_EQUAL(s.cluster, ID);
-    CU_ASSERT_STRING_EQUAL(s.data, "/a folder/m3");
+    CU_ASSERT_STRING_EQUAL(s.data, "/a place/m3");
     CU_ASSERT_TRUE(s.is_whole);
     CU_ASSERT_TRUE(s.applied_index == 812 && s.last_index == 815 && s.last_term == 4);
     CU_ASSERT_TRUE(s.time_ns == 1763751851000000000);

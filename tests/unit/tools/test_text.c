@@ -81,19 +81,19 @@ static void tables_fit_the_terminal(void)
     text_table_release(&table);
 }
 
-/* A remote path splits into folder and name; the root has no name. */
+/* A remote path splits into directory and name; the root has no name. */
 static void paths_split(void)
 {
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
-    CU_ASSERT_EQUAL(place_split("/a/b", folder, &name), 0);
-    CU_ASSERT_STRING_EQUAL(folder, "/a");
+    CU_ASSERT_EQUAL(place_split("/a/b", dir, &name), 0);
+    CU_ASSERT_STRING_EQUAL(dir, "/a");
     CU_ASSERT_STRING_EQUAL(name, "b");
-    CU_ASSERT_EQUAL(place_split("/a//", folder, &name), 0);
-    CU_ASSERT_STRING_EQUAL(folder, "");
+    CU_ASSERT_EQUAL(place_split("/a//", dir, &name), 0);
+    CU_ASSERT_STRING_EQUAL(dir, "");
     CU_ASSERT_STRING_EQUAL(name, "a");
-    CU_ASSERT_EQUAL(place_split("/", folder, &name), -ERR_INVALID);
-    CU_ASSERT_EQUAL(place_split("", folder, &name), -ERR_INVALID);
+    CU_ASSERT_EQUAL(place_split("/", dir, &name), -ERR_INVALID);
+    CU_ASSERT_EQUAL(place_split("", dir, &name), -ERR_INVALID);
 }
 
 /* "." and ".." are no names to remove or to make, however they are written; "..." and "a." are. */
@@ -103,14 +103,14 @@ static void dots_are_no_names(void)
                                        "cairn:.", "cairn:..", "cairn:/./", "cairn:/a/.."};
     static const char *const names[] = {"",   "/",    "...",      "a.",    "a..",
                                         ".a", "a/.b", "cairn:a.", "cairn:"};
-    char folder[PATH_MAX];
+    char dir[PATH_MAX];
     const char *name;
     for (size_t i = 0; i < sizeof dots / sizeof *dots; i++)
         CU_ASSERT_TRUE(place_is_dots(dots[i]));
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         CU_ASSERT_FALSE(place_is_dots(names[i]));
-    CU_ASSERT_EQUAL(place_split("/a/.", folder, &name), -ERR_INVALID);
-    CU_ASSERT_EQUAL(place_split("/a/../", folder, &name), -ERR_INVALID);
+    CU_ASSERT_EQUAL(place_split("/a/.", dir, &name), -ERR_INVALID);
+    CU_ASSERT_EQUAL(place_split("/a/../", dir, &name), -ERR_INVALID);
 }
 
 /* Joining puts one slash between, and refuses what does not fit. */

@@ -12,7 +12,7 @@ enum { OUT = 5 };
 static const struct uuid web1 = {{1}}, web2 = {{2}};
 
 /* As it comes in an answer to a heartbeat: sessions 5 of web1 and 9 of web2, who may only read, and
- * in one folder. */
+ * in one directory. */
 static void told(struct guests *g, uint64_t term, uint64_t index, uint32_t count, uint64_t end)
 {
     struct rec_guest rows[] = {

@@ -1,4 +1,4 @@
-/* A target in a folder on a real disk. */
+/* A target in a directory on a real disk. */
 #define _GNU_SOURCE
 #include "tests/unit/chunkserver/store/fixture.h"
 
@@ -42,9 +42,8 @@ int open_again(void)
 void fixture_setup(void)
 {
     if (f.base[0] == '\0') {
-        const char *folder = getenv("CAIRN_TEST_DIR");
-        (void)snprintf(f.base, sizeof f.base, "%s/cairn-store-XXXXXX",
-                       folder ? folder : "/var/tmp");
+        const char *dir = getenv("CAIRN_TEST_DIR");
+        (void)snprintf(f.base, sizeof f.base, "%s/cairn-store-XXXXXX", dir ? dir : "/var/tmp");
         CHECK(mkdtemp(f.base) != NULL);
     }
     f.cluster = uuid_make();

@@ -1,4 +1,5 @@
-/* A target in a folder on a real disk, and short forms of the calls, for the tests of the store. */
+/* A target in a directory on a real disk, and short forms of the calls, for the tests of the store.
+ */
 #ifndef CAIRN_TESTS_UNIT_STORE_FIXTURE_H
 #define CAIRN_TESTS_UNIT_STORE_FIXTURE_H
 

@@ -21,13 +21,13 @@
 
 /* Stands in front of the C library's: after that many names one cannot be read. */
 static int names_left = -1;
-struct dirent *readdir(DIR *folder)
+struct dirent *readdir(DIR *dir)
 {
     static struct dirent *(*next)(DIR *);
     if (!next)
         *(void **)&next = dlsym(RTLD_NEXT, "readdir64");
     if (names_left < 0 || names_left-- > 0)
-        return next(folder);
+        return next(dir);
     errno = EIO;
     return NULL;
 }
@@ -75,9 +75,9 @@ static void power_fails(void)
     (void)snprintf(f.boot_id, sizeof f.boot_id, "after the cut");
 }
 
-/* D8: a folder that can be read in part only ends the start; its other chunks would be unknown, and
- * a resync from here would have them removed elsewhere. */
-static void unreadable_folder_is_no_end(void)
+/* D8: a directory that can be read in part only ends the start; its other chunks would be unknown,
+ * and a resync from here would have them removed elsewhere. */
+static void unreadable_dir_is_no_end(void)
 {
     enum { CHUNKS = 5, NAMES = 30 };
     struct store_entry e;
@@ -104,8 +104,8 @@ static void unreadable_folder_is_no_end(void)
     }
 }
 
-/* D16: a folder of which nothing is known is not empty. */
-static void unreadable_folder_is_not_empty(void)
+/* D16: a directory of which nothing is known is not empty. */
+static void unreadable_dir_is_not_empty(void)
 {
     char path[400];
     struct store *s = NULL;
@@ -193,8 +193,8 @@ static void no_descriptor_is_no_fault(void)
     T(no_descriptor_is_no_fault)           \
     T(marks_are_flushed_by_the_next_start) \
     T(failed_flush_is_judged_by_the_disk)  \
-    T(unreadable_folder_is_no_end)         \
-    T(unreadable_folder_is_not_empty)
+    T(unreadable_dir_is_no_end)            \
+    T(unreadable_dir_is_not_empty)
 CU_TestInfo store_fault_tests[] = {
 #define T(name) {#name, name},
     TESTS(T)

@@ -104,11 +104,11 @@ static unsigned trash_count(void)
     char path[400];
     unsigned count = 0;
     (void)snprintf(path, sizeof path, "%s/trash", f.path);
-    DIR *folder = opendir(path);
-    for (struct dirent *d; folder && (d = readdir(folder));)
+    DIR *dir = opendir(path);
+    for (struct dirent *d; dir && (d = readdir(dir));)
         count += d->d_name[0] != '.';
-    if (folder)
-        (void)closedir(folder);
+    if (dir)
+        (void)closedir(dir);
     return count;
 }
 

@@ -45,7 +45,7 @@ static void lose_file(uint64_t inode, bool header_only)
     else {
         CU_ASSERT_EQUAL_FATAL(unlink(path), 0);
         *strrchr(path, '/') = '\0';
-        (void)rmdir(path); /* its folder, too, when there was nothing else */
+        (void)rmdir(path); /* its directory, too, when there was nothing else */
     }
 }
 

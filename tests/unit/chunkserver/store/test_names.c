@@ -20,7 +20,7 @@ static void make_chunks(void)
     reopen_clean();
 }
 
-/* All in one folder, and the inode of one of them is bad. */
+/* All in one directory, and the inode of one of them is bad. */
 static void begin(void)
 {
     char path[400];
@@ -165,19 +165,20 @@ static void found_at_a_start(void)
     disk_mend();
 }
 
-/* As a kill leaves it that comes after `moved` of the others; none: before their folder is made. */
+/* As a kill leaves it that comes after `moved` of the others; none: before their directory is made.
+ */
 static void leave_half_moved(uint64_t moved)
 {
-    char folder[400], aside[408], from[500], to[400];
-    (void)snprintf(folder, sizeof folder, "%s/2-03ff", f.path);
-    (void)snprintf(aside, sizeof aside, "%s~", folder);
-    CU_ASSERT_EQUAL_FATAL(rename(folder, aside), 0);
+    char dir[400], aside[408], from[500], to[400];
+    (void)snprintf(dir, sizeof dir, "%s/2-03ff", f.path);
+    (void)snprintf(aside, sizeof aside, "%s~", dir);
+    CU_ASSERT_EQUAL_FATAL(rename(dir, aside), 0);
     if (moved > 0)
-        CU_ASSERT_EQUAL_FATAL(mkdir(folder, 0700), 0);
+        CU_ASSERT_EQUAL_FATAL(mkdir(dir, 0700), 0);
     for (uint64_t i = 1; moved > 0; i++)
         if (i != BAD) {
             file_of(i, to);
-            (void)snprintf(from, sizeof from, "%s%s", aside, to + strlen(folder));
+            (void)snprintf(from, sizeof from, "%s%s", aside, to + strlen(dir));
             CU_ASSERT_EQUAL_FATAL(rename(from, to), 0);
             moved--;
         }
@@ -238,7 +239,7 @@ static void bad_trash(void)
     CU_ASSERT_TRUE(given_up);
 }
 
-/* The folder with the bad inode finds no place there either. */
+/* The directory with the bad inode finds no place there either. */
 static void bad_trash_and_inode(void)
 {
     struct chunk_id id = id_of(BAD);
@@ -254,13 +255,13 @@ static void bad_trash_and_inode(void)
 }
 
 /* Half moved as an earlier version left it, which then never started again; and with a file in a
- * wrong folder. */
+ * wrong directory. */
 static void bad_trash_at_a_start(void)
 {
     struct store_cursor cursor = {.started = false};
     struct store_entry e;
     uint32_t count = 1;
-    char folder[400], right[400], wrong[500];
+    char dir[400], right[400], wrong[500];
     begin();
     CU_ASSERT_EQUAL(store_close(f.store), 0);
     leave_half_moved(CHUNKS / 2);
@@ -268,9 +269,9 @@ static void bad_trash_at_a_start(void)
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     expect_others();
     file_of(1, right);
-    (void)snprintf(folder, sizeof folder, "%s/2-0400", f.path);
-    (void)snprintf(wrong, sizeof wrong, "%s%s", folder, strrchr(right, '/'));
-    CU_ASSERT(mkdir(folder, 0700) == 0 && link(right, wrong) == 0);
+    (void)snprintf(dir, sizeof dir, "%s/2-0400", f.path);
+    (void)snprintf(wrong, sizeof wrong, "%s%s", dir, strrchr(right, '/'));
+    CU_ASSERT(mkdir(dir, 0700) == 0 && link(right, wrong) == 0);
     reopen_scanned();
     expect_others();
     CU_ASSERT_EQUAL(store_list(f.store, COPIES, SHARD + 1, &cursor, &e, 1, &count), 0);

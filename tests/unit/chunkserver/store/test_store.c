@@ -258,7 +258,7 @@ static int try_open(bool init, const struct uuid *cluster, const struct uuid *ta
     return status;
 }
 
-/* D16, D17: a folder that is not this cluster's target is refused, each time with its reason. */
+/* D16, D17: a directory that is not this cluster's target is refused, each time with its reason. */
 static void refuses_what_is_not_its_target(void)
 {
     struct uuid other = uuid_make();
@@ -413,10 +413,10 @@ static void gentle_writes_are_flushed_alone(void)
         put_in_shard(i, i <= 40 ? 5 : 6 + i % 2, i <= 45 ? STORE_WRITE_GENTLY : 0);
     CU_ASSERT_EQUAL(store_sync_shard(f.store, COPIES, 5), 0);
     CU_ASSERT_EQUAL(store_counters(f.store).flushes, 40);
-    CU_ASSERT_EQUAL(store_counters(f.store).folder_flushes, 1);
+    CU_ASSERT_EQUAL(store_counters(f.store).dir_flushes, 1);
     CU_ASSERT_EQUAL(store_sync_some(f.store, 10000), 0);
     CU_ASSERT_EQUAL(store_counters(f.store).flushes, 50);
-    CU_ASSERT_EQUAL(store_counters(f.store).folder_flushes, 3);
+    CU_ASSERT_EQUAL(store_counters(f.store).dir_flushes, 3);
     CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 0);
     for (uint64_t i = 1; i <= 40; i++)
         CU_ASSERT_EQUAL(put(i, 0, data, 5000, 2), 0);

@@ -1,5 +1,5 @@
 /* Files that the store did not put where they are: an index that is gone, a file from a backup, one
- * in a wrong folder. t0025 does the same to whole clusters. */
+ * in a wrong directory. t0025 does the same to whole clusters. */
 #include "tests/unit/chunkserver/store/suites.h"
 
 #include <fcntl.h>
@@ -40,15 +40,15 @@ static bool reads_as(uint64_t inode, const uint8_t *bytes)
 
 static void path_in(uint32_t shard, uint64_t inode, char ret_path[400])
 {
-    char here[400], folder[16], other[16];
+    char here[400], dir[16], other[16];
     file_of(inode, here);
-    (void)snprintf(folder, sizeof folder, "/%x-%04x/", COPIES, SHARD);
+    (void)snprintf(dir, sizeof dir, "/%x-%04x/", COPIES, SHARD);
     (void)snprintf(other, sizeof other, "/%x-%04x/", COPIES, shard);
-    char *at = strstr(here, folder);
+    char *at = strstr(here, dir);
     CHECK(at != NULL);
     (void)snprintf(ret_path, 400, "%.*s%s", (int)(at - here), here, other);
     (void)mkdir(ret_path, 0700);
-    (void)snprintf(ret_path, 400, "%.*s%s%s", (int)(at - here), here, other, at + strlen(folder));
+    (void)snprintf(ret_path, 400, "%.*s%s%s", (int)(at - here), here, other, at + strlen(dir));
 }
 
 /* An empty index that is made anew would say that there are no chunks, and a resync would believe
@@ -114,7 +114,7 @@ static void an_unknown_file_is_put_away(void)
     CU_ASSERT_EQUAL(count, 1);
 }
 
-static void a_file_in_a_wrong_folder_is_put_away(void)
+static void a_file_in_a_wrong_dir_is_put_away(void)
 {
     char right[400], wrong[400];
     struct store_cursor cursor = {0};
@@ -162,11 +162,11 @@ static void a_chunk_is_in_one_shard(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
-#define TESTS(T)                            \
-    T(an_index_that_is_gone_is_rebuilt)     \
-    T(a_file_put_back_is_not_read)          \
-    T(an_unknown_file_is_put_away)          \
-    T(a_file_in_a_wrong_folder_is_put_away) \
+#define TESTS(T)                         \
+    T(an_index_that_is_gone_is_rebuilt)  \
+    T(a_file_put_back_is_not_read)       \
+    T(an_unknown_file_is_put_away)       \
+    T(a_file_in_a_wrong_dir_is_put_away) \
     T(a_chunk_is_in_one_shard)
 CU_TestInfo store_strays_tests[] = {
 #define T(name) {#name, name},

@@ -12,7 +12,7 @@
 #include "common/base/checksum.h"
 #include "common/base/chunk.h"
 #include "common/base/err.h"
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 #include "common/base/list.h"
 #include "common/base/lmdb_lock.h"
 #include "common/base/map.h"
@@ -209,62 +209,62 @@ static void generator_is_repeatable(void)
 static void lmdb_lock_has_its_blocks(void)
 {
     enum { READERS = 1000 };
-    char folder[] = "/var/tmp/cairn-base.XXXXXX", path[64];
+    char dir[] = "/var/tmp/cairn-base.XXXXXX", path[64];
     struct stat made;
-    CU_ASSERT_FATAL(mkdtemp(folder) != NULL);
-    (void)snprintf(path, sizeof path, "%s/lock.mdb", folder);
-    CU_ASSERT_EQUAL(lmdb_lock_reserve(folder, READERS), 0);
+    CU_ASSERT_FATAL(mkdtemp(dir) != NULL);
+    (void)snprintf(path, sizeof path, "%s/lock.mdb", dir);
+    CU_ASSERT_EQUAL(lmdb_lock_reserve(dir, READERS), 0);
     CU_ASSERT_EQUAL_FATAL(stat(path, &made), 0);
     CU_ASSERT_EQUAL(made.st_size, 0); /* LMDB takes another size for its own */
     CU_ASSERT(made.st_blocks * 512 >= READERS * 64);
-    CU_ASSERT_EQUAL(lmdb_lock_reserve(folder, READERS), 0); /* of an earlier start */
+    CU_ASSERT_EQUAL(lmdb_lock_reserve(dir, READERS), 0); /* of an earlier start */
     CU_ASSERT_EQUAL(unlink(path), 0);
-    CU_ASSERT_EQUAL(rmdir(folder), 0);
-    CU_ASSERT_EQUAL(lmdb_lock_reserve(folder, READERS), -ERR_IO);
+    CU_ASSERT_EQUAL(rmdir(dir), 0);
+    CU_ASSERT_EQUAL(lmdb_lock_reserve(dir, READERS), -ERR_IO);
 }
 
-/* The mount table says what is mounted at a folder, and nothing for one inside of a mount. */
-static void folders_tell_what_is_there(void)
+/* The mount table says what is mounted at a directory, and nothing for one inside of a mount. */
+static void dirs_tell_what_is_there(void)
 {
-    char folder[] = "/tmp/test-base-XXXXXX", type[32], file[64];
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    CU_ASSERT_TRUE(folder_is_empty(folder));
-    CU_ASSERT_FALSE(folder_mount_type(folder, type, sizeof type));
-    CU_ASSERT_FALSE(folder_mount_type("/nonexistent", type, sizeof type));
-    CU_ASSERT_TRUE(folder_mount_type("/proc/", type, sizeof type));
+    char dir[] = "/tmp/test-base-XXXXXX", type[32], file[64];
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    CU_ASSERT_TRUE(dir_is_empty(dir));
+    CU_ASSERT_FALSE(dir_mount_type(dir, type, sizeof type));
+    CU_ASSERT_FALSE(dir_mount_type("/nonexistent", type, sizeof type));
+    CU_ASSERT_TRUE(dir_mount_type("/proc/", type, sizeof type));
     CU_ASSERT_STRING_EQUAL(type, "proc");
-    CU_ASSERT_FALSE(folder_has_cairn("/proc"));
-    (void)snprintf(file, sizeof file, "%s/file", folder);
+    CU_ASSERT_FALSE(dir_has_cairn("/proc"));
+    (void)snprintf(file, sizeof file, "%s/file", dir);
     CU_ASSERT_EQUAL(mkdir(file, 0755), 0);
-    CU_ASSERT_FALSE(folder_is_empty(folder));
-    CU_ASSERT_TRUE(folder_has_place(file));
+    CU_ASSERT_FALSE(dir_is_empty(dir));
+    CU_ASSERT_TRUE(dir_has_place(file));
     (void)rmdir(file);
-    CU_ASSERT_TRUE(folder_has_place(file));
-    (void)rmdir(folder);
-    CU_ASSERT_FALSE(folder_has_place(file));
-    CU_ASSERT_TRUE(folder_has_place("test-base") && folder_has_place("/x") && folder_has_place(""));
+    CU_ASSERT_TRUE(dir_has_place(file));
+    (void)rmdir(dir);
+    CU_ASSERT_FALSE(dir_has_place(file));
+    CU_ASSERT_TRUE(dir_has_place("test-base") && dir_has_place("/x") && dir_has_place(""));
 }
 
 /* A file is replaced at once; a link that somebody put in the way of the new one is not followed.
  */
 static void files_are_put(void)
 {
-    char folder[] = "/tmp/test-base-XXXXXX", path[64], fresh[96], text[16] = "";
+    char dir[] = "/tmp/test-base-XXXXXX", path[64], fresh[96], text[16] = "";
     struct err_text why = {""};
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    (void)snprintf(path, sizeof path, "%s/file", folder);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    (void)snprintf(path, sizeof path, "%s/file", dir);
     (void)snprintf(fresh, sizeof fresh, "%s.%d", path, (int)getpid());
-    CU_ASSERT_EQUAL(folder_put_file(path, "longer\n", &why), 0);
+    CU_ASSERT_EQUAL(dir_put_file(path, "longer\n", &why), 0);
     CU_ASSERT_EQUAL(symlink("other", fresh), 0);
-    CU_ASSERT_EQUAL(folder_put_file(path, "new\n", &why), 0);
+    CU_ASSERT_EQUAL(dir_put_file(path, "new\n", &why), 0);
     FILE *file = fopen(path, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);
     CU_ASSERT_EQUAL(fread(text, 1, sizeof text - 1, file), 4);
     (void)fclose(file);
     CU_ASSERT_STRING_EQUAL(text, "new\n");
     (void)unlink(path);
-    CU_ASSERT_EQUAL(rmdir(folder), 0); /* nothing else is in it */
-    CU_ASSERT_EQUAL(folder_put_file(path, "new\n", &why), -ERR_IO);
+    CU_ASSERT_EQUAL(rmdir(dir), 0); /* nothing else is in it */
+    CU_ASSERT_EQUAL(dir_put_file(path, "new\n", &why), -ERR_IO);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, path));
 }
 
@@ -298,7 +298,7 @@ static void buckets_keep_to_their_rate(void)
 #define TESTS(T)                           \
     T(error_table_is_complete)             \
     T(lmdb_lock_has_its_blocks)            \
-    T(folders_tell_what_is_there)          \
+    T(dirs_tell_what_is_there)             \
     T(files_are_put)                       \
     T(map_agrees_with_an_array)            \
     T(map_tells_byte_keys_apart)           \

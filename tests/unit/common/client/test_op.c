@@ -143,7 +143,7 @@ static enum name_found find(uint64_t parent, uint64_t now_ms)
     return attr_cache_name(&cache, parent, slice_str("a"), now_ms, &inode);
 }
 
-/* Names, also absent ones, are known while their folder is kept without a break. */
+/* Names, also absent ones, are known while their directory is kept without a break. */
 static void cache_names(void)
 {
     attr_cache_init(&cache, 4, 1);
@@ -187,7 +187,7 @@ static void cache_shown(void)
     for (unsigned i = 0; i < 2; i++)
         attr_cache_put(&cache, &files[i], cache.moment);
     CU_ASSERT_TRUE(attr_cache_show(&cache, 0, 5, now_ms));
-    CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms)); /* the folder is not lent */
+    CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms)); /* the directory is not lent */
     attr_cache_lend(&cache, 1);
     CU_ASSERT_TRUE(attr_cache_show(&cache, 1, 0, now_ms)); /* a name that is not there */
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 6, now_ms), 0);
@@ -203,20 +203,19 @@ static void cache_shown(void)
     CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 6, now_ms)); /* it was recalled itself */
     CU_ASSERT_TRUE(attr_cache_show(&cache, 0, 5, now_ms));
     CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms));
-    CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 5, now_ms)); /* looked up in a busy folder */
+    CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 5, now_ms)); /* looked up in a busy directory */
     attr_cache_drop(&cache, 5);
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 5, now_ms), WAIT_MS);
     attr_cache_release(&cache);
 }
 
-/* A new name changes the times of its folder, also where somebody had set them to the future. */
-static void cache_folders(void)
+/* A new name changes the times of its directory, also where somebody had set them to the future. */
+static void cache_dirs(void)
 {
-    struct wire_attr folder = {
-        .inode = 5, .version = 1, .mtime_ns = 900, .ctime_ns = 100, .nlink = 2};
+    struct wire_attr dir = {.inode = 5, .version = 1, .mtime_ns = 900, .ctime_ns = 100, .nlink = 2};
     struct wire_attr made = {.inode = 6, .version = 2, .mtime_ns = 200, .ctime_ns = 200};
     attr_cache_init(&cache, 4, 1);
-    attr_cache_put(&cache, &folder, cache.moment);
+    attr_cache_put(&cache, &dir, cache.moment);
     attr_cache_touch_dir(&cache, 5, &made, 1);
     const struct wire_attr *now = attr_cache_last(&cache, 5);
     CU_ASSERT(now->mtime_ns == 200 && now->ctime_ns == 200 && now->nlink == 3);
@@ -231,7 +230,7 @@ static void cache_folders(void)
     T(cache_attrs)                 \
     T(cache_names)                 \
     T(cache_shown)                 \
-    T(cache_folders)
+    T(cache_dirs)
 CU_TestInfo tests_op[] = {
 #define T(name) {#name, name},
     TESTS(T)

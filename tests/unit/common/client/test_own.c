@@ -14,7 +14,7 @@ static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges,
     client_swept(arg, inode);
 }
 
-/* A folder that is our own. */
+/* A directory that is our own. */
 static uint64_t begin(const char *name)
 {
     client_on_sweep(fx.client, on_sweep, fx.client);
@@ -38,10 +38,9 @@ static int set_mode(uint64_t inode, uint32_t mode)
     return fx_wait();
 }
 
-static int rename_in(uint64_t folder, const char *from, const char *to)
+static int rename_in(uint64_t dir, const char *from, const char *to)
 {
-    client_rename(fx.client, &root, folder, slice_str(from), folder, slice_str(to), 0, fx_on_attr,
-                  NULL);
+    client_rename(fx.client, &root, dir, slice_str(from), dir, slice_str(to), 0, fx_on_attr, NULL);
     return fx_wait();
 }
 
@@ -77,7 +76,7 @@ static void the_leader_hears_behind(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_rename] + fx.meta->calls[MSG_meta_unlink], 0);
     sync_all();
     CU_ASSERT_EQUAL(fake_meta_find(fx.meta, a, "f"), 0);
-    CU_ASSERT_EQUAL(rename_in(d, "a", "b"), 0); /* L9: the leader decides where folders are */
+    CU_ASSERT_EQUAL(rename_in(d, "a", "b"), 0); /* L9: the leader decides where directories are */
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_rename], 1);
 }
 
@@ -135,7 +134,7 @@ static void changes_gather(void)
     CU_ASSERT_NOT_EQUAL(fake_meta_find(fx.meta, d, "by itself"), 0);
 }
 
-/* The leader tells of an own folder without what was changed here since. */
+/* The leader tells of an own directory without what was changed here since. */
 static void what_is_known_here_is_newer(void)
 {
     uint64_t d = begin("d");
@@ -152,7 +151,7 @@ static void what_is_known_here_is_newer(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_lookup], 1);
 }
 
-/* The same answer comes so late that the folder is not our own any more. */
+/* The same answer comes so late that the directory is not our own any more. */
 static void a_late_answer_stays_old(void)
 {
     uint64_t d = begin("d");
@@ -173,7 +172,7 @@ static void a_late_answer_stays_old(void)
     CU_ASSERT_EQUAL(fx.attr.mode, S_IFDIR | 0700);
 }
 
-/* A list of the folder was fetched before, and is handed on now. */
+/* A list of the directory was fetched before, and is handed on now. */
 static void a_list_is_put_right(void)
 {
     uint64_t d = begin("d");
@@ -193,16 +192,16 @@ static void on_list(void *arg, int status, const struct client_dirent *entries, 
 }
 
 /* How many names it has; fx.attr is of the first. */
-static unsigned list(uint64_t folder)
+static unsigned list(uint64_t dir)
 {
     unsigned count = 0;
-    client_readdir(fx.client, &root, folder, 0, 8192, on_list, &count);
+    client_readdir(fx.client, &root, dir, 0, 8192, on_list, &count);
     CU_ASSERT_EQUAL(fx_wait(), 0);
     return count;
 }
 
-/* A list waits for changes of its folder, and for no others. */
-static void a_list_waits_for_its_folder(void)
+/* A list waits for changes of its directory, and for no others. */
+static void a_list_waits_for_its_dir(void)
 {
     uint64_t d = begin("d");
     CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
@@ -397,8 +396,9 @@ static void what_is_gone_is_not_remembered(void)
     fx.meta->fail_count = 0;
 }
 
-/* The kernel asks for these when a program opens a folder by a handle (open_by_handle_at, NFS). */
-static void a_folder_knows_itself(void)
+/* The kernel asks for these when a program opens a directory by a handle (open_by_handle_at, NFS).
+ */
+static void a_dir_knows_itself(void)
 {
     uint64_t d = begin("d");
     CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
@@ -454,7 +454,7 @@ CU_TestInfo tests_own[] = {
     {"what is known here is newer", what_is_known_here_is_newer},
     {"a late answer stays old", a_late_answer_stays_old},
     {"a list is put right", a_list_is_put_right},
-    {"a list waits for its folder", a_list_waits_for_its_folder},
+    {"a list waits for its directory", a_list_waits_for_its_dir},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
     {"a number says its export", a_number_says_its_export},
@@ -463,7 +463,7 @@ CU_TestInfo tests_own[] = {
     {"a size ends with its session", a_size_ends_with_its_session},
     {"who syncs hears of a lost rename", who_syncs_hears_of_a_lost_rename},
     {"what is gone is not remembered", what_is_gone_is_not_remembered},
-    {"a folder knows itself", a_folder_knows_itself},
+    {"a directory knows itself", a_dir_knows_itself},
     {"numbers are given up before others come", numbers_are_given_up_before_others_come},
     {"removes what is closed", removes_what_is_closed},
     CU_TEST_INFO_NULL,

@@ -151,12 +151,12 @@ static void no_cluster(void)
     CU_ASSERT_EQUAL(fx_wait(), -ERR_UNREACHABLE);
     CU_ASSERT(loop_now_ms() - start_ms < 1500);
     CU_ASSERT_PTR_NOT_NULL(strstr(fx.why, "127.0.0.1:1"));
-    client_create(fx.loop, &(struct client_options){.cluster = "/no/such/folder"}, on_unready,
+    client_create(fx.loop, &(struct client_options){.cluster = "/no/such/directory"}, on_unready,
                   NULL);
     CU_ASSERT_EQUAL(fx_wait(), -ERR_CONFIG);
 }
 
-/* Cluster texts: lists, default ports, folders. */
+/* Cluster texts: lists, default ports, directories. */
 static void cluster_texts(void)
 {
     struct client_cluster cluster;
@@ -167,9 +167,9 @@ static void cluster_texts(void)
     CU_ASSERT_STRING_EQUAL(cluster.address[2], "[::1]:7001");
     CU_ASSERT_EQUAL(client_cluster_parse("", &cluster, NULL), -ERR_CONFIG);
     CU_ASSERT_EQUAL(client_cluster_parse(",,", &cluster, NULL), -ERR_CONFIG);
-    char folder[] = "/tmp/cairn-client-XXXXXX", path[64];
-    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    snprintf(path, sizeof path, "%s/metaservers", folder);
+    char dir[] = "/tmp/cairn-client-XXXXXX", path[64];
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    snprintf(path, sizeof path, "%s/metaservers", dir);
     FILE *file = fopen(path, "w");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);
     fputs("# local\n127.0.0.1:7001\n127.0.0.1:7002\n", file);
@@ -177,16 +177,16 @@ static void cluster_texts(void)
     struct err_text why = {""};
     char key_path[64];
     struct key key = key_make();
-    CU_ASSERT_EQUAL(client_cluster_parse(folder, &cluster, &why), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(client_cluster_parse(dir, &cluster, &why), -ERR_CONFIG);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "no key"));
-    snprintf(key_path, sizeof key_path, "%s/key", folder);
+    snprintf(key_path, sizeof key_path, "%s/key", dir);
     CU_ASSERT_EQUAL(key_write(key_path, &key, &why), 0);
-    CU_ASSERT_EQUAL(client_cluster_parse(folder, &cluster, &why), 0);
+    CU_ASSERT_EQUAL(client_cluster_parse(dir, &cluster, &why), 0);
     CU_ASSERT_EQUAL(cluster.count, 2);
     CU_ASSERT_EQUAL(memcmp(&cluster.key, &key, sizeof key), 0);
     unlink(path);
     unlink(key_path);
-    rmdir(folder);
+    rmdir(dir);
 }
 
 struct blocking_test {
@@ -308,22 +308,22 @@ static unsigned asked(uint16_t code, int status, int expected)
  * nothing else; a new number ends all leases, and answers that are not lent are good once. */
 static void gives_back_what_was_lent(void)
 {
-    uint64_t folder = fake_meta_make(fx.meta, ROOT_INODE, "d", S_IFDIR | 0755);
-    uint64_t file = fake_meta_make(fx.meta, folder, "f", S_IFREG | 0644);
+    uint64_t dir = fake_meta_make(fx.meta, ROOT_INODE, "d", S_IFDIR | 0755);
+    uint64_t file = fake_meta_make(fx.meta, dir, "f", S_IFREG | 0644);
     fx_recall(file); /* the number has arrived */
     CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(ROOT_INODE, "d"), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 0);
-    fx_recall(folder);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 0);
+    fx_recall(dir);
     CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(file), 0), 0);
-    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(folder), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(dir), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
     fx_recall(file);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 0);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 0);
     /* A kernel goes by the answer for a moment: the leader hears when that is over. */
     uint64_t told_ms = client_lease_ms();
-    CU_ASSERT_EQUAL(client_valid_ms(fx.client, folder, file), 0); /* lately recalled */
+    CU_ASSERT_EQUAL(client_valid_ms(fx.client, dir, file), 0); /* lately recalled */
     CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "new"), 0);
     CU_ASSERT_EQUAL(client_valid_ms(fx.client, ROOT_INODE, fx.attr.inode), ATTR_SHOWN_MS);
     uint64_t shown = fx.attr.inode;
@@ -341,12 +341,12 @@ static void gives_back_what_was_lent(void)
     fx.meta->lent = 2;
     while (fx.client->session.lent != 2)
         fx_sleep_ms(1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
     fx.meta->lent = 0;
     while (fx.client->session.lent != 0)
         fx_sleep_ms(1);
     for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(folder, "f"), 0), 1);
+        CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
 }
 
 /* Others may see a change before we are answered, and one that is never answered may have happened:
@@ -354,16 +354,16 @@ static void gives_back_what_was_lent(void)
 static void asks_for_what_it_changes(void)
 {
     CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "d"), 0);
-    uint64_t folder = fx.attr.inode;
-    fx_recall(folder);
+    uint64_t dir = fx.attr.inode;
+    fx_recall(dir);
     CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(ROOT_INODE), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(folder), 0), 1);
-    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(folder), 0), 0);
+    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(dir), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(dir), 0), 0);
     fx.meta->fail_status = -ERR_BUSY;
     fx.meta->fail_code = MSG_meta_rmdir;
     fx.meta->fail_count = UINT32_MAX;
     client_rmdir(fx.client, &root, ROOT_INODE, slice_str("d"), fx_on_attr, NULL);
-    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(folder), 0), 1);
+    CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(dir), 0), 1);
     CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(ROOT_INODE, "d"), 0), 1);
     CU_ASSERT_EQUAL(asked(MSG_meta_getattr, fx_getattr(ROOT_INODE), 0), 0);
     CU_ASSERT_EQUAL(fx_wait(), -ERR_BUSY);

@@ -93,30 +93,30 @@ static void key_files_are_their_owners(void)
     CHECK(unlink(path) == 0);
 }
 
-static void remove_rest(const char *folder)
+static void remove_rest(const char *dir)
 {
     char path[PATH_MAX];
     const struct dirent *d;
-    DIR *dir = opendir(folder);
+    DIR *listing = opendir(dir);
     CHECK(dir != NULL);
-    while ((d = readdir(dir)))
+    while ((d = readdir(listing)))
         if (d->d_name[0] != '.') {
-            (void)snprintf(path, sizeof path, "%s/%s", folder, d->d_name);
+            (void)snprintf(path, sizeof path, "%s/%s", dir, d->d_name);
             (void)unlink(path);
         }
-    CHECK(closedir(dir) == 0 && rmdir(folder) == 0);
+    CHECK(closedir(listing) == 0 && rmdir(dir) == 0);
 }
 
 /* Of a key that is changed: where a link leads, and at each step. */
 static void files_hold_what_is_changed(void)
 {
-    char folder[] = "/tmp/cairn-test-key-XXXXXX", path[64], at[64];
+    char dir[] = "/tmp/cairn-test-key-XXXXXX", path[64], at[64];
     struct keys keys = {.first = key_make()}, again;
     struct err_text why = {""};
     struct stat st;
-    CHECK(mkdtemp(folder) != NULL);
-    (void)snprintf(path, sizeof path, "%s/key", folder);
-    (void)snprintf(at, sizeof at, "%s/real", folder);
+    CHECK(mkdtemp(dir) != NULL);
+    (void)snprintf(path, sizeof path, "%s/key", dir);
+    (void)snprintf(at, sizeof at, "%s/real", dir);
     CU_ASSERT_EQUAL(keys_replace(path, &keys, &why), -ERR_IO); /* there is none */
     CU_ASSERT_EQUAL(key_write(at, &keys.first, &why), 0);
     CHECK(symlink("real", path) == 0);
@@ -136,17 +136,17 @@ static void files_hold_what_is_changed(void)
     FILE *file = fopen(at, "a");
     CHECK(file && fputs("something else\n", file) >= 0 && fclose(file) == 0);
     CU_ASSERT_EQUAL(keys_read(path, &again, &why), -ERR_CONFIG);
-    remove_rest(folder);
+    remove_rest(dir);
 }
 
 /* Whenever the writer is killed, there is a whole key or none, and the next one can write it. */
 static void key_files_are_whole(void)
 {
-    char folder[] = "/tmp/cairn-test-key-XXXXXX", path[64];
+    char dir[] = "/tmp/cairn-test-key-XXXXXX", path[64];
     struct key key = key_make(), again;
     struct err_text why = {""};
-    CHECK(mkdtemp(folder) != NULL);
-    (void)snprintf(path, sizeof path, "%s/key", folder);
+    CHECK(mkdtemp(dir) != NULL);
+    (void)snprintf(path, sizeof path, "%s/key", dir);
     for (unsigned i = 0; i < 100; i++) {
         pid_t pid = fork();
         CHECK(pid >= 0);
@@ -163,7 +163,7 @@ static void key_files_are_whole(void)
         CU_ASSERT_EQUAL(key_write(path, &key, &why), status == 0 ? -ERR_EXISTS : 0);
     }
     CHECK(unlink(path) == 0);
-    remove_rest(folder);
+    remove_rest(dir);
 }
 
 static CU_TestInfo tests[] = {{"keys_survive_their_text", keys_survive_their_text},

@@ -98,11 +98,11 @@ static void limit_and_destroy(void)
 static unsigned thread_count(void)
 {
     unsigned count = 0;
-    DIR *folder = opendir("/proc/self/task");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(folder);
-    while (readdir(folder))
+    DIR *dir = opendir("/proc/self/task");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(dir);
+    while (readdir(dir))
         count++;
-    (void)closedir(folder);
+    (void)closedir(dir);
     return count - 2;
 }
 

@@ -106,21 +106,21 @@ void expect_same_rows(struct kv *a, struct kv *b)
     b->ops->read_end(vb);
 }
 
-struct kv *lmdb_in_new_folder(char folder[64])
+struct kv *lmdb_in_new_dir(char dir[64])
 {
     struct kv *kv;
-    CHECK(snprintf(folder, 64, "/tmp/test-fs-XXXXXX") < 64 && mkdtemp(folder) != NULL);
-    CHECK(kv_lmdb_open(folder, 64 << 20, &kv) == 0);
+    CHECK(snprintf(dir, 64, "/tmp/test-fs-XXXXXX") < 64 && mkdtemp(dir) != NULL);
+    CHECK(kv_lmdb_open(dir, 64 << 20, &kv) == 0);
     return kv;
 }
 
-void remove_folder(const char *folder)
+void remove_dir(const char *dir)
 {
     char path[128];
     static const char *const files[] = {"data.mdb", "lock.mdb"};
     for (unsigned i = 0; i < 2; i++) {
-        CHECK(snprintf(path, sizeof path, "%s/%s", folder, files[i]) > 0);
+        CHECK(snprintf(path, sizeof path, "%s/%s", dir, files[i]) > 0);
         unlink(path);
     }
-    rmdir(folder);
+    rmdir(dir);
 }

@@ -36,8 +36,8 @@ uint64_t machine_make(struct machine *m, struct wire_caller caller, uint64_t par
                       const char *name, uint32_t mode);
 /* Rows of both states are equal. */
 void expect_same_rows(struct kv *a, struct kv *b);
-struct kv *lmdb_in_new_folder(char ret_folder[64]);
-void remove_folder(const char *folder);
+struct kv *lmdb_in_new_dir(char ret_dir[64]);
+void remove_dir(const char *dir);
 
 /* Requests are written as their first fields, so that a test reads as a story. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"

@@ -32,13 +32,13 @@ static struct fs_check_counts check_in_ranges(uint64_t inodes_at_once, unsigned 
     return counts;
 }
 
-/* Inodes: 1 root, 2 folder, 3 file with two chunks, 4 link, 5 folder in the folder. */
+/* Inodes: 1 root, 2 directory, 3 file with two chunks, 4 link, 5 directory in the directory. */
 static void build(void)
 {
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
     struct rec_chunk_slot slots[] = {{.index = 0, .generation = 1}, {.index = 2, .generation = 1}};
-    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 0), ROOT_INODE, S("folder"), 0755), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 0), ROOT_INODE, S("subdir"), 0755), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, caller_of(&m, 0, 0), 2, S("file"), 0644, 0), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_symlink, caller_of(&m, 0, 0), 2, S("link"), S("to")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 0), 2, S("inner"), 0755), 0);
@@ -109,9 +109,9 @@ static void ring_of_directories(void)
 {
     struct dentry d;
     struct inode i;
-    CHECK(dentry_find(m.view, ROOT_INODE, S("folder"), &d) == 0 && inode_get(m.view, 2, &i) == 0);
+    CHECK(dentry_find(m.view, ROOT_INODE, S("subdir"), &d) == 0 && inode_get(m.view, 2, &i) == 0);
     dentry_remove(m.fs, ROOT_INODE, d.cookie);
-    dentry_put(m.fs, 5, d.cookie, 2, i.mode, S("folder"));
+    dentry_put(m.fs, 5, d.cookie, 2, i.mode, S("subdir"));
     i.parent = 5;
     inode_put(m.fs, &i);
 }
@@ -245,11 +245,11 @@ static void end_by_damage(void)
 }
 
 /* Every third page of what is open is zeros. */
-static void spoil(const char *folder)
+static void spoil(const char *dir)
 {
     static const uint8_t zeros[4096];
     char path[100];
-    CHECK(snprintf(path, sizeof path, "%s/data.mdb", folder) < 100);
+    CHECK(snprintf(path, sizeof path, "%s/data.mdb", dir) < 100);
     FILE *file = fopen(path, "r+b");
     CHECK(file != NULL && fseek(file, 0, SEEK_END) == 0);
     for (long at = 2 * 4096, end = ftell(file); at < end; at += 3 * 4096)
@@ -257,13 +257,13 @@ static void spoil(const char *folder)
     CHECK(fclose(file) == 0);
 }
 
-static int read_spoilt(const char *folder, uint64_t last)
+static int read_spoilt(const char *dir, uint64_t last)
 {
     struct kv *kv;
     kv_lmdb_catch_damage(end_by_damage);
-    CHECK(kv_lmdb_open(folder, 64 << 20, &kv) == 0);
+    CHECK(kv_lmdb_open(dir, 64 << 20, &kv) == 0);
     machine_start(&m, kv);
-    spoil(folder);
+    spoil(dir);
     kv_lmdb_end_by_damage();
     for (uint64_t inode = ROOT_INODE; inode <= last; inode++)
         (void)ASK(&m, meta_getattr, caller_of(&m, 0, 0), inode);
@@ -274,10 +274,10 @@ static int read_spoilt(const char *folder, uint64_t last)
  * builds its database anew. */
 static void spoilt_pages_end_the_process(void)
 {
-    char folder[64], name[32];
+    char dir[64], name[32];
     uint64_t last = 0;
     int status = -1;
-    machine_start(&m, lmdb_in_new_folder(folder));
+    machine_start(&m, lmdb_in_new_dir(dir));
     machine_init_cluster(&m);
     for (unsigned i = 0; i < 2000; i++) {
         CHECK(snprintf(name, sizeof name, "name%u", i) > 0);
@@ -286,10 +286,10 @@ static void spoilt_pages_end_the_process(void)
     machine_stop(&m);
     pid_t child = fork();
     if (child == 0)
-        _exit(read_spoilt(folder, last));
+        _exit(read_spoilt(dir, last));
     CU_ASSERT_EQUAL(waitpid(child, &status, 0), child);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 3);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 CU_TestInfo check_tests[] = {

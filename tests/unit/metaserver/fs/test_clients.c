@@ -116,9 +116,9 @@ static void one_client_cannot_take_all_sessions(void)
 
 /* ---- exports ---- */
 
-static int add_to(const struct uuid *id, const char *name, uint64_t parent, const char *folder)
+static int add_to(const struct uuid *id, const char *name, uint64_t parent, const char *dir)
 {
-    return APPLY(&m, client_add, *id, S(name), 0, S("/path"), parent, S(folder));
+    return APPLY(&m, client_add, *id, S(name), 0, S("/path"), parent, S(dir));
 }
 
 static uint64_t make(uint64_t parent, const char *name, uint32_t mode)
@@ -133,7 +133,8 @@ static uint64_t root_of(const struct uuid *id)
     return c.root;
 }
 
-/* Missing, empty, closed already: each is taken. Files in it, a file, a folder inside: refused. */
+/* Missing, empty, closed already: each is taken. Files in it, a file, a directory inside: refused.
+ */
 static void clients_get_exports(void)
 {
     struct wire_attr before, after;
@@ -165,7 +166,7 @@ static void clients_get_exports(void)
     end();
 }
 
-/* What is made in it has its number, and so nothing gets in or out by another name. The folder
+/* What is made in it has its number, and so nothing gets in or out by another name. The directory
  * itself may be renamed, and removed. */
 static void nothing_leaves_an_export(void)
 {

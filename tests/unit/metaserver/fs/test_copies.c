@@ -125,8 +125,8 @@ static void directories_are_inherited(void)
 /* What is wanted outlives a restart, and a batch that is taken back leaves nothing. */
 static void wanted_tables_are_kept(void)
 {
-    char folder[64];
-    machine_start(&m, lmdb_in_new_folder(folder));
+    char dir[64];
+    machine_start(&m, lmdb_in_new_dir(dir));
     machine_init_cluster(&m);
     CU_ASSERT_EQUAL(set(ROOT, ROOT_INODE, 5), 0);
     bytes_clear(&m.body);
@@ -143,11 +143,11 @@ static void wanted_tables_are_kept(void)
     machine_check(&m);
     machine_stop(&m);
     struct kv *again;
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 64 << 20, &again), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &again), 0);
     machine_start(&m, again);
     CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 5);
     end();
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 static unsigned garbage_of(uint8_t copies, uint32_t generation)
@@ -307,7 +307,7 @@ static struct msg_job_start_r started(void)
     return r;
 }
 
-/* A folder of the user in the root, where only root may make any. */
+/* A directory of the user in the root, where only root may make any. */
 static uint64_t make_users(const char *name, uint32_t mode)
 {
     uint64_t inode = make(ROOT, ROOT_INODE, name, mode);
@@ -365,7 +365,7 @@ static void enlist(void)
                         0);
 }
 
-/* How many jobs for folders of his own the user gets. */
+/* How many jobs for directories of his own the user gets. */
 static unsigned start_many(uint32_t uid)
 {
     char name[32];
@@ -478,8 +478,8 @@ static void a_table_that_nobody_uses_goes(void)
 /* Neither a restart nor a batch that is taken back makes an epoch come twice. */
 static void epochs_never_come_again(void)
 {
-    char folder[64];
-    machine_start(&m, lmdb_in_new_folder(folder));
+    char dir[64];
+    machine_start(&m, lmdb_in_new_dir(dir));
     machine_init_cluster(&m);
     enlist();
     uint64_t last = 0, session = m.session;
@@ -511,14 +511,14 @@ static void epochs_never_come_again(void)
         uint64_t sequence = m.sequence;
         machine_stop(&m);
         struct kv *again;
-        CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 64 << 20, &again), 0);
+        CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &again), 0);
         machine_start(&m, again);
         m.session = session;
         m.sequence = sequence;
         CU_ASSERT(shard_table_is_gone(fs_shard_table(m.fs), 3));
     }
     end();
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 #define TESTS(T)                     \

@@ -63,8 +63,8 @@ static void walk_from(uint64_t inode, bool recursive, uint32_t uid)
         &(struct job_copies){.inode = inode, .copies = 3, .is_recursive = recursive, .uid = uid});
 }
 
-/* Everything that is not right yet, once, a folder before what is in it; other users' files are
- * counted and their folders not looked into. */
+/* Everything that is not right yet, once, a directory before what is in it; other users' files are
+ * counted and their directories not looked into. */
 static void walks_find_all(void)
 {
     begin();
@@ -102,8 +102,8 @@ static void walks_find_all(void)
     end();
 }
 
-/* A folder that is moved away while the walk is in it is left alone from then on, and the walk says
- * that it may have missed something. */
+/* A directory that is moved away while the walk is in it is left alone from then on, and the walk
+ * says that it may have missed something. */
 static void walks_notice_renames(void)
 {
     begin();

@@ -8,13 +8,13 @@
 
 enum { FILES = 300, FILE_MAX = 1 << 20 };
 
-static char folder[64], file[96];
+static char dir[64], file[96];
 static struct bytes sound; /* the file */
 
 static void fill(void)
 {
     struct machine m;
-    machine_start(&m, lmdb_in_new_folder(folder));
+    machine_start(&m, lmdb_in_new_dir(dir));
     machine_init_cluster(&m);
     for (unsigned i = 0; i < FILES; i++) {
         char name[24];
@@ -22,7 +22,7 @@ static void fill(void)
         (void)machine_make(&m, caller_of(&m, 0, 0), ROOT_INODE, name, 0100644);
     }
     machine_stop(&m);
-    (void)snprintf(file, sizeof file, "%s/data.mdb", folder);
+    (void)snprintf(file, sizeof file, "%s/data.mdb", dir);
 }
 
 static void load_file(void)
@@ -52,7 +52,7 @@ static int take_snapshot(uint32_t *ret_crc)
     struct fs_view *view;
     struct fs_snapshot *s;
     struct bytes stream = {0};
-    int status = kv_lmdb_open(folder, 64 << 20, &kv);
+    int status = kv_lmdb_open(dir, 64 << 20, &kv);
     if (status)
         return status;
     status = fs_open(kv, &fs);
@@ -96,7 +96,7 @@ static void zeros_make_no_snapshot(void)
         }
     CU_ASSERT(refused > 50);
     bytes_release(&sound);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 CU_TestInfo damage_tests[] = {{"zeros_make_no_snapshot", zeros_make_no_snapshot},

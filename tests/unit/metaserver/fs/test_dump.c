@@ -13,7 +13,7 @@ static void build(void)
     struct rec_chunk_slot slots[] = {{.index = 0, .generation = 1}, {.index = 2, .generation = 1}};
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 5, 6), ROOT_INODE, S("no"), 0700),
                     -ERR_ACCESS);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 6), ROOT_INODE, S("folder"), 02750), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 6), ROOT_INODE, S("subdir"), 02750), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_set_copies, caller_of(&m, 0, 0), 2, 3), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, caller_of(&m, 0, 0), 2, S("file"), 0644, 0), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_symlink, caller_of(&m, 0, 0), 2, S("link"), S("../to")), 0);
@@ -23,7 +23,7 @@ static void build(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, caller_of(&m, 0, 0), 3, 3 * CHUNK_SIZE, INT64_MIN,
                           {.count = 2, .items = slots}),
                     0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, caller_of(&m, 0, 0), 2, S("user.a"), S("folder")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, caller_of(&m, 0, 0), 2, S("user.a"), S("subdir")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, caller_of(&m, 0, 0), 3, S("user.b"), S("file")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, caller_of(&m, 0, 0), 3, S("trusted.c"), S("")), 0);
     for (unsigned i = 0; i < 5000; i++) {

@@ -313,9 +313,9 @@ static void jobs_are_bounded(void)
  * a batch that is lost takes its changes back in memory, too. */
 static void a_restart_keeps_everything(void)
 {
-    char folder[64];
+    char dir[64];
     struct rec_target_ref ref;
-    machine_start(&m, lmdb_in_new_folder(folder));
+    machine_start(&m, lmdb_in_new_dir(dir));
     form(COPIES);
     uint32_t drained = chain_of(0).member[0], to = stranger(0, 0), other = stranger(0, 1);
     ref.target = stranger(0, 2);
@@ -341,7 +341,7 @@ static void a_restart_keeps_everything(void)
     machine_check(&m);
     machine_stop(&m);
     struct kv *kv;
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 64 << 20, &kv), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &kv), 0);
     machine_start(&m, kv);
     machine_check(&m);
     CU_ASSERT_TRUE(m.index == index && m.fs->state.hash == hash);
@@ -352,7 +352,7 @@ static void a_restart_keeps_everything(void)
     expect_done(1, 7);
     machine_check(&m);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 /* ---- removal ---- */
@@ -394,13 +394,13 @@ static void an_empty_target_is_removed(void)
 /* R11: its number stays taken after a restart. */
 static void a_removed_number_stays_taken(void)
 {
-    char folder[64];
+    char dir[64];
     struct kv *kv;
-    machine_start(&m, lmdb_in_new_folder(folder));
+    machine_start(&m, lmdb_in_new_dir(dir));
     form(0);
     CU_ASSERT_EQUAL(expel(TARGETS, false), 0);
     machine_stop(&m);
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 64 << 20, &kv), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &kv), 0);
     machine_start(&m, kv);
     CU_ASSERT_EQUAL(enlist(TARGETS, 1), -ERR_REFUSED);
     CU_ASSERT_EQUAL(enlist(TARGETS + 1, 1), 0);
@@ -408,7 +408,7 @@ static void a_removed_number_stays_taken(void)
     CU_ASSERT_TRUE(is_there(TARGETS + 1));
     machine_check(&m);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 /* With what it holds only by an operator's word, and only while it is away. A job that drains it

@@ -23,7 +23,7 @@ static uint64_t open_session(uint8_t client)
     return r.session;
 }
 
-static int make_folder(const char *name, uint64_t inode)
+static int make_dir(const char *name, uint64_t inode)
 {
     return APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S(name), .mode = 0755, .number = inode);
 }
@@ -56,17 +56,17 @@ static void numbers_have_an_owner(void)
     uint64_t b = numbers();
     CU_ASSERT(b >= a + (1u << NUMBERS_SHIFT));
     CU_ASSERT_FALSE(is_dead(b, second));
-    CU_ASSERT_EQUAL(make_folder("b", b), 0);
+    CU_ASSERT_EQUAL(make_dir("b", b), 0);
     CU_ASSERT_EQUAL(attr_of(b).inode, b);
     CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, ROOT_INODE, S("b")), 0);
-    CU_ASSERT_EQUAL(make_folder("again", b), 0); /* these get others, behind all blocks */
+    CU_ASSERT_EQUAL(make_dir("again", b), 0); /* these get others, behind all blocks */
     CU_ASSERT_EQUAL(ASK(&m, meta_getattr, ROOT, b), -ERR_STALE_HANDLE);
     CU_ASSERT_TRUE(is_dead(b, second));
-    CU_ASSERT_EQUAL(make_folder("foreign", a), 0);
+    CU_ASSERT_EQUAL(make_dir("foreign", a), 0);
     CU_ASSERT_EQUAL(ASK(&m, meta_getattr, ROOT, a), -ERR_STALE_HANDLE);
-    CU_ASSERT_EQUAL(make_folder("chosen", 0), 0);
+    CU_ASSERT_EQUAL(make_dir("chosen", 0), 0);
     CU_ASSERT_FALSE(is_dead(b + 7, second));
-    CU_ASSERT_EQUAL(make_folder("later", b + 8), 0);
+    CU_ASSERT_EQUAL(make_dir("later", b + 8), 0);
     CU_ASSERT_TRUE(is_dead(b + 7, second));
     CU_ASSERT_EQUAL(fs_block_of(m.view, first), block_of_inode(a));
     CU_ASSERT_EQUAL(fs_block_of(m.view, second), block_of_inode(b));
@@ -88,7 +88,7 @@ static void numbers_never_run_out(void)
     (void)numbers();
     m.fs->state.inode_next = (uint64_t)1 << (EXPORT_SHIFT - 1);
     CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), -ERR_LIMIT);
-    CU_ASSERT_EQUAL(make_folder("still", 0), 0);
+    CU_ASSERT_EQUAL(make_dir("still", 0), 0);
     machine_check(&m);
     machine_stop(&m);
 }
@@ -114,13 +114,13 @@ static void release(void)
         bytes_release(&bodies[i]);
 }
 
-/* L14: else its chunks would be open to the clients of another folder. */
+/* L14: else its chunks would be open to the clients of another directory. */
 static void numbers_say_their_export(void)
 {
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
     uint64_t n = numbers();
-    CU_ASSERT_EQUAL(make_folder("d", n), 0);
+    CU_ASSERT_EQUAL(make_dir("d", n), 0);
     uint64_t elsewhere = (uint64_t)1 << EXPORT_SHIFT | (n + 1);
     struct rec_change change = CHANGE(0, meta_create, n, S("f"), .mode = 0644, .number = elsewhere);
     CU_ASSERT_EQUAL(many(1, &change), -ERR_INVALID);
@@ -134,7 +134,7 @@ static void many_are_one(void)
     machine_start(&m, kv_mem_create());
     machine_init_cluster(&m);
     uint64_t n = numbers();
-    CU_ASSERT_EQUAL(make_folder("d", n), 0);
+    CU_ASSERT_EQUAL(make_dir("d", n), 0);
     struct rec_change changes[] = {
         CHANGE(0, meta_mkdir, n, S("e"), .mode = 0755, .number = n + 1),
         CHANGE(1, meta_create, n + 1, S("f"), .mode = 0644, .number = n + 2),
@@ -158,7 +158,7 @@ static void many_are_one(void)
     release();
 }
 
-/* Own folders, the first with a file of somebody else; the same numbers each time. */
+/* Own directories, the first with a file of somebody else; the same numbers each time. */
 static uint64_t make_own(uint64_t *ret_shared)
 {
     machine_start(&m, kv_mem_create());
@@ -166,7 +166,7 @@ static uint64_t make_own(uint64_t *ret_shared)
     *ret_shared = machine_make(&m, ROOT, ROOT_INODE, "shared", S_IFREG | 0644);
     uint64_t n = numbers();
     for (unsigned i = 0; i < 4; i++)
-        CU_ASSERT_EQUAL(make_folder((const char *[]){"a", "b", "c", "d"}[i], n + i), 0);
+        CU_ASSERT_EQUAL(make_dir((const char *[]){"a", "b", "c", "d"}[i], n + i), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("shared"), n, S("in")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("c"), n, S("c")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, n, S("own"), .number = n + 4), 0);
@@ -208,8 +208,8 @@ static void many_touch_their_own(void)
 }
 
 /* S26: 512 names, which are equal in FNV-1a: after each part it does not matter which of the two it
- * was. A folder takes 256 names of equal hash. With one more, the answers of a mount would be lost
- * that has made it as its own. */
+ * was. A directory takes 256 names of equal hash. With one more, the answers of a mount would be
+ * lost that has made it as its own. */
 static void names_of_an_enemy(void)
 {
     static const char *const parts[9][2] = {
@@ -224,7 +224,7 @@ static void names_of_an_enemy(void)
         char name[9 * 12 + 1] = "";
         for (unsigned i = 0; i < 9; i++)
             memcpy(name + i * 12, parts[i][which >> i & 1], 12);
-        CU_ASSERT_EQUAL(make_folder(name, 0), 0);
+        CU_ASSERT_EQUAL(make_dir(name, 0), 0);
     }
     machine_check(&m);
     machine_stop(&m);

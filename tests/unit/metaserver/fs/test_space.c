@@ -155,12 +155,12 @@ static void tell_story(struct machine *m)
 static void no_room_in_any_command(void)
 {
     struct machine m;
-    char folder[64];
+    char dir[64];
     failure_count = 0;
-    machine_start(&m, make_failing(lmdb_in_new_folder(folder)));
+    machine_start(&m, make_failing(lmdb_in_new_dir(dir)));
     tell_story(&m);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
     printf("# no room: %u places\n", failure_count);
     CU_ASSERT(failure_count > 100);
 }
@@ -168,12 +168,12 @@ static void no_room_in_any_command(void)
 /* The map itself is full: LMDB's own errors. What was kept is right, again and again. */
 static void full_map(void)
 {
-    char folder[64], name[32];
+    char dir[64], name[32];
     struct machine m;
     struct kv *kv;
     struct fs_status status;
-    CHECK(snprintf(folder, sizeof folder, "/tmp/test-fs-XXXXXX") < 64 && mkdtemp(folder) != NULL);
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 1 << 20, &kv), 0);
+    CHECK(snprintf(dir, sizeof dir, "/tmp/test-fs-XXXXXX") < 64 && mkdtemp(dir) != NULL);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 1 << 20, &kv), 0);
     machine_start(&m, kv); /* its view is open, so the map does not grow */
     machine_init_cluster(&m);
     int result = 0;
@@ -206,13 +206,13 @@ static void full_map(void)
     CU_ASSERT_EQUAL(status.file_count, made);
     machine_check(&m);
     machine_stop(&m);
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 4 << 20, &kv), 0); /* a larger one goes on */
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 4 << 20, &kv), 0); /* a larger one goes on */
     machine_start(&m, kv);
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{2}}, .name = S("again"), .mount = S("/m")),
                     0);
     machine_check(&m);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 CU_TestInfo space_tests[] = {

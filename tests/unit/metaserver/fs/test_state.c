@@ -416,8 +416,8 @@ static void random_operations_follow_the_model(void)
 /* The same steps leave the same rows in LMDB and in memory (and equal hashes, R28). */
 static void stores_are_equal(void)
 {
-    char folder[64];
-    struct kv *disk = lmdb_in_new_folder(folder), *memory = kv_mem_create();
+    char dir[64];
+    struct kv *disk = lmdb_in_new_dir(dir), *memory = kv_mem_create();
     run_model(disk, 5000, 1000);
     struct machine first = m;
     run_model(memory, 5000, 1000);
@@ -428,7 +428,7 @@ static void stores_are_equal(void)
     expect_same_rows(disk, memory);
     machine_stop(&first);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 /* R11: a snapshot loads into an equal state that repeats the old answers; every torn stream is
@@ -484,8 +484,8 @@ static void snapshot_carries_everything(void)
  * anywhere without changing the state. */
 static void reopen_goes_on_from_applied(void)
 {
-    char folder[64];
-    machine_start(&m, lmdb_in_new_folder(folder));
+    char dir[64];
+    machine_start(&m, lmdb_in_new_dir(dir));
     machine_init_cluster(&m);
     uint64_t session = m.session;
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 0, 0), ROOT_INODE, S("a"), 0755), 0);
@@ -494,7 +494,7 @@ static void reopen_goes_on_from_applied(void)
     CU_ASSERT_EQUAL(fs_apply(m.fs, index + 1, 2, bytes_slice(&m.envelope), &m.result), 0);
     machine_stop(&m); /* the batch is lost */
     struct kv *kv;
-    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(folder, 64 << 20, &kv), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_lmdb_open(dir, 64 << 20, &kv), 0);
     machine_start(&m, kv);
     m.session = session;
     m.sequence = 1;
@@ -503,7 +503,7 @@ static void reopen_goes_on_from_applied(void)
     CU_ASSERT_EQUAL(m.result.repeated, false);
     machine_check(&m);
     machine_stop(&m);
-    remove_folder(folder);
+    remove_dir(dir);
 }
 
 /* R28: two replicas with other batches have equal hashes; a wrong hash in the log is noticed. */

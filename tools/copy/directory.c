@@ -1,4 +1,5 @@
-/* One folder: opens or makes its counterpart, compares what is in both, and hands on what differs.
+/* One directory: opens or makes its counterpart, compares what is in both, and hands on what
+ * differs.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,10 +11,10 @@
 
 #include "common/base/banned.h"
 
-/* ---- the folder at the target ---- */
+/* ---- the directory at the target ---- */
 
-/* Under another name until the mark is in it: a run that dies in between leaves no folder that the
- * next one would take for somebody else's. The mark is a link, whose text tells what it is. */
+/* Under another name until the mark is in it: a run that dies in between leaves no directory that
+ * the next one would take for somebody else's. The mark is a link, whose text tells what it is. */
 static int make_marked(struct bulk_copy *c, const struct job *j, struct entry *ret_made)
 {
     char temporary[TEMPORARY_SIZE];
@@ -38,7 +39,7 @@ static int make_marked(struct bulk_copy *c, const struct job *j, struct entry *r
     return status;
 }
 
-/* Its owner must be able to write to a folder while it is filled; root always is. */
+/* Its owner must be able to write to a directory while it is filled; root always is. */
 static int open_for_owner(struct dir *to, const char *name, struct entry *now)
 {
     struct node node = {.dir = to, .name = name, .entry = *now};
@@ -51,9 +52,9 @@ static int open_for_owner(struct dir *to, const char *name, struct entry *now)
     return status;
 }
 
-/* When a session is lost nobody knows whether what it asked for was done: the folder is there, or
- * not. One that somebody else has just made is as good. */
-static int make_folder(struct bulk_copy *c, struct job *j, bool *ret_new)
+/* When a session is lost nobody knows whether what it asked for was done: the directory is there,
+ * or not. One that somebody else has just made is as good. */
+static int make_dir(struct bulk_copy *c, struct job *j, bool *ret_new)
 {
     struct dir *to = j->in->to;
     const struct side_ops *ops = to->side->ops;
@@ -89,7 +90,7 @@ static int open_target(struct bulk_copy *c, struct job *j, struct pair *p)
             status = ops->remove(to, j->target, false);
         if (status != 0)
             return status;
-        status = make_folder(c, j, &p->is_new);
+        status = make_dir(c, j, &p->is_new);
         j->in->is_changed = p->is_changed = true;
     } else if (!c->options.dry_run) {
         status = open_for_owner(to, j->target, &j->to);
@@ -152,7 +153,7 @@ static bool may_replace(const struct entry *from, const struct entry *to)
     return (from->mode & S_IFMT) == (to->mode & S_IFMT) || S_ISREG(to->mode) || S_ISLNK(to->mode);
 }
 
-static void meet_folder(struct bulk_copy *c, struct job *j)
+static void meet_dir(struct bulk_copy *c, struct job *j)
 {
     if (j->to.mode == 0 || S_ISDIR(j->to.mode)) {
         job_add(c, j);
@@ -170,7 +171,7 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job)
     struct job *j = take_job;
     struct entry *from = &j->from, *to = &j->to;
     if (S_ISDIR(from->mode)) {
-        meet_folder(c, j);
+        meet_dir(c, j);
         return;
     }
     c->counts.files_found++;
@@ -289,7 +290,7 @@ static void go_through(struct bulk_copy *c, struct pair *p)
     names_release(&to);
 }
 
-void copy_folder(struct bulk_copy *c, struct job *take_job)
+void copy_dir(struct bulk_copy *c, struct job *take_job)
 {
     struct job *j = take_job;
     struct pair *p = xcalloc(1, sizeof *p);
@@ -307,12 +308,12 @@ void copy_folder(struct bulk_copy *c, struct job *take_job)
     else
         p->is_void = true;
     job_end(c, j, status == -ERR_CANCELLED ? 0 : status);
-    if (status == -ERR_NO_SPACE) /* not even for a folder */
+    if (status == -ERR_NO_SPACE) /* not even for a directory */
         copy_stop(c, status);
     pair_leave(c, p);
 }
 
-void copy_folder_end(struct bulk_copy *c, struct pair *p)
+void copy_dir_end(struct bulk_copy *c, struct pair *p)
 {
     struct node from = {.dir = p->from, .entry = p->like}, to = {.dir = p->to, .entry = p->now};
     int status = 0;
@@ -327,7 +328,7 @@ void copy_folder_end(struct bulk_copy *c, struct pair *p)
         to.entry.mtime_ns = INT64_MIN; /* what was done in it has changed it */
     if (status == 0)
         status = copy_attributes(c, &from, &to);
-    if (status == -ERR_IO) /* as in make_folder */
+    if (status == -ERR_IO) /* as in make_dir */
         status = copy_attributes(c, &from, &to);
     if (status != 0) {
         p->has_failed = true;

@@ -1,6 +1,6 @@
-/* What is at a folder of this machine. */
+/* What is at a directory of this machine. */
 #define _GNU_SOURCE /* gettid */
-#include "common/base/folder.h"
+#include "common/base/dir.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -15,19 +15,19 @@
 
 #include "common/base/banned.h"
 
-bool folder_is_empty(const char *path)
+bool dir_is_empty(const char *path)
 {
-    DIR *folder = opendir(path);
+    DIR *dir = opendir(path);
     unsigned entries = 0;
-    if (!folder)
+    if (!dir)
         return true;
-    while (entries < 3 && readdir(folder))
+    while (entries < 3 && readdir(dir))
         entries++;
-    (void)closedir(folder);
+    (void)closedir(dir);
     return entries < 3; /* "." and ".." */
 }
 
-bool folder_has_place(const char *path)
+bool dir_has_place(const char *path)
 {
     char above[PATH_MAX];
     size_t size = strlen(path);
@@ -39,11 +39,11 @@ bool folder_has_place(const char *path)
     return access(path, F_OK) == 0 || access(above, F_OK) == 0;
 }
 
-int folder_put_file(const char *path, const char *text, struct err_text *why)
+int dir_put_file(const char *path, const char *text, struct err_text *why)
 {
     char fresh[PATH_MAX];
     size_t size = strlen(text);
-    /* Threads may write the same file. The folder may belong to somebody with less rights, whose
+    /* Threads may write the same file. The directory may belong to somebody with less rights, whose
      * links are not followed. */
     (void)snprintf(fresh, sizeof fresh, "%s.%d", path, (int)gettid());
     (void)unlink(fresh);
@@ -59,7 +59,7 @@ int folder_put_file(const char *path, const char *text, struct err_text *why)
     return status;
 }
 
-bool folder_mount_type(const char *path, char *ret_type, size_t size)
+bool dir_mount_type(const char *path, char *ret_type, size_t size)
 {
     char bare[PATH_MAX], real[PATH_MAX], space[3 * PATH_MAX];
     struct mntent entry;
@@ -80,8 +80,8 @@ bool folder_mount_type(const char *path, char *ret_type, size_t size)
     return found;
 }
 
-bool folder_has_cairn(const char *path)
+bool dir_has_cairn(const char *path)
 {
     char type[32];
-    return folder_mount_type(path, type, sizeof type) && strcmp(type, "fuse.cairn") == 0;
+    return dir_mount_type(path, type, sizeof type) && strcmp(type, "fuse.cairn") == 0;
 }

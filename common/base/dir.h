@@ -1,6 +1,6 @@
-/* What is at a folder of this machine. Any thread. */
-#ifndef CAIRN_BASE_FOLDER_H
-#define CAIRN_BASE_FOLDER_H
+/* What is at a directory of this machine. Any thread. */
+#ifndef CAIRN_BASE_DIR_H
+#define CAIRN_BASE_DIR_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,20 +8,20 @@
 #include "common/base/err.h"
 
 /* Whether nothing is in it. One that cannot be read counts as empty: whoever uses it finds out. */
-bool folder_is_empty(const char *path);
+bool dir_is_empty(const char *path);
 
-/* Whether a file or folder is there, or the one above it, in which it can be made. */
-bool folder_has_place(const char *path);
+/* Whether a file or directory is there, or the one above it, in which it can be made. */
+bool dir_has_place(const char *path);
 
 /* Replaces a file, or makes it, for everybody to read: whole or not at all, also when the power
  * goes. -ERR_IO with a reason. */
-int folder_put_file(const char *path, const char *text, struct err_text *why);
+int dir_put_file(const char *path, const char *text, struct err_text *why);
 
 /* The type of the file system that is mounted exactly there ("ext4", "fuse.cairn"): of the last
  * one, when there are several. False when none is. Does not ask that file system anything, so it
  * works for one whose server is dead. */
-bool folder_mount_type(const char *path, char *ret_type, size_t size);
+bool dir_mount_type(const char *path, char *ret_type, size_t size);
 /* Whether a mount of ours is there, dead or alive. */
-bool folder_has_cairn(const char *path);
+bool dir_has_cairn(const char *path);
 
 #endif
