@@ -225,7 +225,7 @@ static void on_swept(void *arg)
         client_swept(m->client, inode);
 }
 
-static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges, unsigned count)
+static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     struct mount *m = arg;
     if (m->ended) { /* the kernel has none */

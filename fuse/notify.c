@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/xalloc.h"
-#include "common/client/turn.h"
+#include "common/client/deleg.h"
 #include "fuse/raw.h"
 
 #include "common/base/banned.h"
@@ -216,8 +216,8 @@ static void add(struct notify *n, const struct notice *what)
         loop_timer_start_ms(&n->look, STUCK_MS);
 }
 
-void notify_sweep(struct notify *n, uint64_t inode, const struct turn_range *ranges, unsigned count,
-                  loop_fn *done, void *arg)
+void notify_sweep(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
+                  unsigned count, loop_fn *done, void *arg)
 {
     if (count == 0)
         add(n, &(struct notice){.inode = inode, .offset = -1, .done = done, .arg = arg});

@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "common/client/turn.h"
+#include "common/client/deleg.h"
 #include "fuse/convert.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
@@ -203,7 +203,7 @@ static void answer_write(void *arg)
  * dropped before the kernel hears of the new end. */
 static void drop_pages(struct request *r)
 {
-    struct turn_range range = {r->offset, r->offset + r->size};
+    struct deleg_range range = {r->offset, r->offset + r->size};
     if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
         notify_sweep(r->m->notify, r->inode, &range, 1, answer_write, r);
     else

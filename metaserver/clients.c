@@ -83,7 +83,7 @@ static bool changes_files(const struct rpc_request *request)
                lock.type == LOCK_EXCLUSIVE;
     if (request->code == MSG_meta_claim) /* who may not write holds up nobody who reads */
         return decode_meta_claim(request->body, request->version, &claim) == 0 &&
-               claim.hold == HOLD_WRITE;
+               claim.hold == DELEG_MODE_WRITE;
     return fs_is_command(request->code) && msg_may_send(request->code, ROLE_CLIENT) &&
            request->code != MSG_session_open && request->code != MSG_session_close;
 }

@@ -9,7 +9,7 @@
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/daemon.h"
@@ -24,7 +24,7 @@ static void note_open(struct metaserver *m, struct rpc_request *request)
     struct msg_meta_open ask;
     if (decode_meta_open(request->body, request->version, &ask) != 0)
         return;
-    turns_on_open(m, request, ask.inode, (ask.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
+    delegs_on_open(m, request, ask.inode, (ask.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
 }
 
 /* An open must not overtake the removal of the same inode that is on its way through the log, nor a
@@ -129,7 +129,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
     if (take_request->code == MSG_meta_lock_find && locks_on_find(m, take_request))
         return;
     if (take_request->code == MSG_meta_claim) {
-        turns_on_claim(m, take_request);
+        delegs_on_claim(m, take_request);
         return;
     }
     lend_asked(m, take_request);

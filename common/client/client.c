@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/meta_op.h"
 #include "common/client/open_ahead.h"
 #include "common/client/queue.h"
@@ -133,7 +133,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     list_init(&c->changes);
     list_init(&c->lock_calls);
     read_times_init(c);
-    turns_init(c);
+    delegs_init(c);
     open_ahead_init(c);
     queue_init(c);
     table_init(c);
@@ -248,7 +248,7 @@ static void destroy(struct client *c)
     rpc_leader_destroy(c->leader);
     tls_destroy(c->identity.tls);
     read_times_release(c);
-    turns_release(c);
+    delegs_release(c);
     attr_cache_release(&c->cache);
     map_release(&c->files);
     map_release(&c->untold);
@@ -420,7 +420,7 @@ void client_counters(const struct client *c, struct client_counters *ret_counter
 
 unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode)
 {
-    return turns_may_show(c, inode) && attr_cache_show(&c->cache, parent, inode, client_lease_ms())
+    return delegs_may_show(c, inode) && attr_cache_show(&c->cache, parent, inode, client_lease_ms())
                ? ATTR_SHOWN_MS
                : 0;
 }

@@ -114,8 +114,8 @@ void client_on_invalidate(struct client *c, client_invalidate_fn *invalidate, vo
  * (docs/internals/coherence.md). Called (on the loop) when another one waits for a file: attributes
  * and cached pages of these ranges must go, and what was changed in them through mappings comes as
  * writes first. client_swept says when it is done. The ranges are borrowed. */
-struct turn_range;
-typedef void client_sweep_fn(void *arg, uint64_t inode, const struct turn_range *ranges,
+struct deleg_range;
+typedef void client_sweep_fn(void *arg, uint64_t inode, const struct deleg_range *ranges,
                              unsigned count);
 void client_on_sweep(struct client *c, client_sweep_fn *sweep, void *arg);
 void client_swept(struct client *c, uint64_t inode);

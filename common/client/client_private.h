@@ -41,13 +41,13 @@ enum {
      * takes from one connection (1,024): changes may wait there for what other clients keep, and
      * the keep-alive by which we give back what they wait for must not wait behind ours. */
     CLIENT_READS_MAX = 320,
-    CLIENT_TURNS_MAX = 224,
+    CLIENT_DELEGS_MAX = 224,
     CLIENT_CHANGES_MAX = 256,
     CLIENT_PLAIN_MAX = 128,
     CLIENT_WAITS_MAX = 64,
 };
 
-_Static_assert(CLIENT_READS_MAX + CLIENT_TURNS_MAX + CLIENT_CHANGES_MAX + CLIENT_PLAIN_MAX +
+_Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIENT_PLAIN_MAX +
                        CLIENT_WAITS_MAX + 1 <
                    1024,
                "one for meta_many, which waits for no room");
@@ -105,8 +105,9 @@ struct client_table {
 /* ---- meta_call.c
  * ---------------------------------------------------------------------------------- */
 enum meta_call_kind {
-    META_READ, /* a wire_caller comes first; not logged, sequence 0 */
-    META_TURN, /* the same, but its answer waits for other clients: it holds up no other question */
+    META_READ,   /* a wire_caller comes first; not logged, sequence 0 */
+    META_DELEG,  /* the same, but its answer waits for other clients: it holds up no other question
+                  */
     META_CHANGE, /* a wire_caller comes first; logged, exactly once */
     META_WAIT,   /* as READ, for a lock that somebody else has: for as long as he wants */
     META_PLAIN,  /* no caller in the request: needs no session */
@@ -160,10 +161,10 @@ struct client_reads {
     struct loop_timer timer;
 };
 
-/* ---- file_turn.c
+/* ---- file_deleg.c
  * ---------------------------------------------------------------------------------- */
-struct client_turns {
-    struct map files; /* inode -> struct file_turn */
+struct client_delegs {
+    struct map files; /* inode -> struct file_deleg */
     struct list used; /* most recently used first */
     struct list queued;
     struct loop_timer silence;
@@ -204,7 +205,7 @@ struct client {
     struct client_table table;
     struct client_calls calls;
     struct client_reads reads;
-    struct client_turns turns;
+    struct client_delegs delegs;
     struct client_queue queue;
     struct client_own own;
     struct client_ahead ahead;

@@ -1,7 +1,7 @@
 /* The data of one file: its life, the order of its operations. */
 #include "common/client/file_data.h"
 #include "common/base/xalloc.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/own.h"
 #include "common/client/queue.h"
 
@@ -197,14 +197,14 @@ void gate_refuse(const struct data_call *call, int status)
 static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
-    turns_ran(call);
+    delegs_ran(call);
     if (call->has_waited) /* for others: its own time begins now */
         call->deadline_ms = client_deadline(call->f->c);
     if (resize_renews(fd, call))
         return;
     switch (call->kind) {
     case CALL_READ:
-        if (turns_is_asked_anew(call))
+        if (delegs_is_asked_anew(call))
             call->read_done(call->arg, -ERR_IO, NULL, 0, 0);
         else
             read_start(call);
@@ -216,7 +216,7 @@ static void run_call(struct data_call *call)
         flush_start(fd, call->flush, call->deadline_ms, call->done, call->arg);
         return;
     case CALL_RESIZE:
-        if (turns_was_lost(call->f->c, call->f->inode)) {
+        if (delegs_was_lost(call->f->c, call->f->inode)) {
             resize_refuse(call->resize, -ERR_IO);
             return;
         }
@@ -233,7 +233,7 @@ static void run_call(struct data_call *call)
 
 static bool overtakes(const struct file_data *fd, const struct data_call *call)
 {
-    return !fd->gate_closed && fd->flushes_of_data == 0 && turns_overtakes(call);
+    return !fd->gate_closed && fd->flushes_of_data == 0 && delegs_overtakes(call);
 }
 
 void gate_submit(struct data_call *call)
@@ -242,7 +242,7 @@ void gate_submit(struct data_call *call)
     struct client *c = call->f->c;
     uint64_t inode = call->f->inode;
     bool is_next = !must_wait(fd, call->kind) || overtakes(fd, call);
-    if (is_next && turns_may_run(call)) {
+    if (is_next && delegs_may_run(call)) {
         file_hold(call->f);
         run_call(call);
         file_drop(call->f);
@@ -250,10 +250,10 @@ void gate_submit(struct data_call *call)
     }
     struct data_call *copy = xmalloc(sizeof *copy);
     *copy = *call;
-    copy->has_waited = !turns_may_run(call);
+    copy->has_waited = !delegs_may_run(call);
     file_hold(copy->f);
     list_append(&fd->waiting, &copy->node);
-    turns_check(c, inode);
+    delegs_check(c, inode);
 }
 
 static void run_waiting(struct data_call *call)
@@ -278,7 +278,7 @@ static struct data_call *next_call(const struct file_data *fd)
     LIST_EACH(node, &fd->waiting)
     {
         struct data_call *call = CONTAINER_OF(node, struct data_call, node);
-        if (!is_held_up(fd, call) && (is_first || turns_overtakes(call)) && turns_may_run(call))
+        if (!is_held_up(fd, call) && (is_first || delegs_overtakes(call)) && delegs_may_run(call))
             return call;
         is_first = false;
     }
@@ -301,7 +301,7 @@ void gate_run(struct file_data *fd, uint8_t hold)
     while (!list_empty(&all)) {
         struct data_call *call = CONTAINER_OF(all.next, struct data_call, node);
         bool writes = call->kind != CALL_READ && call->kind != CALL_SIZE;
-        if (is_held_up(fd, call) || (writes && hold != HOLD_WRITE)) {
+        if (is_held_up(fd, call) || (writes && hold != DELEG_MODE_WRITE)) {
             list_remove(&call->node);
             list_append(&fd->waiting, &call->node);
         } else {
@@ -322,7 +322,7 @@ void gate_open(struct file_data *fd)
     struct client_file *f = file_hold(fd->f);
     fd->gate_closed = false;
     gate_check(fd);
-    turns_check(f->c, f->inode);
+    delegs_check(f->c, f->inode);
     file_drop(f);
 }
 
@@ -383,7 +383,7 @@ void file_data_abandon(struct client_file *f, int status)
     }
     if (!f->c->closing)
         write_send_others(f->c->data); /* there is room for what others write */
-    turns_check(f->c, f->inode);       /* its turn may have waited for what was to be written */
+    delegs_check(f->c, f->inode);      /* its turn may have waited for what was to be written */
     file_drop(f);
 }
 

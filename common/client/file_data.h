@@ -260,7 +260,7 @@ void gate_close(struct file_data *fd);
 void gate_open(struct file_data *fd);
 /* The data stage of a flush ended: writes that waited go on. */
 void gate_check(struct file_data *fd);
-/* What waits and needs no more than `hold` (enum file_hold), though the turn is about to end. */
+/* What waits and needs no more than `hold` (enum deleg_mode), though the turn is about to end. */
 void gate_run(struct file_data *fd, uint8_t hold);
 /* The turn does not come: what waits for it ends with that error. If that may pass, calls that have
  * time left wait for the next claim, to its end at most. */

@@ -1,5 +1,5 @@
 /* Turns with files: what it means to open, close and remove one, and what the kernel was told. */
-#include "common/client/file_turn_private.h"
+#include "common/client/file_deleg_private.h"
 
 #include <stdlib.h>
 
@@ -11,27 +11,27 @@
 
 /* Who may write here needs WRITE, also to read: a page that is changed through a mapping can be
  * written back under nothing less, and would hold up all sweeps. */
-void turns_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
+void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
     if (!client_is_mount(c))
         return;
-    struct file_turn *t = turn_get(c, inode);
+    struct file_deleg *t = deleg_get(c, inode);
     t->is_counted = is_counted;
-    if (hold != HOLD_READ || !f || !file_has_writer(f)) /* else it is asked for when wanted */
-        turn_opened(&t->turn, hold);
+    if (hold != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else it is asked for when wanted */
+        deleg_opened(&t->deleg, hold);
     if (!is_counted)
-        turn_pump(t);
+        deleg_pump(t);
 }
 
 /* The kernel has looked at the caller's rights, but for a host whose root is nobody. */
-bool turns_reopen(struct client_file *f)
+bool delegs_reopen(struct client_file *f)
 {
     struct client *c = f->c;
-    struct file_turn *t = turn_find(c, f->inode);
-    uint8_t needs = file_has_writer(f) ? HOLD_WRITE : HOLD_READ;
-    if (!t || t->turn.hold < needs || t->turn.phase != TURN_STEADY || t->turn.is_asked_back ||
-        t->was_silent || !turns_are_sure(c) || client_is_squashed(c))
+    struct file_deleg *t = deleg_find(c, f->inode);
+    uint8_t needs = file_has_writer(f) ? DELEG_MODE_WRITE : DELEG_MODE_READ;
+    if (!t || t->deleg.hold < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_asked_back ||
+        t->was_silent || !delegs_are_sure(c) || client_is_squashed(c))
         return false;
     const struct wire_attr *attr = client_known_attr(c, f->inode);
     if (!attr || attr->nlink == 0)
@@ -41,83 +41,83 @@ bool turns_reopen(struct client_file *f)
         return false;
     if (f->attr.version < attr->version)
         f->attr = *attr;
-    (void)turn_get(c, f->inode); /* it is used */
+    (void)deleg_get(c, f->inode); /* it is used */
     return true;
 }
 
-void turns_closed(const struct client_file *f)
+void delegs_closed(const struct client_file *f)
 {
-    struct file_turn *t = turn_find(f->c, f->inode);
+    struct file_deleg *t = deleg_find(f->c, f->inode);
     if (!t)
         return;
     free(t->kept);
-    t->kept = t->turn.hold != HOLD_NONE ? chunk_map_keep(f) : NULL;
+    t->kept = t->deleg.hold != DELEG_MODE_NONE ? chunk_map_keep(f) : NULL;
     if (f->attr.nlink == 0 && f->attr.inode != 0) /* nobody will ask for it */
-        turn_asked_back(&t->turn);
-    turn_pump(t);
+        deleg_asked_back(&t->deleg);
+    deleg_pump(t);
 }
 
-void turns_removed(struct client *c, uint64_t inode, bool is_said)
+void delegs_removed(struct client *c, uint64_t inode, bool is_said)
 {
-    struct file_turn *t = turn_find(c, inode);
-    if (is_said && (!t || (t->turn.phase == TURN_STEADY && !t->is_busy))) {
+    struct file_deleg *t = deleg_find(c, inode);
+    if (is_said && (!t || (t->deleg.phase == DELEG_STEADY && !t->is_busy))) {
         if (t)
-            turn_destroy(t);
+            deleg_destroy(t);
         return;
     }
-    t = turn_get(c, inode); /* the leader may have taken it for open here */
-    turn_asked_back(&t->turn);
-    turn_pump(t);
+    t = deleg_get(c, inode); /* the leader may have taken it for open here */
+    deleg_asked_back(&t->deleg);
+    deleg_pump(t);
 }
 
-bool turns_has(const struct client *c, uint64_t inode)
+bool delegs_has(const struct client *c, uint64_t inode)
 {
-    const struct file_turn *t = turn_find(c, inode);
-    return t && t->turn.hold != HOLD_NONE;
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && t->deleg.hold != DELEG_MODE_NONE;
 }
 
-bool turns_bar_writers(const struct client *c, uint64_t inode)
+bool delegs_bar_writers(const struct client *c, uint64_t inode)
 {
-    const struct file_turn *t = turn_find(c, inode);
-    return t && (t->turn.hold == HOLD_READ ||
-                 (t->turn.phase == TURN_CLAIMING && t->turn.hold_claimed == HOLD_READ));
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && (t->deleg.hold == DELEG_MODE_READ ||
+                 (t->deleg.phase == DELEG_CLAIMING && t->deleg.mode_claimed == DELEG_MODE_READ));
 }
 
-bool turns_is_doubtful(const struct client *c, uint64_t inode)
+bool delegs_is_doubtful(const struct client *c, uint64_t inode)
 {
-    const struct file_turn *t = turn_find(c, inode);
-    return t && t->turn.hold != HOLD_NONE && (t->was_silent || !turns_are_sure(c));
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && t->deleg.hold != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));
 }
 
 /* Of a file that is open here the size must be right, or asked for. */
-bool turns_may_show(const struct client *c, uint64_t inode)
+bool delegs_may_show(const struct client *c, uint64_t inode)
 {
-    struct file_turn *t = turn_find(c, inode);
+    struct file_deleg *t = deleg_find(c, inode);
     if (!client_is_mount(c) || !map_get(&c->files, inode))
         return true;
-    bool is_ours = t && t->turn.hold != HOLD_NONE &&
-                   (t->turn.phase == TURN_STEADY || t->turn.phase == TURN_LINGERING);
+    bool is_ours = t && t->deleg.hold != DELEG_MODE_NONE &&
+                   (t->deleg.phase == DELEG_STEADY || t->deleg.phase == DELEG_LINGERING);
     if (is_ours)
-        t->turn.is_told = true;
+        t->deleg.is_told = true;
     return is_ours;
 }
 
-bool turns_was_lost(const struct client *c, uint64_t inode)
+bool delegs_was_lost(const struct client *c, uint64_t inode)
 {
-    const struct file_turn *t = turn_find(c, inode);
+    const struct file_deleg *t = deleg_find(c, inode);
     return t && t->was_lost;
 }
 
-bool turns_is_unclean(const struct client *c, uint64_t inode)
+bool delegs_is_unclean(const struct client *c, uint64_t inode)
 {
-    const struct file_turn *t = turn_find(c, inode);
+    const struct file_deleg *t = deleg_find(c, inode);
     return t && t->is_unclean;
 }
 
-void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
+void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 {
     if (client_is_mount(c))
-        turn_get(c, inode)->is_unclean = is_unclean;
+        deleg_get(c, inode)->is_unclean = is_unclean;
 }
 
 /* ---- the kernel ---- */
@@ -126,28 +126,28 @@ void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
  * truncates the file before the kernel has this size. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
-    struct file_turn *t = turn_find(c, inode);
+    struct file_deleg *t = deleg_find(c, inode);
     const struct client_file *f = file_find(c, inode);
     uint64_t size = f ? file_size(f) : 0;
-    if (!f || !t || t->turn.hold == HOLD_NONE || !t->is_shared ||
+    if (!f || !t || t->deleg.hold == DELEG_MODE_NONE || !t->is_shared ||
         (t->is_told && size == t->told_size))
         return false;
     if (size < t->told_size) {
-        turn_shortened(&t->turn, loop_now_ms());
+        deleg_shortened(&t->deleg, loop_now_ms());
         t->told_size = size;
     }
     t->is_told = size == 0;
     if (size == 0)
         return false;
-    turn_ran(&t->turn, &(struct turn_call){.kind = TURN_READ, .offset = size - 1, .end = size},
-             loop_now_ms());
+    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_READ, .offset = size - 1, .end = size},
+              loop_now_ms());
     *ret_size = size;
     return true;
 }
 
 void client_size_told(struct client *c, uint64_t inode, uint64_t size)
 {
-    struct file_turn *t = turn_find(c, inode);
+    struct file_deleg *t = deleg_find(c, inode);
     if (!t)
         return;
     t->told_size = size > t->told_size ? size : t->told_size; /* something was written since */
@@ -156,6 +156,6 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size)
 
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)
 {
-    const struct file_turn *t = turn_find(c, inode);
-    return t && turn_may_be_cached(&t->turn, from, end);
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && deleg_may_be_cached(&t->deleg, from, end);
 }

@@ -5,7 +5,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 
 #include "common/base/banned.h"
 
@@ -306,7 +306,7 @@ void read_start(const struct data_call *call)
     *r = (struct read){.f = file_hold(call->f),
                        .offset = call->offset,
                        .end = call->offset + call->size,
-                       .is_for_pages = turns_fills_pages(call),
+                       .is_for_pages = delegs_fills_pages(call),
                        .deadline_ms = call->deadline_ms,
                        .done = call->read_done,
                        .arg = call->arg};

@@ -4,7 +4,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 
 #include "common/base/banned.h"
 
@@ -95,7 +95,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
         }
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
-        turns_set_unclean(r->f->c, r->f->inode, false);
+        delegs_set_unclean(r->f->c, r->f->inode, false);
     if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
         (void)map_remove(&r->f->c->untold, r->f->inode);
     if (status != 0 || !trim_begin(r, attr))
@@ -108,7 +108,7 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
     if (is_abandoned(r))
         return;
     if (status == 0)
-        turns_set_unclean(r->f->c, r->f->inode, false);
+        delegs_set_unclean(r->f->c, r->f->inode, false);
     finish(r, status, attr);
 }
 
@@ -560,8 +560,8 @@ bool resize_renews(struct file_data *fd, const struct data_call *call)
         gate_refuse(call, fd->gap_status);
         return true;
     }
-    if (call->has_renewed || !turns_is_unclean(f->c, f->inode) || turns_was_lost(f->c, f->inode) ||
-        (is_truncate && r->size <= file_size(f)))
+    if (call->has_renewed || !delegs_is_unclean(f->c, f->inode) ||
+        delegs_was_lost(f->c, f->inode) || (is_truncate && r->size <= file_size(f)))
         return false;
     struct client_caller writer = {.uid = call->uid, .gid = call->gid};
     struct resize *renewal = resize_new(fd, RESIZE_RENEW, r ? &r->who : &writer);

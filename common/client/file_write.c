@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 
 #include "common/base/banned.h"
 
@@ -121,13 +121,13 @@ void write_run(struct data_call *call)
     struct file_data *fd = file_data_get(f);
     struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid};
-    if (!call->gap_zeroed && !call->is_writeback && !turns_was_lost(f->c, f->inode) &&
+    if (!call->gap_zeroed && !call->is_writeback && !delegs_was_lost(f->c, f->inode) &&
         zero_gap(fd, call))
         return;
     int status = call->gap_zeroed ? fd->gap_status : 0;
     if (hides_loss(call))
         status = f->error;
-    if (turns_was_lost(f->c, f->inode))
+    if (delegs_was_lost(f->c, f->inode))
         status = -ERR_IO;
     if (status == 0 && call->append)
         status = place_append(call);

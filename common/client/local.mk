@@ -36,11 +36,11 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file_resize.c \
     %D%/file_seek.c \
     %D%/file_opened.c \
-    %D%/file_turn.c %D%/file_turn.h %D%/file_turn_private.h \
+    %D%/file_deleg.c %D%/file_deleg.h %D%/file_deleg_private.h \
     %D%/file_write.c \
     %D%/places.c \
     %D%/read_ahead.c \
-    %D%/turn.c %D%/turn.h \
+    %D%/deleg.c %D%/deleg.h \
     %D%/unsynced.c \
     %D%/write_buf.c \
     %D%/write_send.c

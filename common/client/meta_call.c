@@ -226,7 +226,7 @@ static uint64_t after_of(const struct meta_call *call)
 static bool has_room(const struct client *c, enum meta_call_kind kind)
 {
     static const unsigned most[CALL_KINDS] = {[META_READ] = CLIENT_READS_MAX,
-                                              [META_TURN] = CLIENT_TURNS_MAX,
+                                              [META_DELEG] = CLIENT_DELEGS_MAX,
                                               [META_CHANGE] = CLIENT_CHANGES_MAX,
                                               [META_WAIT] = CLIENT_WAITS_MAX,
                                               [META_PLAIN] = CLIENT_PLAIN_MAX};
@@ -354,7 +354,7 @@ void meta_calls_session_up(struct client *c)
     each_call(&c->calls.started[META_CHANGE], OP_EV_SESSION_UP);
     each_call(&c->calls.started[META_READ], OP_EV_SESSION_UP);
     each_call(&c->calls.started[META_WAIT], OP_EV_SESSION_UP);
-    each_call(&c->calls.started[META_TURN], OP_EV_SESSION_UP);
+    each_call(&c->calls.started[META_DELEG], OP_EV_SESSION_UP);
     each_call(&c->calls.started[META_PLAIN], OP_EV_SESSION_UP);
 }
 

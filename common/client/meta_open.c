@@ -7,7 +7,7 @@
 
 #include "common/client/chunk_map.h"
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/open_ahead.h"
 #include "common/client/own.h"
 
@@ -50,19 +50,19 @@ static struct opening *opening_new(struct client *c, const struct client_caller 
 static void on_truncated(void *arg, int status, const struct wire_attr *attr);
 static void opening_end(struct opening *o, int status);
 
-static void on_turn(void *arg, int status)
+static void on_deleg(void *arg, int status)
 {
     opening_end(arg, status);
 }
 
 static void opening_end(struct opening *o, int status)
 {
-    bool is_barred = status == 0 && o->may_write && turns_bar_writers(o->c, o->file->inode);
-    if (is_barred || (status == 0 && turns_is_doubtful(o->c, o->file->inode))) {
+    bool is_barred = status == 0 && o->may_write && delegs_bar_writers(o->c, o->file->inode);
+    if (is_barred || (status == 0 && delegs_is_doubtful(o->c, o->file->inode))) {
         gate_submit(&(struct data_call){.kind = is_barred ? CALL_OPEN : CALL_SIZE,
                                         .f = o->file,
                                         .deadline_ms = o->deadline_ms,
-                                        .done = on_turn,
+                                        .done = on_deleg,
                                         .arg = o});
         return;
     }
@@ -74,7 +74,7 @@ static void opening_end(struct opening *o, int status)
     if (o->file && o->may_write)
         o->file->writes_pending--;
     if (status == 0) {
-        o->opened.is_elsewhere = !turns_may_show(o->c, o->file->inode);
+        o->opened.is_elsewhere = !delegs_may_show(o->c, o->file->inode);
         o->opened.handle = file_handle_create(o->file, &o->who, o->flags);
         o->opened.attr = o->file->attr;
         file_overlay(o->c, &o->opened.attr);
@@ -108,8 +108,9 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     bool is_whole = r->chunk_total <= r->chunks.count;
     int status = is_whole ? chunk_map_install(o->file, &r->chunks, &r->attr) : 0;
     if (r->is_unclean)
-        turns_set_unclean(o->c, r->attr.inode, true);
-    turns_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : HOLD_NONE, o->is_counted);
+        delegs_set_unclean(o->c, r->attr.inode, true);
+    delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : DELEG_MODE_NONE,
+                  o->is_counted);
     if (is_whole)
         opening_end(o, status);
     else if (o->file->chunks_loaded && o->file->chunks_version == r->attr.data_version)
@@ -151,7 +152,7 @@ static void start_open(struct opening *o)
         list_append(&c->opens_waiting, &o->node);
         return;
     }
-    if (!(o->flags & OPEN_NAMELESS) && turns_reopen(o->file)) {
+    if (!(o->flags & OPEN_NAMELESS) && delegs_reopen(o->file)) {
         opening_end(o, 0);
         return;
     }
@@ -208,7 +209,7 @@ void file_closed(const struct client_file *f)
     if (c->closing || c->session.state != SESSION_UP) {
         return;
     } else if (client_is_mount(c)) {
-        turns_closed(f);
+        delegs_closed(f);
     } else if (f->is_opened) {
         struct meta_op *op = meta_op_new(c, finish_closed, NULL);
         encode_meta_claim(&op->call.body, &(struct msg_meta_claim){.inode = f->inode});

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/own.h"
 
 #include "common/base/banned.h"
@@ -358,7 +358,7 @@ static void remember_removed(const struct meta_op *op, const struct wire_attr *a
     if (S_ISREG(attr->mode)) {
         if (attr->nlink == 0 && !file_find(c, attr->inode)) {
             attr_cache_drop(&c->cache, attr->inode);
-            turns_removed(c, attr->inode, attr->inode == op->inode);
+            delegs_removed(c, attr->inode, attr->inode == op->inode);
         }
         return;
     }

@@ -6,7 +6,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 
 #include "common/base/banned.h"
 
@@ -52,7 +52,7 @@ static void let_go(void *arg)
     free(h);
 }
 
-static void on_turn(void *arg, int status)
+static void on_deleg(void *arg, int status)
 {
     struct held *h = arg;
     h->is_busy = false;
@@ -71,16 +71,16 @@ static void on_opened(void *arg, int status, const struct client_opened *opened)
     struct held *h = arg;
     h->handle = status == 0 ? opened->handle : NULL;
     if (status == 0 && !h->is_unwanted && !h->c->closing)
-        client_await_size(h->c, h->inode, on_turn, h);
+        client_await_size(h->c, h->inode, on_deleg, h);
     else
-        on_turn(h, status != 0 ? status : -ERR_CANCELLED);
+        on_deleg(h, status != 0 ? status : -ERR_CANCELLED);
 }
 
 /* Not a file that is in use here, or was: the kernel has its pages, most likely. */
 static void hold(struct client *c, struct note *n)
 {
     if (n->tries == TRIES_MAX || c->ahead.held.count == HELD_MAX || file_find(c, n->inode) ||
-        map_get(&c->ahead.held, n->inode) || (n->tries == 0 && turns_has(c, n->inode)))
+        map_get(&c->ahead.held, n->inode) || (n->tries == 0 && delegs_has(c, n->inode)))
         return;
     struct held *h = xmalloc(sizeof *h);
     *h = (struct held){.c = c, .inode = n->inode, .is_busy = true};

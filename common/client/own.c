@@ -6,7 +6,7 @@
 
 #include "common/client/chunk_map.h"
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/meta_op.h"
 #include "common/client/queue.h"
 
@@ -138,7 +138,7 @@ static void know(struct client *c, const struct wire_attr *attr)
 static void forget(struct client *c, uint64_t inode)
 {
     attr_cache_drop(&c->cache, inode);
-    turns_removed(c, inode, true);
+    delegs_removed(c, inode, true);
 }
 
 static void set_name(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
@@ -241,7 +241,7 @@ bool own_create(struct client *c, const struct client_caller *who, uint64_t pare
     struct client_file *f = file_get(c, attr.inode);
     f->attr = attr;
     CHECK(chunk_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
-    turns_opened(c, attr.inode, HOLD_WRITE, true);
+    delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);
     struct client_opened opened = {
         .created = true, .handle = file_handle_create(f, who, flags), .attr = attr};
     encode_meta_create(&body, &(struct msg_meta_create){.caller = meta_caller(who),

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/meta_op.h"
 
 #include "common/base/banned.h"
@@ -96,8 +96,8 @@ static void end_item(struct client *c, struct queued *item, struct many_answer *
         if (is_lost && has_hearer(c, item->files[i], answer))
             file_lost(c, item->files[i], answer->status);
     /* The leader goes by another number of ours, and has not noted whose turn it is. */
-    if (item->code == MSG_meta_create && answer->status == 0 && answer->hold != HOLD_WRITE)
-        turns_recalled(c, item->files[0]);
+    if (item->code == MSG_meta_create && answer->status == 0 && answer->hold != DELEG_MODE_WRITE)
+        delegs_recalled(c, item->files[0]);
     if (item->done)
         item->done(item->arg, answer->status, answer->index);
     bytes_release(&item->body);

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "common/client/meta_op.h"
 #include "common/client/own.h"
 #include "common/client/queue.h"
@@ -171,14 +171,14 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     s->recalls_wait = false;
     if (c->no_cache)
         return;
-    turns_look_for_silence(c);
+    delegs_look_for_silence(c);
     c->cache.until_ms = s->alive_sent_ms + LENT_MS;
-    loop_timer_start_ms(&c->turns.silence, LENT_MS);
+    loop_timer_start_ms(&c->delegs.silence, LENT_MS);
     if (r->lent != s->lent)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
     if (r->lent != s->lent && s->lent != 0) {
         s->gives_back = true;
-        turns_recall_all(c, false);
+        delegs_recall_all(c, false);
     }
     while (rec_recall_next(&cursor, &recall)) {
         bool is_news = (int32_t)(number++ - s->recalls_heard) >= 0;
@@ -188,7 +188,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         else if (is_news && recall.inode == 0)
             own_recalled(c);
         else if (is_news)
-            turns_recalled(c, recall.inode);
+            delegs_recalled(c, recall.inode);
     }
     s->recalls_heard = r->recall_count;
     if (s->recalls_wait)
@@ -251,7 +251,7 @@ static void send_alive(struct client *c)
     struct client_session *s = &c->session;
     if (s->alive_sent)
         return;
-    s->gives_back = s->gives_back && !turns_hold_nothing(c);
+    s->gives_back = s->gives_back && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
     struct msg_session_alive alive = {
         .session = s->id,
@@ -325,7 +325,7 @@ void session_lost(struct client *c, uint64_t session)
     c->counters.sessions_lost++;
     client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});
     attr_cache_clear(&c->cache);
-    turns_recall_all(c, true);
+    delegs_recall_all(c, true);
     own_lost(c);
     files_each(c, abandon_file, NULL);
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */

@@ -50,7 +50,7 @@ struct rpc_request {
     const struct rpc_remote *remote; /* valid as long as the request, even if its connection died */
     void *user;                      /* the handler's own, NULL at first */
     bool is_lent; /* set by the handler: names and attributes of the answer may be kept */
-    uint8_t hold; /* set by the handler: enum file_hold that the client has of the file now */
+    uint8_t hold; /* set by the handler: enum deleg_mode that the client has of the file now */
 };
 
 /* Called once per request, on the loop; take_request is the handler's now (see above). */

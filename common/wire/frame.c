@@ -40,7 +40,7 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
         .table_version = load_u64(b + 32),
         .body_crc = load_u32(b + 40),
     };
-    if (h.version == 0 || h.hold > HOLD_WRITE || memcmp(b + 26, zeros, sizeof zeros) != 0)
+    if (h.version == 0 || h.hold > DELEG_MODE_WRITE || memcmp(b + 26, zeros, sizeof zeros) != 0)
         return -ERR_PROTOCOL;
     if (h.body_size > FRAME_BODY_MAX || h.payload_size > FRAME_PAYLOAD_MAX)
         return -ERR_PROTOCOL;

@@ -193,7 +193,7 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
     ((uint64_t)INT64_MAX) /* the last byte of one that goes to the end, wherever it is */
 
 /* What a mount may do with the contents of a file without asking (docs/internals/coherence.md). */
-enum file_hold { HOLD_NONE, HOLD_READ, HOLD_WRITE };
+enum deleg_mode { DELEG_MODE_NONE, DELEG_MODE_READ, DELEG_MODE_WRITE };
 
 /* The bits of renameat2. WHITEOUT: the old name becomes a character device 0:0. */
 enum rename_flags {

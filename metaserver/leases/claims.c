@@ -33,7 +33,7 @@ struct hold {
     struct held_file *file;
     uint64_t session;
     uint64_t asked_ms; /* to say what it has; 0 = not since its last claim */
-    uint8_t hold;      /* HOLD_NONE: it only has the file open */
+    uint8_t hold;      /* DELEG_MODE_NONE: it only has the file open */
     bool writes;       /* though it takes no turns */
 };
 
@@ -136,9 +136,9 @@ static void take_back(struct hold *h)
 /* Who takes no turns is in the way of nobody but the leader. */
 static bool is_against(const struct hold *h, uint64_t session, uint8_t hold)
 {
-    if (h->session == session || h->hold == HOLD_NONE)
+    if (h->session == session || h->hold == DELEG_MODE_NONE)
         return h->writes && session == LEADER;
-    return h->hold == HOLD_WRITE || hold == HOLD_WRITE;
+    return h->hold == DELEG_MODE_WRITE || hold == DELEG_MODE_WRITE;
 }
 
 static bool is_free(const struct held_file *f, uint64_t session, uint8_t hold)
@@ -211,7 +211,7 @@ static struct list *give_up_older(struct claims *c, struct held_file *f, uint64_
         if (older->session != session)
             continue;
         place = node_next;
-        answer(c, older, HOLD_NONE);
+        answer(c, older, DELEG_MODE_NONE);
     }
     return place;
 }
@@ -227,7 +227,7 @@ void claims_add(struct claims *c, struct claim *claim, uint64_t now_ms)
         (void)get(c, f, claim->session);
     list_init(&claim->all);
     list_init(&claim->node);
-    if (claim->hold == HOLD_NONE) {
+    if (claim->hold == DELEG_MODE_NONE) {
         list_append(&c->answers, &claim->node);
     } else {
         list_append(&c->waiting, &claim->all);
@@ -280,7 +280,7 @@ uint8_t claims_take(struct claims *c, uint64_t session, uint64_t inode, uint8_t 
 
 uint8_t claims_made(struct claims *c, uint64_t session, uint64_t inode)
 {
-    return take(c, session, inode, HOLD_WRITE, true);
+    return take(c, session, inode, DELEG_MODE_WRITE, true);
 }
 
 void claims_opened(struct claims *c, uint64_t session, uint64_t inode, bool writes)
@@ -317,7 +317,7 @@ static int in_its_way(const struct held_file *f)
         const struct hold *h = CONTAINER_OF(node, struct hold, of_file);
         if (h->writes)
             return -ERR_FILE_OPEN;
-        if (is_against(h, LEADER, HOLD_READ))
+        if (is_against(h, LEADER, DELEG_MODE_READ))
             status = -ERR_BUSY;
     }
     return status;
@@ -329,12 +329,12 @@ int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms)
     struct held_file *f = file_of(c, inode);
     int status = find(f, LEADER) ? 0 : in_its_way(f);
     if (status == -ERR_BUSY)
-        ask_back(c, f, LEADER, HOLD_READ, now_ms);
+        ask_back(c, f, LEADER, DELEG_MODE_READ, now_ms);
     else if (status == 0 && !find(f, LEADER) &&
              (c->open_to != CLAIMS_ALL || !list_empty(&f->waiting)))
         status = -ERR_BUSY;
     if (status == 0)
-        get(c, f, LEADER)->hold = HOLD_READ;
+        get(c, f, LEADER)->hold = DELEG_MODE_READ;
     tidy(c, f);
     return status;
 }
@@ -384,9 +384,9 @@ static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
         LIST_EACH(node, own)
         {
             struct hold *h = CONTAINER_OF(node, struct hold, of_session);
-            if (h->hold != HOLD_READ)
+            if (h->hold != DELEG_MODE_READ)
                 continue;
-            h->hold = HOLD_NONE;
+            h->hold = DELEG_MODE_NONE;
             h->asked_ms = 0;
             list_remove(&h->recall);
             list_remove(&h->of_session);
@@ -401,7 +401,7 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
     {
         struct claim *claim = CONTAINER_OF(node, struct claim, node);
         if (claim->session == session)
-            claim->hold = HOLD_NONE;
+            claim->hold = DELEG_MODE_NONE;
     }
     LIST_EACH(node, &c->waiting)
     {
@@ -409,7 +409,7 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
         struct held_file *f = file_of(c, claim->inode);
         if (claim->session != session)
             continue;
-        answer(c, claim, HOLD_NONE);
+        answer(c, claim, DELEG_MODE_NONE);
         tidy(c, f);
     }
     struct list *own = map_remove(&c->sessions, session);
@@ -435,7 +435,7 @@ static uint64_t asked_since(const struct claims *c, uint64_t session)
         const struct hold *h = CONTAINER_OF(node, struct hold, of_session);
         if (h->asked_ms == 0)
             break;
-        bool is_wanted = h->hold != HOLD_NONE && !list_empty(&h->file->waiting);
+        bool is_wanted = h->hold != DELEG_MODE_NONE && !list_empty(&h->file->waiting);
         if (is_wanted && (since == 0 || h->asked_ms < since))
             since = h->asked_ms;
     }

@@ -35,16 +35,16 @@ void claims_open(struct claims *c, uint64_t session, uint64_t now_ms);
 /* ---- turns ---- */
 
 /* A claim says that its session holds no contents of the file any more, and what it wants: with
- * HOLD_NONE only the first. */
+ * DELEG_MODE_NONE only the first. */
 struct claim {
     uint64_t session, inode;
-    uint8_t hold; /* enum file_hold; in the answer: what it has now */
+    uint8_t hold; /* enum deleg_mode; in the answer: what it has now */
     bool is_open; /* it has the file open all the same */
     struct list node, all;
 };
 /* The claim belongs to the room until claims_next_answer gives it back. Claims of one file are
  * granted in the order in which they come, so none waits for ever (L6). One that its session asks
- * again takes the place of the older one, which is answered with HOLD_NONE. */
+ * again takes the place of the older one, which is answered with DELEG_MODE_NONE. */
 void claims_add(struct claims *c, struct claim *claim, uint64_t now_ms);
 struct claim *claims_next_answer(struct claims *c); /* NULL = none */
 
@@ -79,8 +79,8 @@ void claims_release(struct claims *c, uint64_t inode, uint64_t now_ms);
 
 /* ---- the end ---- */
 
-/* The session has nothing any more, and what it claims is answered with HOLD_NONE: it tells anew
- * what it has open, or it has ended and no chunkserver takes its writes any more (L16). */
+/* The session has nothing any more, and what it claims is answered with DELEG_MODE_NONE: it tells
+ * anew what it has open, or it has ended and no chunkserver takes its writes any more (L16). */
 void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms);
 /* Looks whether others wait too long for this session. Who is silent has stopped to believe what it
  * read, so that is taken back here; but what it has written may still be on its way. True: it must

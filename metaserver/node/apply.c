@@ -19,7 +19,7 @@
 #include "common/base/log.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 /* ---- the transaction ---- */
 

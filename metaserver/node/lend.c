@@ -9,7 +9,7 @@
 #include "common/wire/prim.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 /* ---- what a change changes ---- */
 
@@ -363,7 +363,7 @@ static void on_hook(void *arg)
     }
     own_go_on(m);
     locks_go_on(m);
-    turns_go_on(m);
+    delegs_go_on(m);
     while (m->leases && (session = leases_next_asked(m->leases)))
         sessions_answer(m, session);
 }
@@ -386,14 +386,14 @@ void lend_start(struct metaserver *m)
 {
     lend_stop(m);
     m->leases = leases_create(m->leader_term << 32, LEASES_MAX);
-    turns_start(m);
+    delegs_start(m);
 }
 
 void lend_stop(struct metaserver *m)
 {
     loop_defer_cancel(&m->lend_hook);
     own_stop(m);
-    turns_stop(m);
+    delegs_stop(m);
     leases_destroy(m->leases);
     m->leases = NULL;
 }

@@ -19,4 +19,4 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/state_hash.c \
     %D%/tickets.c \
     %D%/told.c \
-    %D%/turns.c %D%/turns.h
+    %D%/delegs.c %D%/delegs.h

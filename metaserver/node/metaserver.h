@@ -117,7 +117,7 @@ struct metaserver {
     } guests;
     struct list lock_waits;              /* leader: of locks.c */
     struct claims *claims;               /* whose turn it is with which file; with `leases` */
-    struct list waiting_claims, expired; /* of turns.c */
+    struct list waiting_claims, expired; /* of delegs.c */
     bool awaits_sure;                    /* claims are answered when this read ends */
     bool is_data_ample;                  /* the chunkservers have much room */
     struct map own; /* of own.c: block of inode numbers -> session, as a pointer */

@@ -8,7 +8,7 @@
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 /* Results of the batch being applied; their bodies live here until the answers have left. */
 struct meta_results {
@@ -146,12 +146,12 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
     struct msg_meta_create create;
     struct msg_meta_unlink unlink;
     struct msg_meta_rename rename;
-    request->hold = HOLD_WRITE;
+    request->hold = DELEG_MODE_WRITE;
     while (rec_change_next(&changes, &change)) {
         uint64_t closed = 0;
         if (change.code == MSG_meta_create &&
             decode_meta_create(change.body, request->version, &create) == 0)
-            turns_on_made(m, request, create.number);
+            delegs_on_made(m, request, create.number);
         else if (change.code == MSG_meta_unlink &&
                  decode_meta_unlink(change.body, request->version, &unlink) == 0)
             closed = unlink.closed;
@@ -174,7 +174,7 @@ static void note_answer(struct metaserver *m, struct rpc_request *request, uint1
     if (code == MSG_meta_open_r && decode_meta_open_r(body, WIRE_VERSION, &opened) == 0 &&
         decode_meta_create(request->body, request->version, &create) == 0) {
         bool may_write = (create.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-        turns_on_open(m, request, opened.attr.inode, may_write);
+        delegs_on_open(m, request, opened.attr.inode, may_write);
     }
     if (request->code == MSG_meta_many)
         note_many(m, request);
@@ -222,7 +222,7 @@ static void on_applied(void *arg, int status, uint64_t index)
     if (status == 0 && is_same_term && p->removes)
         claims_ask_all(m->claims, p->removes, load_u64(p->request->body.data), loop_now_ms());
     if (status == 0 && is_repeated(m, index))
-        p->request->hold = HOLD_NONE; /* others may have written to the file since */
+        p->request->hold = DELEG_MODE_NONE; /* others may have written to the file since */
     if (status == -ERR_NOT_LEADER)
         meta_refuse(m, p->request);
     else

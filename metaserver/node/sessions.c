@@ -12,7 +12,7 @@
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 enum {
     RECONCILE_MAX = 1024,
@@ -68,7 +68,7 @@ void sessions_start(struct metaserver *m)
     lend_start(m);
     while (fs_next_session(meta_view(m), known.id, &known) == 0)
         (void)add(m, &known, false);
-    turns_began(m);
+    delegs_began(m);
 }
 
 /* A client that is not answered believes what it keeps for some seconds; then it asks others. */
@@ -116,9 +116,9 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     locks_session_ended(m, session);
     lend_go_on(m);
     if (is_lost)
-        turns_expired(m, session, may_hold);
+        delegs_expired(m, session, may_hold);
     else
-        turns_dropped(m, session);
+        delegs_dropped(m, session);
 }
 
 void sessions_client_ended(struct metaserver *m, const struct uuid *client)
@@ -437,7 +437,7 @@ void sessions_tick(struct metaserver *m)
             answer_alive(m, s);
     }
     leases_tick(m->leases, now);
-    turns_tick(m);
+    delegs_tick(m);
     lend_go_on(m);
 }
 
@@ -453,7 +453,7 @@ static void take_set(struct metaserver *m, struct session_state *s,
     if (s->may_hold || said != s->said) {
         s->may_hold = false;
         s->said = said;
-        turns_dropped(m, s->id);
+        delegs_dropped(m, s->id);
     }
     while (rec_inode_ref_next(&cursor, &ref)) {
         bool writes = !s->keeps && ref.writers > 0;

@@ -11,7 +11,7 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 struct ticket {
     unsigned commands; /* on their way */

@@ -36,7 +36,7 @@ tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-leases         SEEDS=10000
-tests/sim/sim-turns          SEEDS=5000
+tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-own            SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1

@@ -68,14 +68,14 @@ check_PROGRAMS += %D%/sim-leases
     common/client/attr_cache.c
 %C%_sim_leases_LDADD = metaserver/leases/libleases.a $(WIRE_LIBS)
 # Mounts that share a file.
-check_PROGRAMS += %D%/sim-turns
-%C%_sim_turns_SOURCES = \
-    %D%/turns_sim.c %D%/turns_sim.h \
-    %D%/turns_sim_client.c \
-    %D%/turns_sim_kernel.c \
-    %D%/turns_sim_leader.c \
-    common/client/turn.c
-%C%_sim_turns_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
+check_PROGRAMS += %D%/sim-deleg
+%C%_sim_deleg_SOURCES = \
+    %D%/deleg_sim.c %D%/deleg_sim.h \
+    %D%/deleg_sim_client.c \
+    %D%/deleg_sim_kernel.c \
+    %D%/deleg_sim_leader.c \
+    common/client/deleg.c
+%C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
 # Whole clients and their leader: what a mount answers before the leader knows.
 check_PROGRAMS += %D%/sim-own
 %C%_sim_own_SOURCES = \

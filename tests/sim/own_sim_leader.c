@@ -10,7 +10,7 @@
 #include "metaserver/node/lend.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 struct proposal {
     struct list node;
@@ -240,7 +240,7 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
         bool may_write = (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
         lend_answer(of, take_request, bytes_slice(&told));
         if (opens && status == 0)
-            turns_on_open(of, take_request, open.inode, may_write);
+            delegs_on_open(of, take_request, open.inode, may_write);
         if (status != 0)
             rpc_reply_error(take_request, status, NULL, NULL);
         else
@@ -260,7 +260,7 @@ void leader_serves(struct rpc_request *take_request)
     else if (code == MSG_session_alive)
         sessions_on_alive(&m, take_request);
     else if (code == MSG_meta_claim)
-        turns_on_claim(&m, take_request);
+        delegs_on_claim(&m, take_request);
     else if (fs_is_query(code))
         answer_question(&m, take_request);
     else if (fs_is_command(code))

@@ -292,7 +292,7 @@ bool mount_is_done(unsigned mount, struct result *ret)
 
 /* ---- clients ---- */
 
-static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges, unsigned count)
+static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     const struct life *life = arg;
     (void)ranges, (void)count;

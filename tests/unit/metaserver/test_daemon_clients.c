@@ -468,7 +468,7 @@ static void leads_while_busy(void)
         for (; !made.is_done; questions++) {
             struct bytes body = {0};
             ENCODE(meta_claim, &body, .caller = caller_of(&keeper, false), .inode = inode,
-                   .hold = HOLD_READ);
+                   .hold = DELEG_MODE_READ);
             ask_async(MSG_meta_claim, &body, &claimed);
             wait_answer(&claimed);
             good += claimed.status == 0;

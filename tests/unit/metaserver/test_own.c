@@ -351,7 +351,7 @@ static bool claim(struct mount *m, uint64_t inode, struct answer *answer, unsign
     do {
         struct bytes body = {0};
         ENCODE(meta_claim, &body, .caller = caller_of(&m->s, false), .inode = inode,
-               .hold = HOLD_READ, .is_open = 1);
+               .hold = DELEG_MODE_READ, .is_open = 1);
         ask_async(MSG_meta_claim, &body, answer);
         while (!answer->is_done && loop_now_ms() < end)
             go_on();
@@ -371,7 +371,7 @@ static void at_work(void)
     net_break(0);
     pause_ms(1000);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "f", OPEN_EXCLUSIVE, file), 0);
-    CU_ASSERT_EQUAL(the_hold, HOLD_NONE);
+    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_NONE);
     list_async(&list);
     CU_ASSERT_TRUE(is_asked(&one));
     give_up(&one, file + 1);
@@ -403,9 +403,9 @@ static void claimed_before(void)
     ENCODE(meta_many, &body, .caller = caller_of(&one.s, true),
            .changes = {.count = 2, .items = changes});
     CU_ASSERT_EQUAL(ask(MSG_meta_many, &body)->status, 0);
-    CU_ASSERT_EQUAL(the_hold, HOLD_NONE);
+    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "c", OPEN_EXCLUSIVE, one.first + 3), 0);
-    CU_ASSERT_EQUAL(the_hold, HOLD_WRITE);
+    CU_ASSERT_EQUAL(the_hold, DELEG_MODE_WRITE);
     bytes_release(&bodies[0]);
     bytes_release(&bodies[1]);
     bytes_release(&taken.body);

@@ -238,7 +238,7 @@ int main(int argc, char **argv)
         {"client/data_others", NULL, NULL, data_setup, data_teardown, tests_data_others},
         {"client/data_own", NULL, NULL, data_setup, data_teardown, tests_data_own},
         {"client/data_space", NULL, NULL, data_setup, data_teardown, tests_data_space},
-        {"client/data_turns", NULL, NULL, data_setup, data_teardown, tests_data_turns},
+        {"client/data_delegs", NULL, NULL, data_setup, data_teardown, tests_data_delegs},
         {"client/data_model", NULL, NULL, data_setup, data_teardown, tests_data_model},
         CU_SUITE_INFO_NULL,
     };

@@ -67,7 +67,7 @@ struct fake_cluster {
     unsigned writes, reads, changes, syncs, commits, setattrs, overlaps, crc_wrong, repeats;
     bool refuses_claims; /* -ERR_BUSY */
     unsigned claims, refused;
-    uint8_t claimed;          /* enum file_hold, by the last claim */
+    uint8_t claimed;          /* enum deleg_mode, by the last claim */
     bool is_open;             /* the same */
     uint64_t told;            /* the number under which the last set of open files came */
     unsigned commit_unsynced; /* commits while a chunk of the file was not synced */

@@ -45,8 +45,8 @@ static void on_claim(struct fake_cluster *k, struct rpc_request *req)
 {
     DECODE(meta_claim, req);
     struct bytes body = {0};
-    bool in_parts = k->recalls_early && r.hold != HOLD_NONE;
-    if (k->refuses_claims && r.hold != HOLD_NONE) {
+    bool in_parts = k->recalls_early && r.hold != DELEG_MODE_NONE;
+    if (k->refuses_claims && r.hold != DELEG_MODE_NONE) {
         k->refused++;
         rpc_reply_error(req, -ERR_BUSY, NULL, NULL);
         return;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/client/file_data.h"
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 
 enum { FILES = 4096 };
 
@@ -214,44 +214,44 @@ static void on_silence(void *arg)
     (void)arg;
 }
 
-void turns_init(struct client *c)
+void delegs_init(struct client *c)
 {
-    loop_timer_init(&c->turns.silence, c->loop, on_silence, c);
+    loop_timer_init(&c->delegs.silence, c->loop, on_silence, c);
 }
 
-void turns_release(struct client *c)
+void delegs_release(struct client *c)
 {
-    loop_timer_stop(&c->turns.silence);
+    loop_timer_stop(&c->delegs.silence);
 }
 
-void turns_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
+void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
 {
     (void)c, (void)inode, (void)hold, (void)is_counted;
 }
 
-void turns_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
+void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 {
     (void)c, (void)inode, (void)is_unclean;
 }
 
-bool turns_has(const struct client *c, uint64_t inode)
+bool delegs_has(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return true;
 }
 
-bool turns_reopen(struct client_file *f)
+bool delegs_reopen(struct client_file *f)
 {
     (void)f;
     return false;
 }
 
-void turns_closed(const struct client_file *f)
+void delegs_closed(const struct client_file *f)
 {
     (void)f;
 }
 
-void turns_removed(struct client *c, uint64_t inode, bool is_said)
+void delegs_removed(struct client *c, uint64_t inode, bool is_said)
 {
     (void)c, (void)inode, (void)is_said;
 }
@@ -268,40 +268,40 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size)
     (void)c, (void)inode, (void)size;
 }
 
-bool turns_is_doubtful(const struct client *c, uint64_t inode)
+bool delegs_is_doubtful(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return false;
 }
 
-void turns_look_for_silence(struct client *c)
+void delegs_look_for_silence(struct client *c)
 {
     (void)c;
 }
 
-bool turns_bar_writers(const struct client *c, uint64_t inode)
+bool delegs_bar_writers(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return false;
 }
 
-bool turns_may_show(const struct client *c, uint64_t inode)
+bool delegs_may_show(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return true;
 }
 
-void turns_recalled(struct client *c, uint64_t inode)
+void delegs_recalled(struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
 }
 
-void turns_recall_all(struct client *c, bool was_silent)
+void delegs_recall_all(struct client *c, bool was_silent)
 {
     (void)c, (void)was_silent;
 }
 
-bool turns_hold_nothing(const struct client *c)
+bool delegs_hold_nothing(const struct client *c)
 {
     (void)c;
     return true;

@@ -175,7 +175,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {
         {"client/op", NULL, NULL, NULL, NULL, tests_op},
-        {"client/turn", NULL, NULL, NULL, NULL, tests_turn},
+        {"client/deleg", NULL, NULL, NULL, NULL, tests_deleg},
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},
         {"client/own", NULL, NULL, client_setup, client_teardown, tests_own},

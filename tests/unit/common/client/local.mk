@@ -11,7 +11,7 @@ check_PROGRAMS += %D%/test-common-client
     %D%/test_op.c \
     %D%/test_own.c \
     %D%/test_session.c \
-    %D%/test_turn.c
+    %D%/test_deleg.c
 %C%_test_common_client_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
 
 # The data path between a fake metaserver and fake chunkservers.
@@ -27,5 +27,5 @@ check_PROGRAMS += %D%/test-common-client-data
     %D%/test_data_others.c \
     %D%/test_data_own.c \
     %D%/test_data_space.c \
-    %D%/test_data_turns.c
+    %D%/test_data_delegs.c
 %C%_test_common_client_data_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)

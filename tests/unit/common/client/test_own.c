@@ -8,7 +8,7 @@
 
 enum { WAITS_MAX = 5000 };
 
-static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges, unsigned count)
+static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     (void)ranges, (void)count;
     client_swept(arg, inode);

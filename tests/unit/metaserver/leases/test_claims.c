@@ -11,7 +11,7 @@ static uint64_t now_ms;
 static void ask(struct claim *claim, uint64_t session, uint64_t inode, uint8_t hold)
 {
     *claim = (struct claim){
-        .session = session, .inode = inode, .hold = hold, .is_open = hold != HOLD_NONE};
+        .session = session, .inode = inode, .hold = hold, .is_open = hold != DELEG_MODE_NONE};
     claims_add(c, claim, now_ms);
 }
 
@@ -51,22 +51,22 @@ static void turns(void)
 {
     struct claim a, b, third;
     start();
-    ask(&a, A, FILE_1, HOLD_READ);
-    answered(&a, HOLD_READ);
-    ask(&b, B, FILE_1, HOLD_READ);
-    answered(&b, HOLD_READ);
-    ask(&third, C, FILE_2, HOLD_WRITE); /* another file */
-    answered(&third, HOLD_WRITE);
-    ask(&third, C, FILE_1, HOLD_WRITE);
-    ask(&a, A, FILE_1, HOLD_READ); /* gives back, and waits behind */
+    ask(&a, A, FILE_1, DELEG_MODE_READ);
+    answered(&a, DELEG_MODE_READ);
+    ask(&b, B, FILE_1, DELEG_MODE_READ);
+    answered(&b, DELEG_MODE_READ);
+    ask(&third, C, FILE_2, DELEG_MODE_WRITE); /* another file */
+    answered(&third, DELEG_MODE_WRITE);
+    ask(&third, C, FILE_1, DELEG_MODE_WRITE);
+    ask(&a, A, FILE_1, DELEG_MODE_READ); /* gives back, and waits behind */
     asked_back(B);
     nobody_answered();
-    ask(&b, B, FILE_1, HOLD_NONE);
-    answered(&b, HOLD_NONE);
-    answered(&third, HOLD_WRITE);
+    ask(&b, B, FILE_1, DELEG_MODE_NONE);
+    answered(&b, DELEG_MODE_NONE);
+    answered(&third, DELEG_MODE_WRITE);
     asked_back(C);
-    ask(&third, C, FILE_1, HOLD_WRITE);
-    answered(&a, HOLD_READ);
+    ask(&third, C, FILE_1, DELEG_MODE_WRITE);
+    answered(&a, DELEG_MODE_READ);
     nobody_answered();
     stop();
 }
@@ -76,19 +76,19 @@ static void opens(void)
 {
     struct claim b, third;
     start();
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_READ), HOLD_READ);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_READ), HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, HOLD_READ), HOLD_NONE);
-    ask(&b, B, FILE_1, HOLD_READ);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_READ), DELEG_MODE_READ);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_READ), DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, DELEG_MODE_READ), DELEG_MODE_NONE);
+    ask(&b, B, FILE_1, DELEG_MODE_READ);
     asked_back(A);
-    ask(&third, A, FILE_1, HOLD_NONE);
-    answered(&third, HOLD_NONE);
-    answered(&b, HOLD_READ);
-    ask(&third, C, FILE_1, HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_READ), HOLD_NONE);
+    ask(&third, A, FILE_1, DELEG_MODE_NONE);
+    answered(&third, DELEG_MODE_NONE);
+    answered(&b, DELEG_MODE_READ);
+    ask(&third, C, FILE_1, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_READ), DELEG_MODE_NONE);
     claims_drop(c, C, now_ms);
-    answered(&third, HOLD_NONE);
+    answered(&third, DELEG_MODE_NONE);
     stop();
 }
 
@@ -96,16 +96,17 @@ static void silent_or_slow(void)
 {
     struct claim a, b;
     start();
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, HOLD_READ), HOLD_READ);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, DELEG_MODE_READ), DELEG_MODE_READ);
     CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, 1000000)); /* nobody waits */
-    ask(&a, B, FILE_1, HOLD_READ);
-    ask(&b, C, FILE_2, HOLD_WRITE);
+    ask(&a, B, FILE_1, DELEG_MODE_READ);
+    ask(&b, C, FILE_2, DELEG_MODE_WRITE);
     CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS - 1));
     nobody_answered();
     CU_ASSERT_TRUE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
-    answered(&b,
-             HOLD_WRITE); /* what it has read is old now; what it has written may be on its way */
+    answered(
+        &b,
+        DELEG_MODE_WRITE); /* what it has read is old now; what it has written may be on its way */
     nobody_answered();
     uint64_t heard_ms = now_ms + CLAIMS_SLOW_MS - 1;
     CU_ASSERT_FALSE(claims_must_end(c, A, heard_ms, 0, heard_ms));
@@ -114,7 +115,7 @@ static void silent_or_slow(void)
     CU_ASSERT_FALSE(claims_must_end(c, A, stuck_ms - 1, heard_ms, stuck_ms - 1));
     CU_ASSERT_TRUE(claims_must_end(c, A, stuck_ms, heard_ms, stuck_ms));
     claims_drop(c, A, heard_ms);
-    answered(&a, HOLD_READ);
+    answered(&a, DELEG_MODE_READ);
     stop();
 }
 
@@ -123,17 +124,17 @@ static void new_leader(void)
     struct claim a, b;
     start();
     claims_open(c, 0, now_ms);
-    ask(&a, A, FILE_1, HOLD_WRITE);
-    ask(&b, B, FILE_2, HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_NONE);
-    CU_ASSERT_EQUAL(claims_made(c, A, FILE_1 + 2), HOLD_WRITE);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
+    ask(&b, B, FILE_2, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(claims_made(c, A, FILE_1 + 2), DELEG_MODE_WRITE);
     nobody_answered();
     claims_open(c, B, now_ms);
-    answered(&b, HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_made(c, A, FILE_2), HOLD_NONE);
+    answered(&b, DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_made(c, A, FILE_2), DELEG_MODE_NONE);
     nobody_answered();
     claims_open(c, CLAIMS_ALL, now_ms);
-    answered(&a, HOLD_WRITE);
+    answered(&a, DELEG_MODE_WRITE);
     stop();
 }
 
@@ -142,15 +143,15 @@ static void asked_again(void)
 {
     struct claim a, b, older, newer;
     start();
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    ask(&older, B, FILE_1, HOLD_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    ask(&older, B, FILE_1, DELEG_MODE_WRITE);
     asked_back(A);
-    ask(&b, C, FILE_1, HOLD_WRITE);
-    ask(&newer, B, FILE_1, HOLD_WRITE);
-    answered(&older, HOLD_NONE);
-    ask(&a, A, FILE_1, HOLD_NONE);
-    answered(&a, HOLD_NONE);
-    answered(&newer, HOLD_WRITE);
+    ask(&b, C, FILE_1, DELEG_MODE_WRITE);
+    ask(&newer, B, FILE_1, DELEG_MODE_WRITE);
+    answered(&older, DELEG_MODE_NONE);
+    ask(&a, A, FILE_1, DELEG_MODE_NONE);
+    answered(&a, DELEG_MODE_NONE);
+    answered(&newer, DELEG_MODE_WRITE);
     nobody_answered();
     stop();
 }
@@ -160,13 +161,13 @@ static void dropped_before_the_answer(void)
 {
     struct claim a, b;
     start();
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    ask(&b, B, FILE_1, HOLD_WRITE);
-    ask(&a, A, FILE_1, HOLD_NONE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    ask(&b, B, FILE_1, DELEG_MODE_WRITE);
+    ask(&a, A, FILE_1, DELEG_MODE_NONE);
     claims_drop(c, B, now_ms);
-    CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    answered(&a, HOLD_NONE);
-    answered(&b, HOLD_NONE);
+    CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    answered(&a, DELEG_MODE_NONE);
+    answered(&b, DELEG_MODE_NONE);
     stop();
 }
 
@@ -176,8 +177,8 @@ static void who_has_it_open(void)
     struct claim a, b;
     uint64_t who, inode;
     start();
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
-    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, HOLD_READ), HOLD_NONE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, DELEG_MODE_READ), DELEG_MODE_NONE);
     claims_opened(c, C, FILE_1, false);
     for (uint64_t session = A; session <= C; session++)
         CU_ASSERT_TRUE(claims_may_have_open(c, session, FILE_1));
@@ -187,18 +188,18 @@ static void who_has_it_open(void)
     CU_ASSERT_TRUE(claims_next_recall(c, &who, &inode) && who == C);
     CU_ASSERT_FALSE(claims_next_recall(c, &who, &inode));
     CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SLOW_MS)); /* nobody waits */
-    ask(&a, A, FILE_1, HOLD_NONE);
-    answered(&a, HOLD_NONE);
+    ask(&a, A, FILE_1, DELEG_MODE_NONE);
+    answered(&a, DELEG_MODE_NONE);
     b = (struct claim){.session = C, .inode = FILE_1, .is_open = true};
     claims_add(c, &b, now_ms);
-    answered(&b, HOLD_NONE);
+    answered(&b, DELEG_MODE_NONE);
     CU_ASSERT_FALSE(claims_may_have_open(c, A, FILE_1));
     CU_ASSERT_TRUE(claims_may_have_open(c, C, FILE_1));
     /* What is only read is taken back from who is silent, but it has it open all the same. */
-    CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, HOLD_READ), HOLD_READ);
-    ask(&a, A, FILE_1, HOLD_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, DELEG_MODE_READ), DELEG_MODE_READ);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
     CU_ASSERT_FALSE(claims_must_end(c, C, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
-    answered(&a, HOLD_WRITE);
+    answered(&a, DELEG_MODE_WRITE);
     CU_ASSERT_TRUE(claims_may_have_open(c, C, FILE_1));
     claims_forget(c, FILE_1);
     CU_ASSERT_FALSE(claims_may_have_open(c, C, FILE_1));
@@ -212,24 +213,25 @@ static void reserved(void)
     start();
     claims_opened(c, B, FILE_2, true);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_2, now_ms), -ERR_FILE_OPEN);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, HOLD_WRITE), HOLD_WRITE); /* a tool bars no mount */
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_WRITE);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, DELEG_MODE_WRITE),
+                    DELEG_MODE_WRITE); /* a tool bars no mount */
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
     asked_back(A);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
     CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, now_ms + CLAIMS_SLOW_MS));
-    ask(&a, A, FILE_1, HOLD_NONE);
-    answered(&a, HOLD_NONE);
+    ask(&a, A, FILE_1, DELEG_MODE_NONE);
+    answered(&a, DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), 0);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), 0);
-    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, HOLD_READ), HOLD_READ);
-    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, HOLD_WRITE), HOLD_NONE);
+    CU_ASSERT_EQUAL(claims_take(c, B, FILE_1, DELEG_MODE_READ), DELEG_MODE_READ);
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_NONE);
     claims_drop(c, B, now_ms);
-    ask(&a, A, FILE_1, HOLD_WRITE);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
     asked_back(0);
     nobody_answered();
     claims_release(c, FILE_1, now_ms);
-    answered(&a, HOLD_WRITE);
+    answered(&a, DELEG_MODE_WRITE);
     stop();
 }
 

@@ -1,5 +1,5 @@
 /* Claims of mounts: from the request to the answer. */
-#include "metaserver/node/turns.h"
+#include "metaserver/node/delegs.h"
 
 #include <stdlib.h>
 
@@ -28,16 +28,16 @@ static bool may_claim(const struct metaserver *m, const struct rpc_request *requ
                       const struct msg_meta_claim *ask)
 {
     return is_in_order(m, request, ask->caller.session) ||
-           (ask->hold == HOLD_NONE && sessions_is_tool(m, ask->caller.session));
+           (ask->hold == DELEG_MODE_NONE && sessions_is_tool(m, ask->caller.session));
 }
 
-void turns_on_claim(struct metaserver *m, struct rpc_request *take_request)
+void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_claim ask;
     int status = decode_meta_claim(take_request->body, take_request->version, &ask);
     if (status == 0 && !sessions_exists(m, ask.caller.session))
         status = -ERR_NO_SESSION;
-    else if (status == 0 && ask.hold > HOLD_WRITE)
+    else if (status == 0 && ask.hold > DELEG_MODE_WRITE)
         status = -ERR_INVALID;
     else if (status == 0 && !may_claim(m, take_request, &ask))
         status = -ERR_BUSY;
@@ -85,15 +85,16 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     bytes_release(&told);
 }
 
-void turns_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,
-                   bool may_write)
+void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,
+                    bool may_write)
 {
     uint64_t session = load_u64(request->body.data);
     bool writes = may_write && sessions_is_tool(m, session);
     if (!m->claims || !sessions_exists(m, session))
         return;
     if (is_in_order(m, request, session))
-        request->hold = claims_take(m->claims, session, inode, may_write ? HOLD_WRITE : HOLD_READ);
+        request->hold =
+            claims_take(m->claims, session, inode, may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else
         claims_opened(m->claims, session, inode, writes);
     if (writes)
@@ -102,14 +103,14 @@ void turns_on_open(struct metaserver *m, struct rpc_request *request, uint64_t i
 
 /* A client that goes by another number gives back all that it holds, and this file with it. Until
  * it has done so it is in the way of others (L18). */
-void turns_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode)
+void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode)
 {
     uint64_t session = load_u64(request->body.data);
-    uint8_t hold = HOLD_NONE;
+    uint8_t hold = DELEG_MODE_NONE;
     if (own_is_of(m, session, inode))
         hold = claims_made(m->claims, session, inode);
     if (!is_in_order(m, request, session))
-        hold = HOLD_NONE;
+        hold = DELEG_MODE_NONE;
     if (hold < request->hold)
         request->hold = hold;
 }
@@ -130,7 +131,7 @@ static void open_claims(struct metaserver *m)
     lend_go_on(m);
 }
 
-void turns_dropped(struct metaserver *m, uint64_t session)
+void delegs_dropped(struct metaserver *m, uint64_t session)
 {
     claims_drop(m->claims, session, loop_now_ms());
     open_claims(m);
@@ -145,13 +146,13 @@ static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms, 
     list_append(&m->expired, &e->node);
 }
 
-void turns_expired(struct metaserver *m, uint64_t session, bool may_hold)
+void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold)
 {
     wait_for(m, session, loop_now_ms(), may_hold);
 }
 
 /* Nobody told us of the sessions that ended while another one led. */
-void turns_began(struct metaserver *m)
+void delegs_began(struct metaserver *m)
 {
     bool is_recent = loop_now_ms() < m->session_lost_ms + m->options.lease + LEASE_MARGIN_MS;
     if (m->session_lost_ms != 0 && is_recent)
@@ -159,7 +160,7 @@ void turns_began(struct metaserver *m)
     open_claims(m);
 }
 
-void turns_tick(struct metaserver *m)
+void delegs_tick(struct metaserver *m)
 {
     while (!list_empty(&m->expired)) {
         struct expired *e = CONTAINER_OF(m->expired.next, struct expired, node);
@@ -200,7 +201,7 @@ static void on_sure(void *arg, int status)
 }
 
 /* No recall overtakes the answer by which the file was given. */
-void turns_go_on(struct metaserver *m)
+void delegs_go_on(struct metaserver *m)
 {
     if (!m->claims || m->awaits_sure || !claims_has_news(m->claims))
         return;
@@ -212,12 +213,12 @@ void turns_go_on(struct metaserver *m)
     raft_driver_read(m->driver, on_sure, m);
 }
 
-void turns_start(struct metaserver *m)
+void delegs_start(struct metaserver *m)
 {
     m->claims = claims_create(m->leader_term);
 }
 
-void turns_stop(struct metaserver *m)
+void delegs_stop(struct metaserver *m)
 {
     LIST_EACH(node, &m->expired)
     {

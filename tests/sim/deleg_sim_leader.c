@@ -1,7 +1,7 @@
-/* The leader of sim-turns, as metaserver/node is one: sessions that are heard or silent, numbers
+/* The leader of sim-deleg, as metaserver/node is one: sessions that are heard or silent, numbers
  * that belong to a connection, and claims. What it decides about claims is not here. */
 #include "common/base/check.h"
-#include "tests/sim/turns_sim.h"
+#include "tests/sim/deleg_sim.h"
 
 enum { TICK_US = 100000, INODE = 7 };
 
@@ -199,9 +199,9 @@ void leader_on_claim(int mount, uint64_t session, uint64_t lent, uint8_t hold)
 
 static void on_open(const struct message *m)
 {
-    uint8_t hold = HOLD_NONE;
+    uint8_t hold = DELEG_MODE_NONE;
     if (is_in_order(m))
-        hold = claims_take(claims, m->session, INODE, HOLD_WRITE);
+        hold = claims_take(claims, m->session, INODE, DELEG_MODE_WRITE);
     post((struct message){.mount = m->mount, .thread = m->thread, .hold = hold, .on = to_opened},
          true);
 }

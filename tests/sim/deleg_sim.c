@@ -1,9 +1,9 @@
-/* sim-turns: mounts that read, write, append to and map one file at once (L4 to L7, L16, L18, L24),
+/* sim-deleg: mounts that read, write, append to and map one file at once (L4 to L7, L16, L18, L24),
  * with processes that stop or die, slow writes and new leaders. A read sees every write that had
  * returned before it began, appends are all there and whole, and nothing waits for ever.
  *
  * Environment: SEEDS, EVENTS (operations of each), SEED (first; alone: only this one), TRACE=1. */
-#include "tests/sim/turns_sim.h"
+#include "tests/sim/deleg_sim.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -342,13 +342,13 @@ int main(void)
     for (uint64_t seed = first; seed < first + count; seed++) {
         if (live(seed, events))
             continue;
-        printf("not ok sim/turns seed=%lu\n"
-               "SEED=%lu SEEDS=1 EVENTS=%lu TRACE=1 build/release/tests/sim/sim-turns | less\n",
+        printf("not ok sim/deleg seed=%lu\n"
+               "SEED=%lu SEEDS=1 EVENTS=%lu TRACE=1 build/release/tests/sim/sim-deleg | less\n",
                seed, seed, events);
         return EXIT_FAILURE;
     }
     printf("# %lu operations, %lu reads judged, %lu appends kept, %lu sessions ended\n", operations,
            reads_judged, appends_kept, sessions_ended);
-    printf("ok sim/turns %lu seeds\n", count);
+    printf("ok sim/deleg %lu seeds\n", count);
     return EXIT_SUCCESS;
 }

@@ -8,7 +8,7 @@
  *   - an append has that lock, too, and goes past the pages, to where the kernel believes the end.
  *     Since Linux 6.6 it drops those that are there;
  *   - a page changed through a mapping is written back when somebody drops it. */
-#include "tests/sim/turns_sim.h"
+#include "tests/sim/deleg_sim.h"
 
 #include <string.h>
 
@@ -41,7 +41,7 @@ static struct kernel {
     uint64_t version, write_version; /* raised by dropping pages; by writing */
     int inode_locked_by;
     bool is_dead, is_new; /* Linux 6.6 */
-    struct turn_range ranges[2 * TURN_RANGES + THREADS];
+    struct deleg_range ranges[2 * DELEG_RANGES + THREADS];
     unsigned range_count, range;
     uint32_t sweep_page;
     bool is_sweeping;
@@ -58,7 +58,7 @@ static struct page *page_at(struct kernel *k, uint32_t index)
     return &k->pages[index];
 }
 
-static struct request *request_new(int mount, int thread, enum turn_kind kind, uint32_t from,
+static struct request *request_new(int mount, int thread, enum deleg_kind kind, uint32_t from,
                                    uint32_t count)
 {
     struct request *r = alloc(sizeof *r);
@@ -66,7 +66,7 @@ static struct request *request_new(int mount, int thread, enum turn_kind kind, u
     r->thread = thread;
     r->from = from;
     r->count = count;
-    r->call = (struct turn_call){
+    r->call = (struct deleg_call){
         .kind = kind, .offset = (uint64_t)from * UNIT, .end = (uint64_t)(from + count) * UNIT};
     return r;
 }
@@ -78,7 +78,7 @@ static void on_sweep(void *arg, uint64_t number);
 static void write_back(int mount, uint32_t index)
 {
     struct page *p = page_at(&kernels[mount], index);
-    struct request *r = request_new(mount, -1, TURN_WRITEBACK, index * 2, 2);
+    struct request *r = request_new(mount, -1, DELEG_WRITEBACK, index * 2, 2);
     p->is_dirty = false;
     p->in_writeback = true;
     memcpy(r->page_units, p->units, sizeof p->units);
@@ -108,10 +108,10 @@ static void on_sweep(void *arg, uint64_t number)
     struct kernel *k = &kernels[mount];
     (void)arg;
     while (k->range < k->range_count) {
-        const struct turn_range *r = &k->ranges[k->range];
-        if (k->sweep_page < r->from / TURN_PAGE)
-            k->sweep_page = (uint32_t)(r->from / TURN_PAGE);
-        if (k->sweep_page >= PAGES || k->sweep_page >= r->end / TURN_PAGE) {
+        const struct deleg_range *r = &k->ranges[k->range];
+        if (k->sweep_page < r->from / DELEG_PAGE)
+            k->sweep_page = (uint32_t)(r->from / DELEG_PAGE);
+        if (k->sweep_page >= PAGES || k->sweep_page >= r->end / DELEG_PAGE) {
             k->range++;
             continue;
         }
@@ -126,7 +126,7 @@ static void on_sweep(void *arg, uint64_t number)
     client_swept(mount);
 }
 
-void kernel_sweep(int mount, const struct turn_range *ranges, unsigned count)
+void kernel_sweep(int mount, const struct deleg_range *ranges, unsigned count)
 {
     struct kernel *k = &kernels[mount];
     CHECK(!k->is_sweeping);
@@ -162,7 +162,7 @@ static void ask_size(int mount, int thread)
     t->state = WAITS;
     t->version = kernels[mount].version;
     t->write_version = kernels[mount].write_version;
-    client_request(request_new(mount, thread, TURN_SIZE, 0, 0));
+    client_request(request_new(mount, thread, DELEG_SIZE, 0, 0));
 }
 
 static void finish(int mount, int thread)
@@ -203,7 +203,7 @@ static bool read_on(int mount, int thread)
     }
     *p = (struct page){.is_there = true, .locked_by = thread};
     t->state = WAITS;
-    client_request(request_new(mount, thread, TURN_READ, unit / 2 * 2, 2));
+    client_request(request_new(mount, thread, DELEG_READ, unit / 2 * 2, 2));
     return false;
 }
 
@@ -236,7 +236,7 @@ static bool write_on(int mount, int thread)
             break;
         }
     }
-    struct request *r = request_new(mount, thread, TURN_WRITE, from, unit - from);
+    struct request *r = request_new(mount, thread, DELEG_WRITE, from, unit - from);
     r->op = t->op;
     t->state = WAITS;
     client_request(r);
@@ -255,7 +255,7 @@ static bool append_on(int mount, int thread)
     for (uint32_t at = t->from / 2; k->is_new && at <= (t->from + t->count - 1) / 2; at++)
         if (!drop_page(mount, at))
             return false;
-    struct request *r = request_new(mount, thread, TURN_CHANGE, t->from, t->count);
+    struct request *r = request_new(mount, thread, DELEG_CHANGE, t->from, t->count);
     r->op = t->op;
     r->appends = true;
     t->state = WAITS;
@@ -303,7 +303,7 @@ static bool store_on(int mount, int thread)
     }
     *p = (struct page){.is_there = true, .locked_by = thread};
     t->state = WAITS;
-    client_request(request_new(mount, thread, TURN_READ, t->from / 2 * 2, 2));
+    client_request(request_new(mount, thread, DELEG_READ, t->from / 2 * 2, 2));
     return false;
 }
 
@@ -347,14 +347,14 @@ static void on_awake(void *arg, uint64_t number)
     } else {
         struct thread *t = &k->threads[r->thread];
         t->state = GOES_ON;
-        if (r->call.kind == TURN_SIZE) {
+        if (r->call.kind == DELEG_SIZE) {
             t->is_sized = true;
             /* It is thrown away after a write, too. Then the size may be that of the last turn:
              * what we cannot mend is not judged. */
             t->is_doubtful = t->is_doubtful || t->write_version != k->write_version;
             if (r->size > k->size || (t->version == k->version && !t->is_doubtful))
                 size_told(mount, r->size); /* with the last byte, when it has grown */
-        } else if (r->call.kind == TURN_READ) {
+        } else if (r->call.kind == DELEG_READ) {
             read_answered(k, r);
         } else {
             write_answered(k, t, r);
@@ -368,7 +368,7 @@ static void on_awake(void *arg, uint64_t number)
 void kernel_answered(struct request *r)
 {
     uint64_t most_us = one_in(20) ? 900 : 60;
-    if (r->call.kind == TURN_SIZE && one_in(4)) /* a busy machine */
+    if (r->call.kind == DELEG_SIZE && one_in(4)) /* a busy machine */
         most_us = 30000;
     after_us(between(5, most_us), r->mount, on_awake, r, 0);
 }

@@ -1,9 +1,9 @@
-/* A client of sim-turns: the gate before the data of its one file, what is not written out yet, and
+/* A client of sim-deleg: the gate before the data of its one file, what is not written out yet, and
  * what it believes of the leader. While it is stopped everything that is for it waits. */
 #include <string.h>
 
 #include "common/base/check.h"
-#include "tests/sim/turns_sim.h"
+#include "tests/sim/deleg_sim.h"
 
 enum { SURE_MS = 4000, ALIVE_US = 500000 };
 
@@ -15,7 +15,7 @@ struct letter {
 };
 
 static struct client {
-    struct turn turn;
+    struct deleg deleg;
     struct list waiting; /* struct request */
     uint32_t units[UNITS], size;
     bool is_dirty, is_writing;
@@ -94,8 +94,8 @@ static void written(void *arg, uint64_t number)
         trace("mount %d: what it wrote is lost", mount);
     memset(c->units, 0, sizeof c->units);
     c->is_dirty = false;
-    if (c->turn.phase == TURN_WRITING)
-        turn_written(&c->turn);
+    if (c->deleg.phase == DELEG_WRITING)
+        deleg_written(&c->deleg);
     pump(mount);
 }
 
@@ -137,7 +137,7 @@ static void append(struct client *c, struct request *r)
 {
     write_units(c, r);
     uint64_t from = (uint64_t)r->placed * UNIT;
-    if (turn_may_be_cached(&c->turn, from, from + (uint64_t)r->count * UNIT))
+    if (deleg_may_be_cached(&c->deleg, from, from + (uint64_t)r->count * UNIT))
         kernel_drop(r);
     else
         kernel_answered(r);
@@ -146,21 +146,21 @@ static void append(struct client *c, struct request *r)
 static void run(struct client *c, struct request *r)
 {
     int mount = (int)(c - clients);
-    turn_ran(&c->turn, &r->call, now_us / 1000);
+    deleg_ran(&c->deleg, &r->call, now_us / 1000);
     trace("mount %d: thread %d runs %d at %u, %u units", mount, r->thread, r->call.kind, r->from,
           r->count);
     switch (r->call.kind) {
-    case TURN_READ:
+    case DELEG_READ:
         memcpy(r->values, &c->units[r->from], sizeof r->values);
         after_us(one_in(100) ? 20000 : between(30, 1000), mount, on_read, r, 0);
         return;
-    case TURN_CHANGE:
+    case DELEG_CHANGE:
         if (r->appends)
             append(c, r);
         else
             kernel_opened(mount, r->thread);
         return;
-    case TURN_SIZE:
+    case DELEG_SIZE:
         r->size = c->size > stored_size ? c->size : stored_size;
         break;
     default:
@@ -174,12 +174,12 @@ static void run(struct client *c, struct request *r)
 static bool may_run(const struct client *c, const struct request *r)
 {
     bool is_ours = is_sure(c) && !c->was_silent && !c->is_lost;
-    return (is_ours || r->call.kind == TURN_WRITEBACK) && turn_may_run(&c->turn, &r->call);
+    return (is_ours || r->call.kind == DELEG_WRITEBACK) && deleg_may_run(&c->deleg, &r->call);
 }
 
 static bool overtakes(const struct request *r)
 {
-    return r->call.kind == TURN_SIZE || r->call.kind == TURN_WRITEBACK;
+    return r->call.kind == DELEG_SIZE || r->call.kind == DELEG_WRITEBACK;
 }
 
 static void on_request(void *arg, uint64_t number)
@@ -195,8 +195,8 @@ static void on_request(void *arg, uint64_t number)
 
 void client_request(struct request *r)
 {
-    bool reads = r->call.kind == TURN_READ || r->call.kind == TURN_SIZE;
-    r->call.needs = reads ? HOLD_READ : HOLD_WRITE;
+    bool reads = r->call.kind == DELEG_READ || r->call.kind == DELEG_SIZE;
+    r->call.needs = reads ? DELEG_MODE_READ : DELEG_MODE_WRITE;
     deliver(r->mount, on_request, r, (uint64_t)r->mount);
 }
 
@@ -204,11 +204,11 @@ void client_request(struct request *r)
 
 static uint8_t needs(int mount)
 {
-    uint8_t most = HOLD_NONE;
+    uint8_t most = DELEG_MODE_NONE;
     LIST_EACH(node, &clients[mount].waiting)
     {
         const struct request *r = CONTAINER_OF(node, struct request, node);
-        uint8_t hold = kernel_is_writer(mount) ? HOLD_WRITE : r->call.needs;
+        uint8_t hold = kernel_is_writer(mount) ? DELEG_MODE_WRITE : r->call.needs;
         most = hold > most ? hold : most;
     }
     return most;
@@ -216,20 +216,20 @@ static uint8_t needs(int mount)
 
 static void sweep(struct client *c)
 {
-    struct turn_range locked[THREADS], ranges[TURN_RANGES + THREADS];
+    struct deleg_range locked[THREADS], ranges[DELEG_RANGES + THREADS];
     unsigned count = 0;
     LIST_EACH(node, &c->waiting)
     {
         const struct request *r = CONTAINER_OF(node, struct request, node);
         unsigned at = count;
-        if (r->call.kind != TURN_READ)
+        if (r->call.kind != DELEG_READ)
             continue;
         for (; at > 0 && locked[at - 1].from > r->call.offset; at--)
             locked[at] = locked[at - 1];
-        locked[at] = (struct turn_range){r->call.offset, r->call.end};
+        locked[at] = (struct deleg_range){r->call.offset, r->call.end};
         count++;
     }
-    count = turn_ranges(&c->turn, locked, count, ranges);
+    count = deleg_ranges(&c->deleg, locked, count, ranges);
     kernel_sweep((int)(c - clients), ranges, count);
 }
 
@@ -247,7 +247,7 @@ static void claim(struct client *c)
             if (c->is_opening[i]) /* perhaps lost with the last leader */
                 leader_on_open(mount, c->session, c->lent, i);
     }
-    leader_on_claim(mount, c->session, c->lent, c->turn.hold_claimed);
+    leader_on_claim(mount, c->session, c->lent, c->deleg.mode_claimed);
 }
 
 static void run_all(struct client *c)
@@ -255,7 +255,7 @@ static void run_all(struct client *c)
     LIST_EACH(node, &c->waiting)
     {
         struct request *r = CONTAINER_OF(node, struct request, node);
-        if (r->call.needs > c->turn.hold)
+        if (r->call.needs > c->deleg.hold)
             continue;
         list_remove(node);
         run(c, r);
@@ -285,23 +285,23 @@ static void pump(int mount)
     struct client *c = &clients[mount];
     c->was_silent = c->was_silent || !is_sure(c);
     if (c->is_void || c->was_silent)
-        turn_asked_back(&c->turn);
-    for (enum turn_duty duty = TURN_RUN; duty != TURN_NOTHING;) {
+        deleg_asked_back(&c->deleg);
+    for (enum deleg_duty duty = DELEG_RUN; duty != DELEG_NOTHING;) {
         run_next(c);
-        duty = turn_next(&c->turn, needs(mount), now_us / 1000);
-        if (duty != TURN_NOTHING)
-            trace("mount %d: duty %d, phase %d, holds %d", mount, duty, c->turn.phase,
-                  c->turn.hold);
-        if (duty == TURN_CLAIM)
+        duty = deleg_next(&c->deleg, needs(mount), now_us / 1000);
+        if (duty != DELEG_NOTHING)
+            trace("mount %d: duty %d, phase %d, holds %d", mount, duty, c->deleg.phase,
+                  c->deleg.hold);
+        if (duty == DELEG_CLAIM)
             claim(c);
-        else if (duty == TURN_SWEEP)
+        else if (duty == DELEG_SWEEP)
             sweep(c);
-        else if (duty == TURN_RUN)
+        else if (duty == DELEG_RUN)
             run_all(c);
-        else if (duty == TURN_WRITE_OUT)
+        else if (duty == DELEG_WRITE_OUT)
             write_out(mount);
     }
-    uint64_t wake_ms = turn_wake_ms(&c->turn);
+    uint64_t wake_ms = deleg_wake_ms(&c->deleg);
     if (wake_ms != 0)
         after_us(wake_ms * 1000 > now_us ? wake_ms * 1000 - now_us : 1, mount, on_timer, c,
                  ++c->timer);
@@ -321,7 +321,7 @@ static void on_timer(void *arg, uint64_t number)
 
 static void on_swept(void *arg, uint64_t number)
 {
-    turn_swept(&((struct client *)arg)->turn);
+    deleg_swept(&((struct client *)arg)->deleg);
     pump((int)number);
 }
 
@@ -375,7 +375,7 @@ static void on_heard(void *arg, uint64_t mount)
     if (lent != c->lent && !(c->is_void && lent == c->lent_next)) {
         c->is_void = true;
         c->lent_next = lent;
-        if (c->turn.phase == TURN_CLAIMING)
+        if (c->deleg.phase == DELEG_CLAIMING)
             claim(c); /* the old one is void, too */
     }
     pump((int)mount);
@@ -389,8 +389,8 @@ void client_heard(int mount, struct heard *take_heard)
 static void on_granted(void *arg, uint64_t hold)
 {
     struct client *c = arg;
-    if (c->turn.phase == TURN_CLAIMING && !c->is_void)
-        turn_granted(&c->turn, (uint8_t)hold, now_us / 1000);
+    if (c->deleg.phase == DELEG_CLAIMING && !c->is_void)
+        deleg_granted(&c->deleg, (uint8_t)hold, now_us / 1000);
     pump((int)(c - clients));
 }
 
@@ -401,7 +401,7 @@ void client_granted(int mount, uint8_t hold)
 
 static void on_recalled(void *arg, uint64_t number)
 {
-    turn_asked_back(&((struct client *)arg)->turn);
+    deleg_asked_back(&((struct client *)arg)->deleg);
     pump((int)number);
 }
 
@@ -433,14 +433,14 @@ static void on_opened(void *arg, uint64_t number)
         return;
     c->is_opening[thread] = false;
     if (!c->is_void)
-        turn_opened(&c->turn, (uint8_t)(number / THREADS));
-    bool reads = c->turn.hold == HOLD_READ ||
-                 (c->turn.phase == TURN_CLAIMING && c->turn.hold_claimed == HOLD_READ);
+        deleg_opened(&c->deleg, (uint8_t)(number / THREADS));
+    bool reads = c->deleg.hold == DELEG_MODE_READ ||
+                 (c->deleg.phase == DELEG_CLAIMING && c->deleg.mode_claimed == DELEG_MODE_READ);
     if (reads) { /* no page may be locked by a write while this is given back */
         struct request *r = alloc(sizeof *r);
         r->mount = mount;
         r->thread = thread;
-        r->call = (struct turn_call){.kind = TURN_CHANGE, .needs = HOLD_WRITE};
+        r->call = (struct deleg_call){.kind = DELEG_CHANGE, .needs = DELEG_MODE_WRITE};
         list_append(&c->waiting, &r->node);
     } else {
         kernel_opened(mount, thread);

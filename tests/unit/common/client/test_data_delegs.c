@@ -1,12 +1,12 @@
 /* A mount's turn with a file when its leader, its session or the order of messages is against it
  * (docs/internals/coherence.md, "Contents of files"). */
-#include "common/client/file_turn.h"
+#include "common/client/file_deleg.h"
 #include "tests/unit/common/client/data_fixture.h"
 
 enum { WAIT_MS = 5, WAITS_MAX = 2000 };
 
 /* A kernel without pages. */
-static void on_sweep(void *arg, uint64_t inode, const struct turn_range *ranges, unsigned count)
+static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     (void)ranges, (void)count;
     client_swept(arg, inode);
@@ -18,7 +18,7 @@ static void write_one(void)
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(df.cluster->claimed, HOLD_WRITE);
+    CU_ASSERT_EQUAL(df.cluster->claimed, DELEG_MODE_WRITE);
 }
 
 static int write_back(uint64_t seed)
@@ -63,12 +63,12 @@ static void a_recall_before_the_chunks_counts(void)
     write_one();
     unsigned waits = 0;
     df.cluster->recalled = client_handle_inode(df.handle);
-    while (df.cluster->claimed != HOLD_NONE && ++waits < WAITS_MAX)
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     df.cluster->recalls_early = true;
     CU_ASSERT_EQUAL(data_read(0, 4096), 0);
     CU_ASSERT(data_is_pattern(0, 4096, 1));
-    while (df.cluster->claimed != HOLD_NONE && ++waits < WAITS_MAX)
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     CU_ASSERT(waits < WAITS_MAX && !df.cluster->recalls_early);
     client_release(df.handle);
@@ -91,7 +91,7 @@ static void opens_again_without_asking(void)
     }
     client_release(df.handle);
     df.cluster->recalled = inode;
-    while (df.cluster->claimed != HOLD_NONE && ++waits < WAITS_MAX)
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     CU_ASSERT_FALSE(df.cluster->is_open);
     uint64_t calls = df.client->counters.metadata_calls;
@@ -115,7 +115,7 @@ static void each_call_has_its_own_time(void)
     write_one();
     unsigned waits = 0;
     df.cluster->recalled = client_handle_inode(df.handle);
-    while (df.cluster->claimed != HOLD_NONE && ++waits < WAITS_MAX)
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     df.cluster->refuses_claims = true;
     ask_size(700);
@@ -208,7 +208,7 @@ static void busy_readers_hold_up_no_empty_answer(void)
     client_release(df.handle);
 }
 
-static void read_in_sweep(void *arg, uint64_t inode, const struct turn_range *ranges,
+static void read_in_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges,
                           unsigned count)
 {
     client_on_sweep(df.client, on_sweep, df.client);
@@ -241,7 +241,7 @@ static void a_read_older_than_a_sweep_tells_no_end(void)
     T(each_call_has_its_own_time)             \
     T(a_new_number_gives_all_back)
 
-CU_TestInfo tests_data_turns[] = {
+CU_TestInfo tests_data_delegs[] = {
 #define T(name) {#name, name},
     TESTS(T)
 #undef T

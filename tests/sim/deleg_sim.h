@@ -1,11 +1,11 @@
-/* The world of sim-turns: mounts that share one file, each with a kernel that has pages and locks
- * them as Linux does, a client with common/client/turn.h, and a leader with
+/* The world of sim-deleg: mounts that share one file, each with a kernel that has pages and locks
+ * them as Linux does, a client with common/client/deleg.h, and a leader with
  * metaserver/leases/claims.h. Chunks are a plain array.
  *
  * The file is counted in units, two to a page. A unit has the number of the write that it comes
  * from. The first units are overwritten in place, behind them everybody appends. */
-#ifndef CAIRN_TESTS_TURNS_SIM_H
-#define CAIRN_TESTS_TURNS_SIM_H
+#ifndef CAIRN_TESTS_SIM_DELEG_SIM_H
+#define CAIRN_TESTS_SIM_DELEG_SIM_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -13,13 +13,13 @@
 
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/client/turn.h"
+#include "common/client/deleg.h"
 #include "metaserver/leases/claims.h"
 
 enum {
     MOUNTS = 3,
     THREADS = 4,
-    UNIT = TURN_PAGE / 2,
+    UNIT = DELEG_PAGE / 2,
     PLACES = 8,   /* units that are overwritten */
     UNITS = 4096, /* no appends beyond */
     OP_UNITS = 6, /* at most, of one operation */
@@ -81,7 +81,7 @@ extern uint64_t sessions_ended;
 struct request {
     struct list node;
     int mount, thread; /* -1: a page that is written back */
-    struct turn_call call;
+    struct deleg_call call;
     uint32_t from, count; /* units */
     uint32_t op;          /* of a write: what the units become */
     uint32_t page_units[2];
@@ -115,7 +115,7 @@ void kernel_answered(struct request *take_request);
 /* The same, when it has dropped the pages where an append stands. */
 void kernel_drop(struct request *take_request);
 void kernel_opened(int mount, int thread);
-void kernel_sweep(int mount, const struct turn_range *ranges, unsigned count);
+void kernel_sweep(int mount, const struct deleg_range *ranges, unsigned count);
 bool kernel_is_writer(int mount);
 bool kernel_is_idle(int mount);
 void kernel_finish(bool is_end); /* no further operations */

@@ -1,14 +1,14 @@
-/* What the two halves of file_turn.h share: file_turn.c, which takes and gives back, and
+/* What the two halves of file_deleg.h share: file_deleg.c, which takes and gives back, and
  * file_opened.c, which opens and closes. */
-#ifndef CAIRN_CLIENT_FILE_TURN_PRIVATE_H
-#define CAIRN_CLIENT_FILE_TURN_PRIVATE_H
+#ifndef CAIRN_CLIENT_FILE_DELEG_PRIVATE_H
+#define CAIRN_CLIENT_FILE_DELEG_PRIVATE_H
 
-#include "common/client/file_turn.h"
-#include "common/client/turn.h"
+#include "common/client/file_deleg.h"
+#include "common/client/deleg.h"
 
 /* It outlives the open file. */
-struct file_turn {
-    struct turn turn;
+struct file_deleg {
+    struct deleg deleg;
     struct client *c;
     uint64_t inode;
     struct list node;   /* c->turns.used */
@@ -21,20 +21,20 @@ struct file_turn {
     bool is_wanted;       /* asked back meanwhile */
     bool was_silent;      /* others may have had it meanwhile */
     bool was_lost;        /* with the session: what was written may not go out in the next one */
-    bool is_unclean;      /* see turns_is_unclean */
+    bool is_unclean;      /* see delegs_is_unclean */
     bool is_busy;         /* in pump */
     bool is_writing;
     bool is_counted;          /* the leader was told that it is open here */
     struct kept_chunks *kept; /* of the file while it is closed; or NULL */
 };
 
-struct file_turn *turn_find(const struct client *c, uint64_t inode); /* NULL = none */
-struct file_turn *turn_get(struct client *c,
-                           uint64_t inode); /* made, if need be; it counts as used */
-void turn_destroy(struct file_turn *t);
+struct file_deleg *deleg_find(const struct client *c, uint64_t inode); /* NULL = none */
+struct file_deleg *deleg_get(struct client *c,
+                             uint64_t inode); /* made, if need be; it counts as used */
+void deleg_destroy(struct file_deleg *t);
 /* Goes on with what there is to do. May run calls, and may destroy it. */
-void turn_pump(struct file_turn *t);
+void deleg_pump(struct file_deleg *t);
 /* The leader has heard us lately: what is ours is ours. */
-bool turns_are_sure(const struct client *c);
+bool delegs_are_sure(const struct client *c);
 
 #endif
