@@ -202,41 +202,41 @@ static void unmount_own(struct mount *m)
 
 /* ---- life ---- */
 
-static void on_invalidate(void *arg, uint64_t inode)
+static void on_discard(void *arg, uint64_t inode)
 {
     struct mount *m = arg;
     notify_invalidate(m->notify, inode); /* before its next turn, which may tell a new size */
 }
 
-struct swept {
-    struct list node; /* m->sweeps */
+struct invalidated {
+    struct list node; /* m->invalidations */
     struct mount *m;
     uint64_t inode;
 };
 
-static void on_swept(void *arg)
+static void on_invalidated(void *arg)
 {
-    struct swept *s = arg;
+    struct invalidated *s = arg;
     struct mount *m = s->m;
     uint64_t inode = s->inode;
     list_remove(&s->node);
     free(s);
     if (!m->ended)
-        client_swept(m->client, inode);
+        client_invalidated(m->client, inode);
 }
 
-static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     struct mount *m = arg;
     if (m->ended) { /* the kernel has none */
-        client_swept(m->client, inode);
+        client_invalidated(m->client, inode);
         return;
     }
-    struct swept *s = xcalloc(1, sizeof *s);
+    struct invalidated *s = xcalloc(1, sizeof *s);
     s->m = m;
     s->inode = inode;
-    list_append(&m->sweeps, &s->node);
-    notify_sweep(m->notify, inode, ranges, count, on_swept, s);
+    list_append(&m->invals, &s->node);
+    notify_inval(m->notify, inode, ranges, count, on_invalidated, s);
 }
 
 static struct fuse_session *make_session(struct mount *m, const struct mount_options *options)
@@ -273,7 +273,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     struct mount *m = xcalloc(1, sizeof *m);
     list_init(&m->files);
     list_init(&m->directories);
-    list_init(&m->sweeps);
+    list_init(&m->invals);
     m->client = client;
     m->loop = client_loop(client);
     m->flags = options->flags;
@@ -302,8 +302,8 @@ int mount_create(struct client *client, const struct mount_options *options,
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
     m->notify = notify_create(m->loop, m->session);
-    client_on_invalidate(client, on_invalidate, m);
-    client_on_sweep(client, on_sweep, m);
+    client_on_discard(client, on_discard, m);
+    client_on_inval(client, on_inval, m);
     loop_watch_init(&m->watch, m->loop, fd, on_readable, NULL, m);
     loop_watch_read(&m->watch, true);
     *ret_mount = m;
@@ -328,10 +328,10 @@ void mount_destroy(struct mount *m)
     m->ended = true;
     loop_watch_release(&m->watch);
     notify_destroy(m->notify, refuse_one, m);
-    LIST_EACH(node, &m->sweeps)
+    LIST_EACH(node, &m->invals)
     {
-        struct swept *s = CONTAINER_OF(node, struct swept, node);
-        loop_post_cancel(m->loop, on_swept, s);
+        struct invalidated *s = CONTAINER_OF(node, struct invalidated, node);
+        loop_post_cancel(m->loop, on_invalidated, s);
         free(s);
     }
     ops_end_drops(m);

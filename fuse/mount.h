@@ -51,7 +51,7 @@ struct mount {
     uint64_t renamed_ms;      /* when the last one ended */
     struct estale estale;
     struct list directories; /* struct directory: those that are open */
-    struct list sweeps;      /* struct swept: that thread is at work on them */
+    struct list invals;      /* struct invalidated: that thread is at work on them */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_end;
     void *arg; /* of both */

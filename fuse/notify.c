@@ -216,7 +216,7 @@ static void add(struct notify *n, const struct notice *what)
         loop_timer_start_ms(&n->look, STUCK_MS);
 }
 
-void notify_sweep(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
+void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
                   unsigned count, loop_fn *done, void *arg)
 {
     if (count == 0)

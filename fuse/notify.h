@@ -11,7 +11,7 @@ void notify_destroy(struct notify *n, loop_fn *refuse, void *arg);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */
 struct deleg_range;
-void notify_sweep(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
+void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
                   unsigned count, loop_fn *done, void *arg);
 /* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */
 void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg);

@@ -86,7 +86,7 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
      * arrive after a truncate. */
     r->opened = *opened;
     if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
-        notify_sweep(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
+        notify_inval(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
     else
         answer_open(r);
 }
@@ -205,7 +205,7 @@ static void drop_pages(struct request *r)
 {
     struct deleg_range range = {r->offset, r->offset + r->size};
     if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
-        notify_sweep(r->m->notify, r->inode, &range, 1, answer_write, r);
+        notify_inval(r->m->notify, r->inode, &range, 1, answer_write, r);
     else
         answer_write(r);
 }

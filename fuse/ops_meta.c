@@ -256,7 +256,7 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->opened.attr = *attr;
-    notify_sweep(r->m->notify, r->inode, NULL, 0, answer_attr, r);
+    notify_inval(r->m->notify, r->inode, NULL, 0, answer_attr, r);
 }
 
 /* For what is asked without a handle though it is done through one. */

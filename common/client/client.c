@@ -365,16 +365,16 @@ uint8_t client_copies(const struct client *c)
     return c->copies;
 }
 
-void client_on_sweep(struct client *c, client_sweep_fn *sweep, void *arg)
+void client_on_inval(struct client *c, client_inval_fn *inval, void *arg)
 {
-    c->sweep = sweep;
-    c->sweep_arg = arg;
+    c->inval = inval;
+    c->inval_arg = arg;
 }
 
-void client_on_invalidate(struct client *c, client_invalidate_fn *invalidate, void *arg)
+void client_on_discard(struct client *c, client_discard_fn *discard, void *arg)
 {
-    c->invalidate = invalidate;
-    c->invalidate_arg = arg;
+    c->discard = discard;
+    c->discard_arg = arg;
 }
 
 bool client_is_squashed(const struct client *c)

@@ -107,18 +107,18 @@ uint8_t client_copies(const struct client *c);
 
 /* Called (on the loop) for an inode of which cached pages must go: what they show could not be
  * written. A mount passes it on to the kernel from a notify thread. */
-typedef void client_invalidate_fn(void *arg, uint64_t inode);
-void client_on_invalidate(struct client *c, client_invalidate_fn *invalidate, void *arg);
+typedef void client_discard_fn(void *arg, uint64_t inode);
+void client_on_discard(struct client *c, client_discard_fn *discard, void *arg);
 
 /* Whoever keeps pages above this client takes turns with other mounts
  * (docs/internals/coherence.md). Called (on the loop) when another one waits for a file: attributes
  * and cached pages of these ranges must go, and what was changed in them through mappings comes as
- * writes first. client_swept says when it is done. The ranges are borrowed. */
+ * writes first. client_invalidated says when it is done. The ranges are borrowed. */
 struct deleg_range;
-typedef void client_sweep_fn(void *arg, uint64_t inode, const struct deleg_range *ranges,
+typedef void client_inval_fn(void *arg, uint64_t inode, const struct deleg_range *ranges,
                              unsigned count);
-void client_on_sweep(struct client *c, client_sweep_fn *sweep, void *arg);
-void client_swept(struct client *c, uint64_t inode);
+void client_on_inval(struct client *c, client_inval_fn *inval, void *arg);
+void client_invalidated(struct client *c, uint64_t inode);
 
 /* By its key this host may read, and change nothing. */
 bool client_is_read_only(const struct client *c);
@@ -355,8 +355,8 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
  * is not open here. */
 void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg);
 /* From its callback. True: other mounts may have made the file longer, and the caller must tell its
- * kernel `*ret_size`, more than 0, before its next sweep. client_size_told says when it has: until
- * then other callers get true, too. */
+ * kernel `*ret_size`, more than 0, before its next invalidation. client_size_told says when it has:
+ * until then other callers get true, too. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
 void client_size_told(struct client *c, uint64_t inode, uint64_t size);
 /* The caller's pages may have something of that range. */

@@ -193,10 +193,10 @@ struct client {
     struct rpc_identity identity; /* for the data path's peers too */
     struct rpc_leader *leader;
     struct prng prng;
-    client_invalidate_fn *invalidate;
-    void *invalidate_arg;
-    client_sweep_fn *sweep;
-    void *sweep_arg;
+    client_discard_fn *discard;
+    void *discard_arg;
+    client_inval_fn *inval;
+    void *inval_arg;
     client_over_fn *over;
     void *over_arg;
     client_news_fn *news;
@@ -226,7 +226,7 @@ struct client {
 /* A mount has a page cache above it, and so takes delegations. A tool does not. */
 static inline bool client_is_mount(const struct client *c)
 {
-    return c->sweep != NULL;
+    return c->inval != NULL;
 }
 
 /* ---- file.c: files and handles
@@ -355,7 +355,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
 /* Flushed and committed: nothing of it is only here any more. */
 void file_cleaned(struct client_file *f);
 /* Whoever caches pages of it elsewhere must drop them. */
-void file_invalidate(struct client_file *f);
+void file_discard_pages(struct client_file *f);
 
 /* ---- meta_open.c: what the data path asks the leader
  * ------------------------------------------------- */

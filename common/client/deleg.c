@@ -44,7 +44,7 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
     for (unsigned i = 0; i < t->cached_count; i++)
         if (from < t->cached[i].end && t->cached[i].from < end)
             return true;
-    return t->phase == DELEG_SWEEPING; /* it may still have what was forgotten here */
+    return t->phase == DELEG_INVALIDATING; /* it may still have what was forgotten here */
 }
 
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
@@ -85,9 +85,9 @@ void deleg_asked_back(struct deleg *t)
     t->is_asked_back = t->phase != DELEG_CLAIMING;
 }
 
-void deleg_swept(struct deleg *t)
+void deleg_invalidated(struct deleg *t)
 {
-    t->has_ended = t->has_ended || t->phase == DELEG_SWEEPING;
+    t->has_ended = t->has_ended || t->phase == DELEG_INVALIDATING;
 }
 
 void deleg_written(struct deleg *t)
@@ -144,18 +144,18 @@ static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
     return DELEG_NOTHING;
 }
 
-/* What ran since the last sweep began has left pages behind it. */
-static enum deleg_duty sweep_or_write(struct deleg *t, uint64_t now_ms)
+/* What ran since the last invalidation began has left pages behind it. */
+static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
 {
     bool is_clean = t->cached_count == 0 && !t->is_told;
-    enter(t, is_clean ? DELEG_WRITING : DELEG_SWEEPING, now_ms);
-    return is_clean ? DELEG_WRITE_OUT : DELEG_SWEEP;
+    enter(t, is_clean ? DELEG_WRITING : DELEG_INVALIDATING, now_ms);
+    return is_clean ? DELEG_WRITE_OUT : DELEG_INVAL;
 }
 
-static enum deleg_duty sweeping(struct deleg *t, uint64_t now_ms)
+static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
 {
     if (t->has_ended && t->cached_count == 0)
-        return sweep_or_write(t, now_ms);
+        return inval_or_write(t, now_ms);
     if (t->has_ended) {
         enter(t, DELEG_PAUSING, now_ms);
     } else if (now_ms >= t->since_ms + DELEG_BLOCKED_MS) {
@@ -175,9 +175,9 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
             enter(t, DELEG_PAUSING, now_ms);
         return DELEG_NOTHING;
     case DELEG_PAUSING:
-        return now_ms >= pause_end(t) ? sweep_or_write(t, now_ms) : DELEG_NOTHING;
-    case DELEG_SWEEPING:
-        return sweeping(t, now_ms);
+        return now_ms >= pause_end(t) ? inval_or_write(t, now_ms) : DELEG_NOTHING;
+    case DELEG_INVALIDATING:
+        return invalidating(t, now_ms);
     case DELEG_WRITING:
         if (t->has_ended && t->cached_count == 0)
             return claim(t, needs, now_ms);
@@ -196,14 +196,14 @@ uint64_t deleg_wake_ms(const struct deleg *t)
         return linger_end(t);
     case DELEG_PAUSING:
         return pause_end(t);
-    case DELEG_SWEEPING:
+    case DELEG_INVALIDATING:
         return t->since_ms + DELEG_BLOCKED_MS;
     default:
         return 0;
     }
 }
 
-/* ---- sweeps ---- */
+/* ---- invalidations ---- */
 
 static void sort(struct deleg_range *ranges, unsigned count)
 {

@@ -35,14 +35,14 @@ enum deleg_phase {
     DELEG_CLAIMING,
     DELEG_LINGERING,
     DELEG_PAUSING,
-    DELEG_SWEEPING,
+    DELEG_INVALIDATING,
     DELEG_WRITING,
 };
 
 enum deleg_duty {
     DELEG_NOTHING,
     DELEG_CLAIM, /* ask the leader for `mode_claimed`; with DELEG_MODE_NONE this only gives back */
-    DELEG_SWEEP, /* have the kernel drop deleg_ranges; then deleg_swept */
+    DELEG_INVAL, /* have the kernel drop deleg_ranges; then deleg_invalidated */
     DELEG_RUN,   /* run all calls that wait and need no more than `hold` */
     DELEG_WRITE_OUT, /* until nothing is dirty; then deleg_written */
 };
@@ -60,7 +60,7 @@ struct deleg {
     uint64_t asked_ms;  /* since when we want to give it back */
     uint64_t served_ms; /* the last call that ran */
     uint64_t cut_ms;    /* somebody was told that the file is shorter; or 0 */
-    /* What the kernel may believe since the last sweep began: whole pages. */
+    /* What the kernel may believe since the last invalidation began: whole pages. */
     struct deleg_range cached[DELEG_RANGES];
     unsigned cached_count;
 };
@@ -70,7 +70,8 @@ enum deleg_kind {
     DELEG_READ_DIRECT, /* not into them */
     DELEG_SIZE,        /* where the file ends, for a read or seek there */
     DELEG_WRITE,       /* the kernel has locked the last page, if it does not know the rest of it */
-    DELEG_WRITEBACK,   /* of a page that was changed through a mapping: a sweep waits for it (L5) */
+    DELEG_WRITEBACK,   /* of a page that was changed through a mapping: an invalidation waits for it
+                          (L5) */
     DELEG_CHANGE,      /* truncate, fallocate, a write past the kernel's pages; an open for writing
                          of what we hold for reading */
 };
@@ -90,14 +91,15 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 
 /* The leader has answered the claim: `hold` is what we have now. */
 void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms);
-/* The kernel is told that another mount has cut the file. It throws that away when a sweep begins
- * before the caller has it, and may have to ask once more. So calls run on for DELEG_CUT_MS. */
+/* The kernel is told that another mount has cut the file. It throws that away when an invalidation
+ * begins before the caller has it, and may have to ask once more. So calls run on for DELEG_CUT_MS.
+ */
 void deleg_shortened(struct deleg *t, uint64_t now_ms);
 /* An open says what the leader has given besides. While we give back or claim, that is void. */
 void deleg_opened(struct deleg *t, uint8_t hold);
 /* Another mount waits; or we cannot know any more whether one does. */
 void deleg_asked_back(struct deleg *t);
-void deleg_swept(struct deleg *t);
+void deleg_invalidated(struct deleg *t);
 void deleg_written(struct deleg *t);
 
 /* `needs`: the most that a call which waits needs; DELEG_MODE_NONE when none waits. Each duty is
@@ -106,10 +108,10 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms);
 /* When to call it again though nothing happens; 0 = not at all. */
 uint64_t deleg_wake_ms(const struct deleg *t);
 
-/* What a sweep drops, besides attributes: what may be cached, but for pages that `waiting` reads
- * have locked, which are sorted by their offset. Returns how many ranges it has written: at most
- * DELEG_RANGES and `count`. The ranges are forgotten: what runs from now on counts for the next
- * sweep. */
+/* What an invalidation drops, besides attributes: what may be cached, but for pages that `waiting`
+ * reads have locked, which are sorted by their offset. Returns how many ranges it has written: at
+ * most DELEG_RANGES and `count`. The ranges are forgotten: what runs from now on counts for the
+ * next invalidation. */
 unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsigned count,
                       struct deleg_range *ret_ranges);
 

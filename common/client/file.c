@@ -101,13 +101,13 @@ void file_overlay(struct client *c, struct wire_attr *attr)
     attr->blocks = blocks < most ? blocks : most;
 }
 
-void file_invalidate(struct client_file *f)
+void file_discard_pages(struct client_file *f)
 {
     struct client *c = f->c;
     attr_cache_drop(&c->cache, f->inode);
     file_data_forget_read(f);
-    if (c->invalidate)
-        c->invalidate(c->invalidate_arg, f->inode);
+    if (c->discard)
+        c->discard(c->discard_arg, f->inode);
 }
 
 /* ---- dirty state and errors ---- */

@@ -245,7 +245,7 @@ struct data_call {
     enum flush_kind flush;
     bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
     bool is_direct, is_writeback, has_waited;
-    uint64_t swept_size; /* of the file when it was given back while this call waited; or 0 */
+    uint64_t invalidated_size; /* of the file when it was given back while this call waited; or 0 */
     struct resize *resize;
     client_read_fn *read_done;
     client_done_fn *done;

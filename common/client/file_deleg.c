@@ -1,4 +1,4 @@
-/* Turns with files: claims, sweeps, and writing out. */
+/* Turns with files: claims, invalidations, and writing out. */
 #include "common/base/xalloc.h"
 #include "common/client/file_deleg_private.h"
 
@@ -131,7 +131,7 @@ static bool shows_cut(const struct data_call *call)
 {
     uint64_t size = file_size(call->f), end = call->offset + call->size;
     return delegs_fills_pages(call) && end > size &&
-           (size < call->swept_size || end - size >= page_size());
+           (size < call->invalidated_size || end - size >= page_size());
 }
 
 /* A read of several pages is always asked anew, so it may be refused in case of doubt. One of a
@@ -139,7 +139,7 @@ static bool shows_cut(const struct data_call *call)
 bool delegs_is_asked_anew(const struct data_call *call)
 {
     bool is_doubtful = call->has_waited && call->size > page_size();
-    return (call->swept_size != 0 || is_doubtful) && shows_cut(call);
+    return (call->invalidated_size != 0 || is_doubtful) && shows_cut(call);
 }
 
 void delegs_ran(const struct data_call *call)
@@ -316,10 +316,10 @@ static void on_written(void *arg, int status)
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
 }
 
-static void note_swept_size(const struct file_data *fd)
+static void note_invalidated_size(const struct file_data *fd)
 {
     LIST_EACH(node, &fd->waiting)
-    CONTAINER_OF(node, struct data_call, node)->swept_size = file_size(fd->f);
+    CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
 }
 
 static void write_out(struct file_deleg *t)
@@ -330,7 +330,7 @@ static void write_out(struct file_deleg *t)
         return; /* its end comes back here */
     if (!fd || !f->dirty) {
         if (fd)
-            note_swept_size(fd);
+            note_invalidated_size(fd);
         deleg_written(&t->deleg);
         return;
     }
@@ -344,7 +344,7 @@ static int compare(const void *a, const void *b)
     return x->from < y->from ? -1 : x->from > y->from;
 }
 
-static void sweep(struct file_deleg *t)
+static void inval(struct file_deleg *t)
 {
     const struct client_file *f = file_find(t->c, t->inode);
     size_t most = 0;
@@ -364,16 +364,16 @@ static void sweep(struct file_deleg *t)
         }
     qsort(locked, count, sizeof *locked, compare);
     count = deleg_ranges(&t->deleg, locked, count, ranges);
-    t->c->sweep(t->c->sweep_arg, t->inode, ranges, count);
+    t->c->inval(t->c->inval_arg, t->inode, ranges, count);
     free(locked);
 }
 
-void client_swept(struct client *c, uint64_t inode)
+void client_invalidated(struct client *c, uint64_t inode)
 {
     struct file_deleg *t = deleg_find(c, inode);
     if (!t)
         return;
-    deleg_swept(&t->deleg);
+    deleg_invalidated(&t->deleg);
     deleg_pump(t);
 }
 
@@ -384,8 +384,8 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
     struct client_file *f = file_find(t->c, t->inode);
     if (duty == DELEG_CLAIM)
         claim(t);
-    else if (duty == DELEG_SWEEP)
-        sweep(t);
+    else if (duty == DELEG_INVAL)
+        inval(t);
     else if (duty == DELEG_RUN && f && f->data)
         gate_run(f->data, t->deleg.hold);
     else if (duty == DELEG_WRITE_OUT)

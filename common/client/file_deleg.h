@@ -1,5 +1,5 @@
 /* The turns of a mount with its files: between deleg.h, the gate of file_data.c, and the leader. A
- * turn outlives the open files, for the kernel keeps pages. Only who has set client_on_sweep takes
+ * turn outlives the open files, for the kernel keeps pages. Only who has set client_on_inval takes
  * turns: tools have no pages above them, and write only to files that they have made. */
 #ifndef CAIRN_CLIENT_FILE_DELEG_H
 #define CAIRN_CLIENT_FILE_DELEG_H

@@ -10,7 +10,7 @@
 /* ---- opens ---- */
 
 /* Who may write here needs WRITE, also to read: a page that is changed through a mapping can be
- * written back under nothing less, and would hold up all sweeps. */
+ * written back under nothing less, and would hold up all invalidations. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
@@ -122,8 +122,8 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 
 /* ---- the kernel ---- */
 
-/* The store locks the last page, as a read does. So the next sweep waits for it, and no other mount
- * truncates the file before the kernel has this size. */
+/* The store locks the last page, as a read does. So the next invalidation waits for it, and no
+ * other mount truncates the file before the kernel has this size. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
 {
     struct file_deleg *t = deleg_find(c, inode);

@@ -176,7 +176,7 @@ static void request_end(struct write_request *r, int status)
         if (fd->fail_floor == UINT64_MAX) /* once until somebody is told */
             file_tell_dropped(f, status);
         file_fail(f, status);
-        file_invalidate(f); /* pages above us show what is lost */
+        file_discard_pages(f); /* pages above us show what is lost */
         if (lost_from < fd->fail_floor)
             fd->fail_floor = lost_from;
     }

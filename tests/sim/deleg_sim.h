@@ -100,7 +100,7 @@ void client_heard(int mount, struct heard *take_heard);
 void client_granted(int mount, uint8_t hold);
 void client_opened(int mount, int thread, uint8_t hold);
 void client_recalled(int mount);
-void client_swept(int mount);
+void client_invalidated(int mount);
 /* Its kernel may show pages that nobody takes from it (L19). */
 bool client_is_doubtful(int mount);
 void client_die(int mount);
@@ -115,7 +115,7 @@ void kernel_answered(struct request *take_request);
 /* The same, when it has dropped the pages where an append stands. */
 void kernel_drop(struct request *take_request);
 void kernel_opened(int mount, int thread);
-void kernel_sweep(int mount, const struct deleg_range *ranges, unsigned count);
+void kernel_inval(int mount, const struct deleg_range *ranges, unsigned count);
 bool kernel_is_writer(int mount);
 bool kernel_is_idle(int mount);
 void kernel_finish(bool is_end); /* no further operations */

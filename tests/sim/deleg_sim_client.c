@@ -214,7 +214,7 @@ static uint8_t needs(int mount)
     return most;
 }
 
-static void sweep(struct client *c)
+static void inval(struct client *c)
 {
     struct deleg_range locked[THREADS], ranges[DELEG_RANGES + THREADS];
     unsigned count = 0;
@@ -230,7 +230,7 @@ static void sweep(struct client *c)
         count++;
     }
     count = deleg_ranges(&c->deleg, locked, count, ranges);
-    kernel_sweep((int)(c - clients), ranges, count);
+    kernel_inval((int)(c - clients), ranges, count);
 }
 
 static void send_alive(struct client *c);
@@ -294,8 +294,8 @@ static void pump(int mount)
                   c->deleg.hold);
         if (duty == DELEG_CLAIM)
             claim(c);
-        else if (duty == DELEG_SWEEP)
-            sweep(c);
+        else if (duty == DELEG_INVAL)
+            inval(c);
         else if (duty == DELEG_RUN)
             run_all(c);
         else if (duty == DELEG_WRITE_OUT)
@@ -319,15 +319,15 @@ static void on_timer(void *arg, uint64_t number)
     deliver((int)((struct client *)arg - clients), timer, arg, number);
 }
 
-static void on_swept(void *arg, uint64_t number)
+static void on_invalidated(void *arg, uint64_t number)
 {
-    deleg_swept(&((struct client *)arg)->deleg);
+    deleg_invalidated(&((struct client *)arg)->deleg);
     pump((int)number);
 }
 
-void client_swept(int mount)
+void client_invalidated(int mount)
 {
-    deliver(mount, on_swept, &clients[mount], (uint64_t)mount);
+    deliver(mount, on_invalidated, &clients[mount], (uint64_t)mount);
 }
 
 /* ---- the leader ---- */

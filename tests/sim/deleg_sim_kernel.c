@@ -14,7 +14,7 @@
 
 #include "common/base/check.h"
 
-enum { PAGES = UNITS / 2, UNLOCKED = -1, SWEEPER = THREADS, STEP_US = 3 };
+enum { PAGES = UNITS / 2, UNLOCKED = -1, INVALIDATOR = THREADS, STEP_US = 3 };
 
 struct page {
     bool is_there, is_true, is_dirty, in_writeback;
@@ -43,8 +43,8 @@ static struct kernel {
     bool is_dead, is_new; /* Linux 6.6 */
     struct deleg_range ranges[2 * DELEG_RANGES + THREADS];
     unsigned range_count, range;
-    uint32_t sweep_page;
-    bool is_sweeping;
+    uint32_t inval_page;
+    bool is_invalidating;
 } kernels[MOUNTS];
 
 static bool is_finishing;
@@ -73,7 +73,7 @@ static struct request *request_new(int mount, int thread, enum deleg_kind kind, 
 
 /* ---- dropping pages ---- */
 
-static void on_sweep(void *arg, uint64_t number);
+static void on_inval(void *arg, uint64_t number);
 
 static void write_back(int mount, uint32_t index)
 {
@@ -85,16 +85,16 @@ static void write_back(int mount, uint32_t index)
     client_request(r);
 }
 
-/* True when the sweep may go on to the next page. */
+/* True when the invalidation may go on to the next page. */
 static bool drop_page(int mount, uint32_t index)
 {
     struct page *p = page_at(&kernels[mount], index);
     if (!p->is_there)
         return true;
-    if (p->in_writeback || (p->locked_by != UNLOCKED && p->locked_by != SWEEPER))
+    if (p->in_writeback || (p->locked_by != UNLOCKED && p->locked_by != INVALIDATOR))
         return false;
     if (p->is_dirty) {
-        p->locked_by = SWEEPER;
+        p->locked_by = INVALIDATOR;
         write_back(mount, index);
         return false;
     }
@@ -102,41 +102,41 @@ static bool drop_page(int mount, uint32_t index)
     return true;
 }
 
-static void on_sweep(void *arg, uint64_t number)
+static void on_inval(void *arg, uint64_t number)
 {
     int mount = (int)number;
     struct kernel *k = &kernels[mount];
     (void)arg;
     while (k->range < k->range_count) {
         const struct deleg_range *r = &k->ranges[k->range];
-        if (k->sweep_page < r->from / DELEG_PAGE)
-            k->sweep_page = (uint32_t)(r->from / DELEG_PAGE);
-        if (k->sweep_page >= PAGES || k->sweep_page >= r->end / DELEG_PAGE) {
+        if (k->inval_page < r->from / DELEG_PAGE)
+            k->inval_page = (uint32_t)(r->from / DELEG_PAGE);
+        if (k->inval_page >= PAGES || k->inval_page >= r->end / DELEG_PAGE) {
             k->range++;
             continue;
         }
-        bool is_done = drop_page(mount, k->sweep_page);
-        k->sweep_page += is_done;
+        bool is_done = drop_page(mount, k->inval_page);
+        k->inval_page += is_done;
         poll_mount(mount);
         /* Another one may take the lock first. */
-        after_us(is_done ? STEP_US : between(10, 100), mount, on_sweep, NULL, number);
+        after_us(is_done ? STEP_US : between(10, 100), mount, on_inval, NULL, number);
         return;
     }
-    k->is_sweeping = false;
-    client_swept(mount);
+    k->is_invalidating = false;
+    client_invalidated(mount);
 }
 
-void kernel_sweep(int mount, const struct deleg_range *ranges, unsigned count)
+void kernel_inval(int mount, const struct deleg_range *ranges, unsigned count)
 {
     struct kernel *k = &kernels[mount];
-    CHECK(!k->is_sweeping);
-    k->is_sweeping = true;
+    CHECK(!k->is_invalidating);
+    k->is_invalidating = true;
     memcpy(k->ranges, ranges, count * sizeof *ranges);
     k->range_count = count;
     k->range = 0;
-    k->sweep_page = 0;
+    k->inval_page = 0;
     k->version++;
-    after_us(between(10, 60), mount, on_sweep, NULL, (uint64_t)mount);
+    after_us(between(10, 60), mount, on_inval, NULL, (uint64_t)mount);
 }
 
 /* Somebody has told another size: what was read at the old end is wrong there. */
@@ -342,7 +342,7 @@ static void on_awake(void *arg, uint64_t number)
     if (r->thread < 0) {
         struct page *p = page_at(k, r->from / 2);
         p->in_writeback = false;
-        if (p->locked_by == SWEEPER)
+        if (p->locked_by == INVALIDATOR)
             p->locked_by = UNLOCKED;
     } else {
         struct thread *t = &k->threads[r->thread];

@@ -292,11 +292,11 @@ bool mount_is_done(unsigned mount, struct result *ret)
 
 /* ---- clients ---- */
 
-static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     const struct life *life = arg;
     (void)ranges, (void)count;
-    client_swept(life->client, inode);
+    client_invalidated(life->client, inode);
 }
 
 static void on_news(void *arg, const struct client_news *news)
@@ -323,7 +323,7 @@ static void on_ready(void *arg, int status, struct client *client, const char *w
         return;
     }
     life->client = client;
-    client_on_sweep(client, on_sweep, life);
+    client_on_inval(client, on_inval, life);
     client_on_news(client, on_news, life);
 }
 

@@ -312,7 +312,7 @@ void gate_submit(struct data_call *call)
     call->done(call->arg, 0);
 }
 
-void client_swept(struct client *c, uint64_t inode)
+void client_invalidated(struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
 }

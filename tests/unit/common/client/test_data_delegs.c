@@ -6,15 +6,15 @@
 enum { WAIT_MS = 5, WAITS_MAX = 2000 };
 
 /* A kernel without pages. */
-static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     (void)ranges, (void)count;
-    client_swept(arg, inode);
+    client_invalidated(arg, inode);
 }
 
 static void write_one(void)
 {
-    client_on_sweep(df.client, on_sweep, df.client);
+    client_on_inval(df.client, on_inval, df.client);
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
@@ -194,7 +194,7 @@ static void read_again(void *arg, int status, const struct slice *pieces, unsign
     client_read(df.handle, 0, 4096, read_again, left);
 }
 
-/* Its page is locked: a sweep or a truncate would wait for as long as others read. */
+/* Its page is locked: an invalidation or a truncate would wait for as long as others read. */
 static void busy_readers_hold_up_no_empty_answer(void)
 {
     unsigned left = 20000;
@@ -208,20 +208,20 @@ static void busy_readers_hold_up_no_empty_answer(void)
     client_release(df.handle);
 }
 
-static void read_in_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges,
+static void read_in_inval(void *arg, uint64_t inode, const struct deleg_range *ranges,
                           unsigned count)
 {
-    client_on_sweep(df.client, on_sweep, df.client);
+    client_on_inval(df.client, on_inval, df.client);
     read_far_and_near(4096);
-    on_sweep(arg, inode, ranges, count);
+    on_inval(arg, inode, ranges, count);
 }
 
-static void a_read_older_than_a_sweep_tells_no_end(void)
+static void a_read_older_than_a_inval_tells_no_end(void)
 {
     write_one();
     data_begin();
     data_begin();
-    client_on_sweep(df.client, read_in_sweep, df.client);
+    client_on_inval(df.client, read_in_inval, df.client);
     df.cluster->recalled = client_handle_inode(df.handle);
     CU_ASSERT_EQUAL(data_wait(), 0);
     CU_ASSERT(answers[0].status == -ERR_IO && answers[1].size == 4096);
@@ -233,7 +233,7 @@ static void a_read_older_than_a_sweep_tells_no_end(void)
 #define TESTS(T)                              \
     T(busy_readers_hold_up_no_empty_answer)   \
     T(the_end_is_told_first)                  \
-    T(a_read_older_than_a_sweep_tells_no_end) \
+    T(a_read_older_than_a_inval_tells_no_end) \
     T(pages_of_a_lost_session_stay_out)       \
     T(pages_end_with_the_file)                \
     T(a_recall_before_the_chunks_counts)      \

@@ -54,14 +54,14 @@ static void gives_back(void)
         call(DELEG_WRITE, DELEG_PAGE * 9, 100)); /* of a part the kernel believes nothing */
     deleg_asked_back(&t);
     uint64_t asked_ms = now_ms;
-    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_SWEEP);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
     CU_ASSERT_TRUE(now_ms >= asked_ms + DELEG_QUIET_MS && now_ms < asked_ms + DELEG_MOST_MS);
     CU_ASSERT_EQUAL_FATAL(deleg_ranges(&t, NULL, 0, ranges), 1);
     CU_ASSERT_EQUAL(ranges[0].from, 0);
     CU_ASSERT_EQUAL(ranges[0].end, DELEG_PAGE);
     CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
     CU_ASSERT_TRUE(call(DELEG_WRITEBACK, 0, DELEG_PAGE)); /* L5 */
-    deleg_swept(&t);
+    deleg_invalidated(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_NOTHING);
     deleg_written(&t);
@@ -73,22 +73,22 @@ static void gives_back(void)
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
 }
 
-/* L4, L24: a page that is locked stops the sweep, until all that waits has run. */
+/* L4, L24: a page that is locked stops the invalidation, until all that waits has run. */
 static void blocked(void)
 {
     struct deleg_range ranges[DELEG_RANGES];
     begin(DELEG_MODE_READ);
     CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
     deleg_asked_back(&t);
-    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_SWEEP);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL);
     (void)deleg_ranges(&t, NULL, 0, ranges);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_RUN);
     deleg_ran(&t, &(struct deleg_call){.kind = DELEG_READ, .needs = DELEG_MODE_READ, .end = 1},
               now_ms);
-    deleg_swept(&t);
-    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_SWEEP); /* it may have come behind the first one */
+    deleg_invalidated(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL); /* it may have come behind the first one */
     (void)deleg_ranges(&t, NULL, 0, ranges);
-    deleg_swept(&t);
+    deleg_invalidated(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
 }
 
@@ -104,7 +104,7 @@ static void calls_run_on_after_a_cut(void)
         CU_ASSERT_EQUAL(deleg_next(&t, DELEG_MODE_NONE, now_ms), DELEG_NOTHING);
     }
     CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
-    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_SWEEP);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL);
 }
 
 static void locked_pages_stay(void)
@@ -149,10 +149,10 @@ static void appends_drop_the_last_page(void)
     CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
     CU_ASSERT_FALSE(deleg_may_be_cached(&t, 2 * DELEG_PAGE, 3 * DELEG_PAGE));
     deleg_asked_back(&t);
-    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_SWEEP);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
     (void)deleg_ranges(&t, NULL, 0, ranges);
     CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
-    deleg_swept(&t);
+    deleg_invalidated(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_WRITE_OUT);
     CU_ASSERT_FALSE(deleg_may_be_cached(&t, 5100, 5200));
 }

@@ -8,16 +8,16 @@
 
 enum { WAITS_MAX = 5000 };
 
-static void on_sweep(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     (void)ranges, (void)count;
-    client_swept(arg, inode);
+    client_invalidated(arg, inode);
 }
 
 /* A directory that is our own. */
 static uint64_t begin(const char *name)
 {
-    client_on_sweep(fx.client, on_sweep, fx.client);
+    client_on_inval(fx.client, on_inval, fx.client);
     for (unsigned i = 0; i < WAITS_MAX && fx.client->own.end == 0; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, name), 0);
