@@ -16,7 +16,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/fs/kv.h"
 #include "metaserver/chunkservers/jobs.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
@@ -306,7 +306,7 @@ static void stop(struct metaserver *m, bool is_clean)
     m->is_stopping = true;
     space_destroy(m->space);
     queries_destroy(m->queries); /* while the driver can say whether they may be answered */
-    lend_stop(m);
+    leasing_stop(m);
     if (m->driver) {
         meta_refuse_waiting(m);
         raft_driver_destroy(m->driver); /* answers what waits for it */
@@ -432,7 +432,7 @@ int main(int argc, char **argv)
     loop_watch_signals(m.loop, on_signal, &m);
     loop_timer_init(&m.tick, m.loop, on_tick, &m);
     meta_apply_init(&m);
-    lend_init(&m);
+    leasing_init(&m);
     loop_timer_init(&m.stop_timer, m.loop, on_stop_timer, &m);
     if (start(&m, &why) != 0) {
         code = complain(why.text);

@@ -6,7 +6,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
 #include "metaserver/node/delegs.h"
@@ -70,13 +70,13 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
         bytes_release(&out);
         return;
     }
-    lend_told(take_request, status, code, bytes_slice(&out), &told);
+    leasing_told(take_request, status, code, bytes_slice(&out), &told);
     if (own_holds_up_question(m, take_request, bytes_slice(&told), query)) {
         bytes_release(&out);
         bytes_release(&told);
         return;
     }
-    lend_answer(m, take_request, bytes_slice(&told));
+    leasing_answer(m, take_request, bytes_slice(&told));
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
     } else {
@@ -116,7 +116,7 @@ void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned
         }
         if (own_holds_up_question(m, a->request, a->told, query))
             continue;
-        lend_answer(m, a->request, a->told);
+        leasing_answer(m, a->request, a->told);
         if (a->status != 0)
             rpc_reply_error(a->request, a->status, NULL, NULL);
         else
@@ -132,7 +132,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
         delegs_on_claim(m, take_request);
         return;
     }
-    lend_asked(m, take_request);
+    leasing_asked(m, take_request);
     /* Without the commit a helper's snapshot could be older than the request. */
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         /* An open also changes what the leader knows of holders, at the same moment. */

@@ -11,7 +11,7 @@
 
 struct attr_entry {
     struct list node;       /* in attrs_used */
-    uint64_t lease;         /* a number of its own; 0 = the inode is not lent */
+    uint64_t lease;         /* a number of its own; 0 = the inode is not leased */
     struct wire_attr attr;  /* version 0: none was heard of */
     uint64_t told, changed; /* `moment` at which the attributes were asked for, 0 = they are old;
                                and of the last own change, */
@@ -104,40 +104,40 @@ static struct attr_entry *attr_get(struct attr_cache *cache, uint64_t inode)
 
 /* ---- leases ---- */
 
-static bool is_lent(const struct attr_cache *cache, const struct attr_entry *e)
+static bool is_leased(const struct attr_cache *cache, const struct attr_entry *e)
 {
     return e && e->lease > cache->ended;
 }
 
-/* Its attributes are the present ones, if it is lent. */
+/* Its attributes are the present ones, if it is leased. */
 static bool is_known(const struct attr_entry *e)
 {
     return e->told != 0 && e->told >= e->changed;
 }
 
-/* The entry when it is lent, and may be believed now. It counts as used. */
+/* The entry when it is leased, and may be believed now. It counts as used. */
 static struct attr_entry *believed(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_find(cache, inode);
-    if (!is_lent(cache, e) || now_ms >= cache->until_ms)
+    if (!is_leased(cache, e) || now_ms >= cache->until_ms)
         return NULL;
     list_remove(&e->node);
     list_prepend(&cache->attrs_used, &e->node);
     return e;
 }
 
-static void lend(struct attr_cache *cache, struct attr_entry *e)
+static void lease(struct attr_cache *cache, struct attr_entry *e)
 {
-    if (is_lent(cache, e))
+    if (is_leased(cache, e))
         return;
     e->lease = ++cache->leases;
     e->told = e->cookie = 0;
     e->found = e->guesses = 0;
 }
 
-void attr_cache_lend(struct attr_cache *cache, uint64_t inode)
+void attr_cache_lease(struct attr_cache *cache, uint64_t inode)
 {
-    lend(cache, attr_get(cache, inode));
+    lease(cache, attr_get(cache, inode));
 }
 
 /* A recall that waits is rarely alone: the others will find nothing to wait for. */
@@ -169,10 +169,10 @@ bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, 
 {
     struct attr_entry *dir = believed(cache, parent, now_ms);
     struct attr_entry *e = believed(cache, inode, now_ms);
-    bool is_lent = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
+    bool is_leased = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
     if (dir && e && e->calm_ms < dir->calm_ms)
         e->calm_ms = dir->calm_ms; /* who changes names there will soon change this one */
-    if (!is_lent || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
+    if (!is_leased || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
         (e && now_ms < e->calm_ms))
         return false;
     cache->shown_ms = now_ms + ATTR_SHOWN_MS + ATTR_LATE_MS;
@@ -196,14 +196,14 @@ const struct wire_attr *attr_cache_get(struct attr_cache *cache, uint64_t inode,
     return e && is_known(e) ? &e->attr : NULL;
 }
 
-void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t lent_at)
+void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t leased_at)
 {
     struct attr_entry *e = attr_get(cache, attr->inode);
     if (attr->version < e->attr.version)
         return;
-    if (lent_at != 0) {
-        lend(cache, e);
-        e->told = lent_at;
+    if (leased_at != 0) {
+        lease(cache, e);
+        e->told = leased_at;
     } else if (attr->version > e->attr.version) {
         e->told = 0;
     }
@@ -256,13 +256,13 @@ static struct slice name_key(uint64_t parent, struct slice name, uint8_t *space)
 
 static bool is_whole(const struct attr_cache *cache, const struct attr_entry *dir)
 {
-    return is_lent(cache, dir) && dir->whole == dir->lease;
+    return is_leased(cache, dir) && dir->whole == dir->lease;
 }
 
-void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t lent_at)
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_at)
 {
     struct attr_entry *e = attr_find(cache, dir);
-    if (!is_lent(cache, e) || lent_at == 0 || lent_at < e->names_changed)
+    if (!is_leased(cache, e) || leased_at == 0 || leased_at < e->names_changed)
         return;
     e->whole = e->lease;
     e->present = 0;
@@ -341,14 +341,14 @@ static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct s
 }
 
 void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
-                         uint64_t inode, uint64_t lent_at)
+                         uint64_t inode, uint64_t leased_at)
 {
     uint8_t space[NAME_KEY_MAX];
     struct attr_entry *dir = attr_find(cache, parent);
     if (name.size > NAME_LENGTH_MAX)
         return;
     struct slice key = name_key(parent, name, space);
-    if (!is_lent(cache, dir) || lent_at == 0 || lent_at < dir->names_changed)
+    if (!is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed)
         name_drop(cache, dir, key);
     else
         name_set(cache, dir, key, inode);

@@ -1,5 +1,5 @@
-/* Names and attributes that the leader has lent to this client (docs/internals/coherence.md). Pure:
- * the time is an argument. One thread.
+/* Names and attributes that the leader has leased to this client (docs/internals/coherence.md).
+ * Pure: the time is an argument. One thread.
  *
  * Who keeps an inode keeps its attributes, and what it knows of names in it. All of it ends when
  * the inode is recalled, when everything is, and at `until_ms`.
@@ -41,27 +41,27 @@ void attr_cache_release(struct attr_cache *cache);
 void attr_cache_clear(struct attr_cache *cache);
 
 /* The leader has noted that we keep the inode; its attributes need not be known. */
-void attr_cache_lend(struct attr_cache *cache, uint64_t inode);
+void attr_cache_lease(struct attr_cache *cache, uint64_t inode);
 /* The inode is given back. Its last attributes stay. Returns in how many ms nobody above us goes by
  * it any more. */
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
 uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms);
 /* Somebody above us wants to go by an answer for ATTR_SHOWN_MS: by the attributes of `inode`, and
  * by the fact that a name in `parent` leads there, or nowhere (0). Without a parent by the
- * attributes alone. False when it is not lent, or was recalled lately: each recall would have to
+ * attributes alone. False when it is not leased, or was recalled lately: each recall would have to
  * wait then. */
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms);
 /* An own change of its attributes leaves. Others may see the new ones before we hear of them: they
  * are not known until an answer to this change, or to a later question. */
 void attr_cache_change(struct attr_cache *cache, uint64_t inode);
 
-/* NULL when they are not known, or not lent. */
+/* NULL when they are not known, or not leased. */
 const struct wire_attr *attr_cache_get(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
 /* The last that were heard of, true or not. */
 const struct wire_attr *attr_cache_last(const struct attr_cache *cache, uint64_t inode);
-/* Of an answer. lent_at: the `moment` at which it was asked for, 0 when the answer is not lent.
+/* Of an answer. leased_at: the `moment` at which it was asked for, 0 when the answer is not leased.
  * Older ones (by attr.version) than the known ones are ignored. */
-void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t lent_at);
+void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t leased_at);
 /* An own change of names in directory `parent` gave an inode the attributes `changed`: times,
  * version and link count of the directory are put right at once, without asking again. */
 void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
@@ -74,15 +74,15 @@ enum name_found { NAME_UNKNOWN, NAME_KNOWN, NAME_ABSENT };
 enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
                                 uint64_t now_ms, uint64_t *ret_inode);
 /* inode 0 = there is no such name. Kept as long as `parent` is, without a break. Forgotten when it
- * is not lent (lent_at 0), or when an own change of names in `parent` has left since. */
+ * is not leased (leased_at 0), or when an own change of names in `parent` has left since. */
 void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
-                         uint64_t inode, uint64_t lent_at);
+                         uint64_t inode, uint64_t leased_at);
 /* An own change of that name leaves. */
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name);
-/* The directory has just been made. If it is lent, and no name in it was changed since that was
- * asked for, nothing is in it. From then on it is known whole, for as long as it is lent and no
+/* The directory has just been made. If it is leased, and no name in it was changed since that was
+ * asked for, nothing is in it. From then on it is known whole, for as long as it is leased and no
  * name of it was thrown out: what has no entry is not there. */
-void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t lent_at);
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_at);
 /* False: something is, or may be. */
 bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir);
 /* The directory is known whole, and no own change of it, or of a name in it, came after `moment`.

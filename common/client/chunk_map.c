@@ -317,7 +317,7 @@ static void finish_refresh(struct meta_op *op, int status, struct rpc_reply *rep
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
     if (status == 0) {
-        file_absorb(op->c, &entry.attr, op->lent_at);
+        file_absorb(op->c, &entry.attr, op->leased_at);
         chunk_map_load(refresh->file, refresh->deadline_ms, refresh->done, refresh->arg);
     } else {
         refresh->done(refresh->arg, status);
@@ -380,7 +380,7 @@ static void finish_commit(struct meta_op *op, int status, struct rpc_reply *repl
     status = meta_entry(reply, status, &entry);
     if (status == 0) {
         slots_are_known(f, op->name);
-        file_absorb(op->c, &entry.attr, op->lent_at);
+        file_absorb(op->c, &entry.attr, op->leased_at);
     }
     op->fn.done(op->arg, status);
 }

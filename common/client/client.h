@@ -52,9 +52,9 @@ struct client_options {
     unsigned connect_ms;
     const char *source; /* "host:port" in figures: connections to metaservers come from this host;
                            NULL = the kernel chooses */
-    bool no_cache;      /* tools: attributes and names are always asked for, and nothing is lent */
-    bool waits;         /* each change of a name or an attribute is durable when it is answered */
-    bool no_session;    /* admin tools: only client_leader_call and client_statfs may be used */
+    bool no_cache;   /* tools: attributes and names are always asked for, and nothing is leased */
+    bool waits;      /* each change of a name or an attribute is durable when it is answered */
+    bool no_session; /* admin tools: only client_leader_call and client_statfs may be used */
     uint64_t write_buffer_bytes; /* unflushed data over all files; 0 = 256 MiB; when full, or with
                                     16 MiB of one file, client_write calls back later */
     uint64_t read_ahead_bytes;   /* data fetched ahead over all files; 0 = 64 MiB */
@@ -166,7 +166,7 @@ struct client_caller {
 };
 
 /* attr is NULL unless status is 0. It is good for this moment: who needs it later asks again, which
- * costs no rpc as long as the leader lends it (docs/internals/coherence.md). Sizes and times
+ * costs no rpc as long as the leader leases it (docs/internals/coherence.md). Sizes and times
  * include this client's own unflushed writes. */
 typedef void client_attr_fn(void *arg, int status, const struct wire_attr *attr);
 

@@ -81,7 +81,7 @@ struct client_session {
     size_t files_max;               /* that may be open: a set is one message */
     bool reclaim_wanted, alive_sent;
     uint64_t alive_sent_ms; /* by client_lease_ms */
-    uint64_t lent;   /* names and attributes are lent to us under this number; 0 = none are */
+    uint64_t leased; /* names and attributes are leased to us under this number; 0 = none are */
     bool gives_back; /* files that were granted under an older number are still ours */
     uint32_t recalls_heard, recalls_done;
     bool recalls_wait; /* the kernel still goes by something that was recalled */
@@ -147,7 +147,7 @@ struct client_own {
     bool is_recalled;         /* somebody waits: nothing is answered early meanwhile */
     uint64_t said, gone_ms;   /* what keep-alives say of `from`; and from when on the new one */
     uint64_t calm_ms;         /* until then nothing new is our own */
-    bool is_unlent;           /* the leader has not noted that we keep all that we made */
+    bool is_unleased;         /* the leader has not noted that we keep all that we made */
     bool has_room;            /* as the leader said last */
 };
 
@@ -302,9 +302,9 @@ static inline uint64_t file_size(const struct client_file *f)
 {
     return f->dirty_end > f->attr.size ? f->dirty_end : f->attr.size;
 }
-/* Keeps the newer of the known attributes and these; also tells the attribute cache. lent_at as in
- * attr_cache_put. */
-void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t lent_at);
+/* Keeps the newer of the known attributes and these; also tells the attribute cache. leased_at as
+ * in attr_cache_put. */
+void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at);
 /* Copies `attr` with this client's own unflushed size and time laid over it. */
 void file_overlay(struct client *c, struct wire_attr *attr);
 /* The slot of a chunk. True and its generation when it exists (committed, or made here); false = a
@@ -464,9 +464,9 @@ bool session_may_open(const struct client *c, uint64_t inode);
  * what has passed since it arrived here; so it is late by the way of one answer, but never before a
  * change that was heard of, or an own earlier one. */
 int64_t client_time_ns(struct client *c);
-/* The clock by which what is lent ends: it goes on while the machine sleeps. */
+/* The clock by which what is leased ends: it goes on while the machine sleeps. */
 uint64_t client_lease_ms(void);
-/* NULL unless they are lent; else nobody has changed them. Valid until the next answer. */
+/* NULL unless they are leased; else nobody has changed them. Valid until the next answer. */
 const struct wire_attr *client_known_attr(struct client *c, uint64_t inode);
 void client_heard_time(struct client *c, int64_t leader_ns);
 /* A change that the leader has made at that time. */

@@ -173,7 +173,7 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
         return;
     }
     if (status == 0)
-        file_absorb(op->c, &entry.attr, op->lent_at);
+        file_absorb(op->c, &entry.attr, op->leased_at);
     finish(ch, status, status == 0 ? &entry.attr : NULL, reply ? reply->detail : "");
 }
 

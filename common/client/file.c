@@ -70,11 +70,11 @@ void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg
 
 /* ---- attributes ---- */
 
-void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t lent_at)
+void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at)
 {
     struct client_file *f = file_find(c, attr->inode);
     client_heard_change(c, attr->ctime_ns);
-    attr_cache_put(&c->cache, attr, lent_at);
+    attr_cache_put(&c->cache, attr, leased_at);
     if (f && attr->version >= f->attr.version)
         f->attr = *attr;
 }

@@ -264,7 +264,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     /* Nobody will ask for it. */
     t->is_wanted = t->is_wanted || (!f && hold != DELEG_MODE_NONE && r.attr.nlink == 0);
     if (f)
-        file_absorb(c, &r.attr, op->lent_at);
+        file_absorb(c, &r.attr, op->leased_at);
     if (hold == DELEG_MODE_NONE || !f) {
         granted(t, hold);
         return;

@@ -99,12 +99,12 @@ static void on_map_loaded(void *arg, int status)
 
 /* The turn that comes with it is worth nothing without the list of chunks: a call that needs it
  * asks for both. */
-static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t lent_at,
+static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t leased_at,
                    uint8_t hold)
 {
     o->file->is_opened = true;
     o->opened.created = r->created != 0;
-    file_absorb(o->c, &r->attr, lent_at);
+    file_absorb(o->c, &r->attr, leased_at);
     bool is_whole = r->chunk_total <= r->chunks.count;
     int status = is_whole ? chunk_map_install(o->file, &r->chunks, &r->attr) : 0;
     if (r->is_unclean)
@@ -137,7 +137,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     if (status == 0 && r.attr.inode != o->file->inode)
         status = -ERR_PROTOCOL;
     if (status == 0) {
-        opened(o, &r, op->lent_at, reply->hold);
+        opened(o, &r, op->leased_at, reply->hold);
         return;
     }
     opening_end(o, status);
@@ -235,7 +235,7 @@ static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *re
     }
     o->file = file_get(c, r.attr.inode);
     o->file->writes_pending += o->may_write;
-    opened(o, &r, op->lent_at, reply->hold);
+    opened(o, &r, op->leased_at, reply->hold);
 }
 
 static void finish_create(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -248,14 +248,14 @@ static void finish_create(struct meta_op *op, int status, struct rpc_reply *repl
         opening_end(o, status);
         return;
     }
-    attr_cache_name_put(&c->cache, op->parent, op->name, r.attr.inode, op->lent_at);
+    attr_cache_name_put(&c->cache, op->parent, op->name, r.attr.inode, op->leased_at);
     if (r.created)
         attr_cache_touch_dir(&c->cache, op->parent, &r.attr, 0);
     o->is_counted = op->reclaims == c->session.reclaims;
     o->file = file_get(c, r.attr.inode);
     o->file->writes_pending += o->may_write;
     o->truncate = !r.created && (o->flags & OPEN_TRUNCATE) != 0;
-    opened(o, &r, op->lent_at, reply->hold);
+    opened(o, &r, op->leased_at, reply->hold);
 }
 
 void client_create_file(struct client *c, const struct client_caller *who, uint64_t parent,

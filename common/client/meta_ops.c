@@ -46,13 +46,13 @@ static void change_name(struct client *c, uint64_t parent, struct slice name)
 }
 
 /* What the answer says about a directory that was named in the request. When a change of ours may
- * have happened and nothing is lent, times and links of the directory are not known, nor is the
+ * have happened and nothing is leased, times and links of the directory are not known, nor is the
  * name. */
 static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool may_have_changed)
 {
     struct attr_cache *cache = &op->c->cache;
-    if (dir != 0 && op->lent_at != 0)
-        attr_cache_lend(cache, dir);
+    if (dir != 0 && op->leased_at != 0)
+        attr_cache_lease(cache, dir);
     else if (dir != 0 && may_have_changed) {
         attr_cache_change(cache, dir);
         attr_cache_name_put(cache, dir, name, 0, 0);
@@ -71,8 +71,8 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
     struct meta_op *op = CONTAINER_OF(call, struct meta_op, call);
     struct client *c = op->c;
     bool is_refused = reply && reply->is_remote && reply->status != 0;
-    bool is_lent = reply && reply->is_lent && op->c->session.lent != 0;
-    op->lent_at = is_lent ? op->asked_at : 0;
+    bool is_leased = reply && reply->is_leased && op->c->session.leased != 0;
+    op->leased_at = is_leased ? op->asked_at : 0;
     answer_dir(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
     answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
     op->finish(op, status, reply);
@@ -143,7 +143,7 @@ int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_
 void meta_answer_attr(struct meta_op *op, const struct wire_attr *attr)
 {
     struct client *c = op->c;
-    file_absorb(c, attr, op->lent_at);
+    file_absorb(c, attr, op->leased_at);
     const struct wire_attr *last = attr_cache_last(&c->cache, attr->inode);
     struct wire_attr newest = last ? *last : *attr;
     file_overlay(c, &newest);
@@ -171,7 +171,7 @@ static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *repl
     bool is_known = status == 0 || status == -ERR_NO_ENTRY;
     if (is_known)
         attr_cache_name_put(&op->c->cache, op->parent, op->name, status == 0 ? entry.attr.inode : 0,
-                            op->lent_at);
+                            op->leased_at);
     if (status == 0)
         attr_cache_found(&op->c->cache, op->parent);
     if (status == 0 && own_is_newer(op, entry.attr.inode))
@@ -258,11 +258,11 @@ static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
         op->fn.attr(op->arg, status, NULL);
         return;
     }
-    attr_cache_name_put(&c->cache, op->parent, op->name, entry.attr.inode, op->lent_at);
+    attr_cache_name_put(&c->cache, op->parent, op->name, entry.attr.inode, op->leased_at);
     attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, S_ISDIR(entry.attr.mode) ? 1 : 0);
     if (S_ISDIR(entry.attr.mode)) {
-        file_absorb(c, &entry.attr, op->lent_at);
-        attr_cache_is_new(&c->cache, entry.attr.inode, op->lent_at);
+        file_absorb(c, &entry.attr, op->leased_at);
+        attr_cache_is_new(&c->cache, entry.attr.inode, op->leased_at);
     }
     meta_answer_attr(op, &entry.attr);
 }
@@ -363,7 +363,7 @@ static void remember_removed(const struct meta_op *op, const struct wire_attr *a
         return;
     }
     last.nlink = 0;
-    attr_cache_put(&c->cache, &last, op->lent_at);
+    attr_cache_put(&c->cache, &last, op->leased_at);
 }
 
 static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -376,7 +376,7 @@ static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
         return;
     }
     bool is_dir = S_ISDIR(entry.attr.mode);
-    attr_cache_name_put(&c->cache, op->parent, op->name, 0, op->lent_at);
+    attr_cache_name_put(&c->cache, op->parent, op->name, 0, op->leased_at);
     attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, is_dir ? -1 : 0);
     meta_answer_attr(op, &entry.attr);
     if (is_dir || entry.attr.nlink == 0)
@@ -437,8 +437,8 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
     bool is_known = exchange || replaced || r->moved.nlink == 1 || moved;
     if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the answer does not tell of that one */
         attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
-                            op->lent_at);
-    attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->lent_at);
+                            op->leased_at);
+    attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->leased_at);
     if (op->parent == op->new_parent) {
         attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? 0 : -other);
     } else {
@@ -446,7 +446,7 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
         attr_cache_touch_dir(&c->cache, op->new_parent, &r->moved, moved - other);
     }
     if (replaced) {
-        file_absorb(c, &r->replaced, op->lent_at);
+        file_absorb(c, &r->replaced, op->leased_at);
         if (!exchange && (S_ISDIR(r->replaced.mode) || r->replaced.nlink == 0))
             remember_removed(op, &r->replaced);
     }

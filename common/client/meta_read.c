@@ -43,10 +43,10 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
             return -ERR_PROTOCOL;
         const struct wire_attr *newer = NULL;
         if (!own_is_newer(op, record.attr.inode))
-            file_absorb(c, &record.attr, op->lent_at);
+            file_absorb(c, &record.attr, op->leased_at);
         else if ((newer = attr_cache_last(&c->cache, record.attr.inode)) != NULL)
             record.attr = *newer;
-        attr_cache_name_put(&c->cache, op->parent, record.name, record.attr.inode, op->lent_at);
+        attr_cache_name_put(&c->cache, op->parent, record.name, record.attr.inode, op->leased_at);
         entries[i] = (struct client_dirent){
             .cookie = record.cookie,
             .name = record.name,

@@ -53,7 +53,7 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
     if (status == 0)
-        file_absorb(op->c, &entry.attr, op->lent_at);
+        file_absorb(op->c, &entry.attr, op->leased_at);
     op->fn.done(op->arg, status);
 }
 

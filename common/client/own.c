@@ -494,8 +494,8 @@ bool own_close(struct client_handle *h)
 
 /* ---- others ---- */
 
-/* From now on what was made until now is everybody's. It is lent to us like anything else. If it is
- * not, it is forgotten, and that is said when the kernel does not go by it any more. */
+/* From now on what was made until now is everybody's. It is leased to us like anything else. If it
+ * is not, it is forgotten, and that is said when the kernel does not go by it any more. */
 static void on_told(void *arg, int status)
 {
     struct client *c = arg;
@@ -505,11 +505,11 @@ static void on_told(void *arg, int status)
         return;
     bool is_again = own->gone_ms != 0 && now_ms < own->gone_ms + CALM_MS;
     uint64_t gone_ms =
-        now_ms + (own->is_unlent ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
+        now_ms + (own->is_unleased ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
     own->gone_ms = gone_ms > own->gone_ms ? gone_ms : own->gone_ms;
     own->calm_ms = is_again ? own->gone_ms + CALM_MS : 0;
     own->from = own->next;
-    own->is_recalled = own->is_unlent = false;
+    own->is_recalled = own->is_unleased = false;
 }
 
 void own_recalled(struct client *c)
@@ -538,7 +538,7 @@ void own_lost(struct client *c)
     c->own = (struct client_own){.is_asked = c->own.is_asked};
 }
 
-/* Also of what was given up meanwhile: the leader lends what it has read before our changes came.
+/* Also of what was given up meanwhile: the leader leases what it has read before our changes came.
  */
 bool own_is_newer(const struct meta_op *op, uint64_t inode)
 {

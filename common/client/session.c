@@ -17,8 +17,8 @@ enum {
     ALIVE_PARTS = 6,   /* keep-alives per session timeout: five may be lost */
     REOPEN_MS = 200,   /* pause before the next try to open */
     GIVE_BACK_MS = 20, /* between keep-alives while something is being given back */
-    LENT_MS =
-        4000, /* the leader takes back after 5 s what it has lent (docs/internals/coherence.md) */
+    META_LEASE_MS =
+        4000, /* the leader takes back after 5 s what it has leased (docs/internals/coherence.md) */
     SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
     SET_ROW = 12,             /* inode and writers of each */
     FILES_MAX = 1000000,      /* less: creates under way are not counted */
@@ -172,11 +172,11 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     if (c->no_cache)
         return;
     delegs_look_for_silence(c);
-    c->cache.until_ms = s->alive_sent_ms + LENT_MS;
-    loop_timer_start_ms(&c->delegs.silence, LENT_MS);
-    if (r->lent != s->lent)
+    c->cache.until_ms = s->alive_sent_ms + META_LEASE_MS;
+    loop_timer_start_ms(&c->delegs.silence, META_LEASE_MS);
+    if (r->leased != s->leased)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
-    if (r->lent != s->lent && s->lent != 0) {
+    if (r->leased != s->leased && s->leased != 0) {
         s->gives_back = true;
         delegs_recall_all(c, false);
     }
@@ -193,20 +193,20 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     s->recalls_heard = r->recall_count;
     if (s->recalls_wait)
         return;
-    s->reclaim_wanted = s->reclaim_wanted || r->lent != s->lent;
-    s->lent = r->lent;
+    s->reclaim_wanted = s->reclaim_wanted || r->leased != s->leased;
+    s->leased = r->leased;
     s->recalls_done = r->recall_count;
 }
 
-/* While something may be lent to us, one keep-alive always waits at the leader. */
+/* While something may be leased to us, one keep-alive always waits at the leader. */
 static uint64_t pause_ms(const struct client *c, bool is_answered)
 {
     const struct client_session *s = &c->session;
     if (s->recalls_wait || own_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
         return GIVE_BACK_MS;
-    if (is_answered && (s->lent != 0 || may_reclaim(s)))
+    if (is_answered && (s->leased != 0 || may_reclaim(s)))
         return 0;
-    return s->lent != 0 ? REOPEN_MS : alive_ms(c);
+    return s->leased != 0 ? REOPEN_MS : alive_ms(c);
 }
 
 static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -258,7 +258,7 @@ static void send_alive(struct client *c)
         .term_seen = s->term_seen,
         .index_seen = s->index_seen,
         .reclaim = reclaims,
-        .lent = s->lent,
+        .leased = s->leased,
         .recalls_done = s->recalls_done,
         .key = tls_key(c->identity.tls)->mark,
         .own_from = own_say_from(c),
@@ -319,7 +319,7 @@ void session_lost(struct client *c, uint64_t session)
     if (s->state != SESSION_UP || s->id != session)
         return;
     s->state = SESSION_NONE;
-    s->id = s->lent = 0;
+    s->id = s->leased = 0;
     s->gives_back = false;
     s->alive_sent = false;
     c->counters.sessions_lost++;

@@ -231,7 +231,7 @@ void calls_read_error(const struct conn_message *message, struct rpc_reply *repl
                            .code = message->header.code,
                            .version = message->header.version,
                            .table_version = message->header.table_version,
-                           .is_lent = message->header.is_lent,
+                           .is_leased = message->header.is_leased,
                            .hold = message->header.hold,
                            .detail = detail[0] ? detail : err_text((int)message->header.status),
                            .leader = leader};
@@ -256,7 +256,7 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
                                .payload = message->payload,
                                .payload_size = message->header.payload_size,
                                .table_version = message->header.table_version,
-                               .is_lent = message->header.is_lent,
+                               .is_leased = message->header.is_leased,
                                .hold = message->header.hold,
                                .detail = "",
                                .leader = ""};

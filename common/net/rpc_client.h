@@ -34,7 +34,7 @@ struct rpc_reply {
                             pointer and set it to NULL here */
     uint32_t payload_size;
     uint64_t table_version; /* of the server's shard table, 0 = none or no answer */
-    bool is_lent;       /* names and attributes in it may be kept (docs/internals/coherence.md) */
+    bool is_leased;     /* names and attributes in it may be kept (docs/internals/coherence.md) */
     uint8_t hold;       /* enum deleg_mode: what this client has of the file now */
     const char *detail; /* text for a person when status != 0, never NULL */
     const char *leader; /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */

@@ -32,7 +32,7 @@ static void send_frame(struct rpc_session *session, struct frame_header header, 
     conn_send(session->conn, &header, body, payload, payload_count);
 }
 
-/* `header`: request and is_lent. */
+/* `header`: request and is_leased. */
 static void send_error(struct rpc_session *session, struct frame_header header, int status,
                        const char *detail, const char *leader_hint)
 {
@@ -465,7 +465,7 @@ void rpc_request_drop(struct rpc_request *take_request)
 static struct frame_header header_of(const struct rpc_request_memory *request)
 {
     return (struct frame_header){.request_id = request->request_id,
-                                 .is_lent = request->public.is_lent,
+                                 .is_leased = request->public.is_leased,
                                  .hold = request->public.hold};
 }
 

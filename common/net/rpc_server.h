@@ -36,7 +36,7 @@ struct rpc_remote {
 
 /* One request. Belongs to the handler until it is given to rpc_reply, rpc_reply_error or
  * rpc_request_drop, now or later, on the loop; each request to exactly one of them. Fields are
- * read-only for the handler except `payload`, `user`, `is_lent` and `hold`. */
+ * read-only for the handler except `payload`, `user`, `is_leased` and `hold`. */
 struct rpc_request {
     uint16_t code;
     uint8_t version;        /* the sender's protocol version, for the decoder */
@@ -49,8 +49,8 @@ struct rpc_request {
     uint64_t received_ms;            /* loop clock */
     const struct rpc_remote *remote; /* valid as long as the request, even if its connection died */
     void *user;                      /* the handler's own, NULL at first */
-    bool is_lent; /* set by the handler: names and attributes of the answer may be kept */
-    uint8_t hold; /* set by the handler: enum deleg_mode that the client has of the file now */
+    bool is_leased; /* set by the handler: names and attributes of the answer may be kept */
+    uint8_t hold;   /* set by the handler: enum deleg_mode that the client has of the file now */
 };
 
 /* Called once per request, on the loop; take_request is the handler's now (see above). */

@@ -12,7 +12,7 @@ void frame_pack(const struct frame_header *h, uint8_t b[FRAME_HEADER_SIZE])
     memset(b, 0, FRAME_HEADER_SIZE);
     memcpy(b, magic, sizeof magic);
     b[4] = h->version;
-    b[5] = (uint8_t)((h->is_lent ? 1 : 0) | h->hold << 1);
+    b[5] = (uint8_t)((h->is_leased ? 1 : 0) | h->hold << 1);
     store_u16(b + 6, h->code);
     store_u64(b + 8, h->request_id);
     store_u32(b + 16, h->body_size);
@@ -30,7 +30,7 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
         return -ERR_PROTOCOL;
     struct frame_header h = {
         .version = b[4],
-        .is_lent = (b[5] & 1) != 0,
+        .is_leased = (b[5] & 1) != 0,
         .hold = b[5] >> 1,
         .code = load_u16(b + 6),
         .request_id = load_u64(b + 8),

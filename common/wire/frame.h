@@ -3,7 +3,7 @@
  *   at size field
  *    0  4   magic "CRN1"
  *    4  1   protocol version of the sender
- *    5  1   of a reply (docs/internals/coherence.md): bit 0 = it is lent; the next two = enum
+ *    5  1   of a reply (docs/internals/coherence.md): bit 0 = it is leased; the next two = enum
  * deleg_mode 6  2   message code 8  8   request id; a reply carries the request's; 0 = no reply is
  * wanted 16  4   body size 20  4   payload size 24  2   status of a reply: 0 or a wire error number
  *   26  6   zero, checked
@@ -30,7 +30,7 @@ struct frame_header {
     uint64_t request_id;
     uint32_t body_size, payload_size;
     uint16_t status;
-    bool is_lent;
+    bool is_leased;
     uint8_t hold; /* enum deleg_mode */
     uint64_t table_version;
     uint32_t body_crc;

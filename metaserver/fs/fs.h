@@ -167,7 +167,7 @@ struct fs_session {
     uint8_t rights;             /* enum client_rights */
     uint64_t root;              /* the one export that it may use; 0 = all */
     char name[256], mount[256]; /* cut for people */
-    bool keeps;                 /* remembers what it is lent */
+    bool keeps;                 /* remembers what it is leased */
 };
 /* The first session with id > after; -ERR_NO_ENTRY. */
 int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret);

@@ -219,7 +219,7 @@ static inline bool caller_owns(const struct wire_caller *c, const struct inode *
 {
     return c->uid == 0 || c->uid == i->uid;
 }
-/* The caller may give the inode a set-gid bit. That of a directory lends no rights. */
+/* The caller may give the inode a set-gid bit. That of a directory gives no rights. */
 bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i);
 bool caller_in_group(const struct wire_caller *c, uint32_t gid);
 /* The set-id bits that a write or a change of owner by the caller takes from a file. A set-gid bit

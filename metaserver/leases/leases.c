@@ -16,7 +16,7 @@ enum {
     RECALLS_TOLD_MAX = 65536, /* with one answer; the others follow with the next */
     IDLE_MAX = 250,           /* a client sends them every 20 ms, for 400 ms at most */
     CLEAN_TICK = 16384,       /* places of the table: some 0.1 ms */
-    CLEAN_LEND = 64,
+    CLEAN_LEASE = 64,
 };
 
 /* What was asked back of a session: `inodes` go out as they are. */
@@ -30,7 +30,7 @@ struct holder {
     uint64_t session;
     uint64_t connection, number; /* `number` belongs to this connection; 0 = none yet */
     bool is_said;                /* the client has said it: it keeps nothing older */
-    bool is_unknown;             /* what it keeps was lent by another leader */
+    bool is_unknown;             /* what it keeps was leased by another leader */
     uint64_t heard_ms;           /* the last keep-alive that was in order */
     uint32_t keeper;             /* its entries; 0 = none */
     uint64_t count;
@@ -41,7 +41,7 @@ struct holder {
 };
 
 /* Changes of the inodes that share this spot. Another one's changes cost an answer that is not
- * lent, nothing else. */
+ * leased, nothing else. */
 struct spot {
     uint64_t session; /* whose changes they are, or the last was; 0 = of several */
     uint64_t ended;   /* the moment when the last one did */
@@ -235,8 +235,9 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
     struct holder *h = find(l, alive->session);
     if (!h)
         return true;
-    bool is_offered = alive->lent != 0 && alive->lent == h->number && connection == h->connection;
-    if (alive->lent == 0)
+    bool is_offered =
+        alive->leased != 0 && alive->leased == h->number && connection == h->connection;
+    if (alive->leased == 0)
         start_anew(l, h);
     if (is_offered && !h->is_said) {
         start_anew(l, h);
@@ -263,7 +264,7 @@ void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_
     if (!h)
         return;
     list_remove(&h->asked);
-    ret->lent = h->number;
+    ret->leased = h->number;
     if (!h->is_said)
         return;
     unsigned count = h->recalls.count < RECALLS_TOLD_MAX ? h->recalls.count : RECALLS_TOLD_MAX;
@@ -411,7 +412,7 @@ struct leases_change *leases_next_ready(struct leases *l)
     return CONTAINER_OF(node, struct leases_change, node);
 }
 
-/* ---- lending ---- */
+/* ---- granting ---- */
 
 static struct holder *find_keeper(const struct leases *l, uint64_t session, uint64_t connection)
 {
@@ -439,7 +440,7 @@ static bool is_settled(const struct leases *l, uint64_t inode, const struct leas
 static void make_room(struct leases *l)
 {
     const struct holder *asked = find(l, l->largest);
-    keepers_clean(&l->keepers, CLEAN_LEND);
+    keepers_clean(&l->keepers, CLEAN_LEASE);
     if (l->keepers.dead > 0 || (asked && !asked->is_said))
         return;
     struct holder *largest = NULL;
@@ -458,7 +459,7 @@ static void make_room(struct leases *l)
         list_append(&l->asked, &largest->asked);
 }
 
-bool leases_lend(struct leases *l, const struct leases_answer *answer, uint64_t now_ms)
+bool leases_grant(struct leases *l, const struct leases_answer *answer, uint64_t now_ms)
 {
     struct holder *h = find_keeper(l, answer->session, answer->connection);
     if (!h || answer->since == 0)

@@ -1,4 +1,4 @@
-/* What the leader has lent to clients, and which changes wait until it is given back
+/* What the leader has leased to clients, and which changes wait until it is given back
  * (docs/internals/coherence.md). Pure: it gets events with their time and says what to do. All of
  * it belongs to one term of one leader.
  *
@@ -18,7 +18,7 @@
 
 enum {
     LEASES_SILENT_MS = 5000, /* a client believes what it keeps for 4 s */
-    LEASES_QUIET_MS = 50,    /* L6: after a recall an inode is lent to nobody else for so long */
+    LEASES_QUIET_MS = 50,    /* L6: after a recall an inode is leased to nobody else for so long */
     LEASES_MAX = 2 << 20,    /* L10: entries; 32 to 64 bytes each */
 };
 
@@ -40,7 +40,7 @@ void leases_tick(struct leases *l, uint64_t now_ms);
  * while. Only a leader that is sure to lead calls this (L1). */
 bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, uint64_t connection,
                      uint64_t now_ms);
-/* What the answer that leaves now says: `lent` and the recalls, borrowed until the next call. */
+/* What the answer that leaves now says: `leased` and the recalls, borrowed until the next call. */
 void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_r *ret);
 /* The number that the client has said on this connection; 0 = none. */
 uint64_t leases_said(const struct leases *l, uint64_t session, uint64_t connection);
@@ -73,16 +73,16 @@ uint64_t leases_name(uint64_t parent, struct slice name);
  * `names` are looked at. */
 bool leases_queue(struct leases *l, struct leases_change *change);
 
-/* It is its turn, and its inodes are known. From now on nothing is lent of them, and all others
+/* It is its turn, and its inodes are known. From now on nothing is leased of them, and all others
  * give them back. True: it may be proposed at once. Else leases_next_ready says when. */
 bool leases_begin(struct leases *l, struct leases_change *change);
 /* It is applied, or was refused. True: others may go on now. */
 bool leases_end(struct leases *l, struct leases_change *change, uint64_t now_ms);
 struct leases_change *leases_next_ready(struct leases *l); /* NULL = none */
 
-/* ---- lending ---- */
+/* ---- granting ---- */
 
-/* To be remembered when a question comes: `since` of its answer. 0: who asks is lent nothing. */
+/* To be remembered when a question comes: `since` of its answer. 0: who asks is leased nothing. */
 uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connection);
 
 struct leases_answer {
@@ -94,7 +94,7 @@ struct leases_answer {
 #define LEASES_IN_ORDER UINT64_MAX
 
 /* An answer is about to leave. True: it may be kept, and that is noted. */
-bool leases_lend(struct leases *l, const struct leases_answer *answer, uint64_t now_ms);
+bool leases_grant(struct leases *l, const struct leases_answer *answer, uint64_t now_ms);
 
 /* Whose connection it is; 0 = nobody's who keeps anything. Looks at all sessions. */
 uint64_t leases_session_at(const struct leases *l, uint64_t connection);

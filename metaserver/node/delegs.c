@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
 
@@ -55,7 +55,7 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     claims_add(m->claims, &w->claim, loop_now_ms());
     if (!ask.is_open)
         sessions_closed(m, ask.caller.session);
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 /* What it was asked for is as old as the grant, not as the request. A client that has got another
@@ -71,12 +71,12 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     request->hold = take_claim->claim.hold;
     list_remove(&take_claim->node);
     free(take_claim);
-    lend_asked(m, request);
+    leasing_asked(m, request);
     int status = is_refused
                      ? -ERR_BUSY
                      : fs_query(m->fs, meta_view(m), request->code, request->body, &code, &out);
-    lend_told(request, status, code, bytes_slice(&out), &told);
-    lend_answer(m, request, bytes_slice(&told));
+    leasing_told(request, status, code, bytes_slice(&out), &told);
+    leasing_answer(m, request, bytes_slice(&told));
     if (status != 0)
         rpc_reply_error(request, status, NULL, NULL);
     else
@@ -128,7 +128,7 @@ static void open_claims(struct metaserver *m)
     if (CONTAINER_OF(node, struct expired, node)->may_hold)
         open_to = 0;
     claims_open(m->claims, open_to, loop_now_ms());
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 void delegs_dropped(struct metaserver *m, uint64_t session)
@@ -197,7 +197,7 @@ static void on_sure(void *arg, int status)
     if (status != 0 || !m->claims || meta_commit(m) != 0)
         return; /* the next tick asks again */
     go_on(m);
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 /* No recall overtakes the answer by which the file was given. */

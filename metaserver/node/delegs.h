@@ -28,7 +28,7 @@ void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold);
 void delegs_began(struct metaserver *m);
 void delegs_tick(struct metaserver *m);
 
-/* Answers and recalls what is due; with the other work of lend.c. */
+/* Answers and recalls what is due; with the other work of leasing.c. */
 void delegs_go_on(struct metaserver *m);
 void delegs_start(struct metaserver *m); /* a new term as leader */
 void delegs_stop(struct metaserver *m);

@@ -6,7 +6,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/database_fault.c \
     %D%/database_mark.c \
     %D%/leader.c \
-    %D%/lend.c %D%/lend.h \
+    %D%/leasing.c %D%/leasing.h \
     %D%/locks.c \
     %D%/metaserver.h \
     %D%/options.h \

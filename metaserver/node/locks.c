@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 
 enum {
@@ -41,7 +41,7 @@ void locks_freed(struct metaserver *m, uint64_t inode)
         struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
         if (w->request && (inode == 0 || w->wanted.inode == inode)) {
             w->until_ms = 0;
-            lend_go_on(m);
+            leasing_go_on(m);
         }
     }
 }
@@ -97,7 +97,7 @@ static void answer(struct metaserver *m, struct lock_wait *w)
     bytes_release(&out);
     w->request = NULL;
     w->until_ms = w->wanted.lock.type == LOCK_NONE ? 0 : loop_now_ms() + TURN_MS;
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 static void look(struct metaserver *m, struct lock_wait *w)

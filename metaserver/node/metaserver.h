@@ -4,7 +4,7 @@
  *   leader.c      is this the leader, and ready?  propose.c     envelopes, holders, answers
  *   apply.c       entries into the state          queries.c     queries on all cores
  *   sessions.c    who lives                       tickets.c     files whose chunks are being moved
- *   lend.c        what clients may keep           locks.c       who waits for a lock
+ *   leasing.c        what clients may keep           locks.c       who waits for a lock
  *   checkpoint.c  checkpoints, log trimming       space.c       room on the disk
  *   state_hash.c  do all have the same state?     database_*.c  may the database be trusted?
  *
@@ -107,7 +107,7 @@ struct metaserver {
     struct list proposals; /* requests that wait for their entry to be applied */
     struct list commands;  /* the leader's own that wait for clients */
     struct leases *leases; /* leader: what clients keep; NULL = not ready */
-    struct loop_defer lend_hook;
+    struct loop_defer leasing_hook;
     struct map sessions;   /* leader: id -> struct session_state */
     uint64_t guests_index; /* leader: the last entry by which a session began or ended */
     struct guest_list {
@@ -288,7 +288,7 @@ void locks_on_lock(struct metaserver *m, struct rpc_request *take_request);
 bool locks_on_find(struct metaserver *m, struct rpc_request *request);
 /* Something of this inode is not locked any more; 0 = of any. */
 void locks_freed(struct metaserver *m, uint64_t inode);
-/* Answers those whose turn it is; with the other work of lend.c. */
+/* Answers those whose turn it is; with the other work of leasing.c. */
 void locks_go_on(struct metaserver *m);
 void locks_session_ended(struct metaserver *m, uint64_t session);
 void locks_stop(struct metaserver *m); /* the term has ended */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 
 #include "common/base/banned.h"
 
@@ -18,7 +18,7 @@ struct waiter {
     uint64_t inode, until_ms;    /* until it is nobody's own any more, or this time */
     struct rpc_request *request; /* a question, or NULL */
     meta_request_fn *ask;
-    struct lend_change *change;
+    struct leasing_change *change;
 };
 
 uint64_t own_session(const struct metaserver *m, uint64_t inode)
@@ -35,7 +35,7 @@ bool own_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 static void go_on(struct metaserver *m)
 {
     m->own_ends++;
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 uint64_t own_from(const struct metaserver *m, uint64_t session)
@@ -90,7 +90,7 @@ static void ask_back(struct metaserver *m, uint64_t session)
     own->is_asked = true;
     leases_recall_contents(m->leases, session, 0);
     sessions_want(m, session, own->since_ms);
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t inode)
@@ -143,7 +143,7 @@ bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, st
 }
 
 /* The answer to a create tells of the file that its name may already mean. */
-bool own_holds_up_change(struct metaserver *m, struct lend_change *c)
+bool own_holds_up_change(struct metaserver *m, struct leasing_change *c)
 {
     struct waiter as = {.change = c};
     return wait(m, c->change.session, c->change.inodes, c->change.count, as) ||
@@ -161,7 +161,7 @@ void own_go_on(struct metaserver *m)
         if (w->request)
             w->ask(m, w->request);
         else
-            lend_again(m, w->change);
+            leasing_again(m, w->change);
         free(w);
     }
 }

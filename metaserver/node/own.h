@@ -6,7 +6,7 @@
 
 #include "metaserver/node/metaserver.h"
 
-struct lend_change;
+struct leasing_change;
 
 /* What a session has as its own; in its state. */
 struct own {
@@ -31,15 +31,16 @@ uint64_t own_session(const struct metaserver *m, uint64_t inode);
 /* It is this session's own. */
 bool own_is_of(const struct metaserver *m, uint64_t session, uint64_t inode);
 
-/* An answer tells of these inodes (lend_told). True: one is somebody else's own; then the request
- * is kept, and given to `ask` later, to be answered anew. A list that is only a guess is refused.
+/* An answer tells of these inodes (leasing_told). True: one is somebody else's own; then the
+ * request is kept, and given to `ask` later, to be answered anew. A list that is only a guess is
+ * refused.
  */
 bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, struct slice told,
                            meta_request_fn *ask);
-/* The same of a change that has found its inodes; it goes on with lend_again. */
-bool own_holds_up_change(struct metaserver *m, struct lend_change *c);
+/* The same of a change that has found its inodes; it goes on with leasing_again. */
+bool own_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
-void own_go_on(struct metaserver *m); /* with the other work of lend.c */
+void own_go_on(struct metaserver *m); /* with the other work of leasing.c */
 void own_stop(struct metaserver *m);
 
 #endif

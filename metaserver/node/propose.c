@@ -5,7 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
 #include "metaserver/node/delegs.h"
@@ -109,7 +109,7 @@ struct pending {
     struct list node; /* of metaserver.proposals */
     struct metaserver *m;
     struct rpc_request *request;
-    struct lend_change change;
+    struct leasing_change change;
     bool is_proposed; /* false: it waits until clients have given back what it changes */
     uint64_t term;    /* in which it came */
     uint64_t removes; /* inode that may lose its last name */
@@ -203,11 +203,11 @@ static void on_applied(void *arg, int status, uint64_t index)
     uint16_t code = 0;
     bool is_same_term = m->is_leader && m->leader_term == p->term;
     list_remove(&p->node);
-    lend_end(m, &p->change);
+    leasing_end(m, &p->change);
     if (status == 0) {
         status = find_result(m, index, &code, &body);
         if (status == 0 && is_same_term && !is_repeated(m, index))
-            lend_changed(m, p->request, &p->change, code, body);
+            leasing_changed(m, p->request, &p->change, code, body);
     } else if (status == -ERR_CLOSED)
         status = -ERR_NOT_LEADER; /* open: the caller asks the next leader with the same number */
     else if (status == -ERR_NO_SPACE)
@@ -311,12 +311,12 @@ static struct rpc_request *give_up(struct pending *take_p)
 {
     struct rpc_request *request = take_p->request;
     list_remove(&take_p->node);
-    lend_end(take_p->m, &take_p->change);
+    leasing_end(take_p->m, &take_p->change);
     free(take_p);
     return request;
 }
 
-static void propose_request(struct lend_change *c)
+static void propose_request(struct leasing_change *c)
 {
     struct pending *p = CONTAINER_OF(c, struct pending, change);
     struct metaserver *m = p->m;
@@ -355,7 +355,7 @@ void meta_propose_request(struct metaserver *m, struct rpc_request *take_request
     p->term = m->leader_term;
     p->change.propose = propose_request;
     list_append(&m->proposals, &p->node);
-    lend_begin(m, &p->change, take_request, take_request->code, take_request->body);
+    leasing_begin(m, &p->change, take_request, take_request->code, take_request->body);
 }
 
 /* ---- the leader's own commands ---- */
@@ -363,7 +363,7 @@ void meta_propose_request(struct metaserver *m, struct rpc_request *take_request
 struct command {
     struct list node; /* of metaserver.commands while it waits */
     struct metaserver *m;
-    struct lend_change change;
+    struct leasing_change change;
     uint16_t code;
     struct slice body; /* of `kept`, or the caller's */
     struct bytes kept;
@@ -375,7 +375,7 @@ static void end_command(struct command *take_c, int status)
 {
     struct metaserver *m = take_c->m;
     list_remove(&take_c->node);
-    lend_end(m, &take_c->change);
+    leasing_end(m, &take_c->change);
     if (take_c->done)
         take_c->done(m, take_c->arg, status);
     bytes_release(&take_c->kept);
@@ -392,7 +392,7 @@ static void on_command(void *arg, int status, uint64_t index)
     end_command(c, status);
 }
 
-static void propose_command(struct lend_change *change)
+static void propose_command(struct leasing_change *change)
 {
     struct command *c = CONTAINER_OF(change, struct command, change);
     list_remove(&c->node);
@@ -407,7 +407,7 @@ void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body
     c->change.propose = propose_command;
     list_init(&c->node);
     list_append(&m->commands, &c->node);
-    lend_begin(m, &c->change, NULL, code, body);
+    leasing_begin(m, &c->change, NULL, code, body);
     if (list_empty(&c->node))
         return; /* proposed */
     bytes_append(&c->kept, body.data, body.size);

@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/codec.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 
 enum {
     QUERIES_MAGIC = 0x71757279,
@@ -146,8 +146,8 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
             b->out.size = item->at;
         item->size = b->out.size - item->at;
         item->told_at = b->told.size;
-        lend_told(r, item->answer.status, item->answer.code,
-                  slice_of(b->out.data + item->at, item->size), &b->told);
+        leasing_told(r, item->answer.status, item->answer.code,
+                     slice_of(b->out.data + item->at, item->size), &b->told);
         item->told_size = b->told.size - item->told_at;
     }
     for (unsigned i = 0; i < b->count; i++) { /* now they stay where they are */

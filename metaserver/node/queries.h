@@ -42,7 +42,7 @@ struct query_answer {
     int status;                  /* 0 or a negated err */
     uint16_t code;
     struct slice body; /* valid for the callback */
-    struct slice told; /* the inodes it tells of (lend.h); valid for the callback */
+    struct slice told; /* the inodes it tells of (leasing.h); valid for the callback */
 };
 
 struct queries_options {

@@ -9,7 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
 #include "metaserver/node/delegs.h"
@@ -28,7 +28,7 @@ struct session_state {
     uint64_t bytes_written, moved_ms; /* as it said last, and when that number changed */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
-    bool keeps;                       /* a mount: it is lent things, and takes turns with files */
+    bool keeps;                       /* a mount: it is leased things, and takes turns with files */
     bool reclaimed;                   /* it has said what it has open */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
@@ -65,7 +65,7 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
 void sessions_start(struct metaserver *m)
 {
     struct fs_session known = {.id = 0};
-    lend_start(m);
+    leasing_start(m);
     while (fs_next_session(meta_view(m), known.id, &known) == 0)
         (void)add(m, &known, false);
     delegs_began(m);
@@ -85,7 +85,7 @@ void sessions_stop(struct metaserver *m)
 {
     size_t cursor = 0;
     struct map_entry *e;
-    lend_stop(m);
+    leasing_stop(m);
     locks_stop(m);
     tickets_stop(m);
     while ((e = map_next(&m->sessions, &cursor)))
@@ -114,7 +114,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     destroy(m, s);
     leases_session_ended(m->leases, session);
     locks_session_ended(m, session);
-    lend_go_on(m);
+    leasing_go_on(m);
     if (is_lost)
         delegs_expired(m, session, may_hold);
     else
@@ -438,7 +438,7 @@ void sessions_tick(struct metaserver *m)
     }
     leases_tick(m->leases, now);
     delegs_tick(m);
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 /* ---- requests ---- */
@@ -493,14 +493,14 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     s->connection = connection;
     bool is_due = leases_on_alive(m->leases, &ask, connection, loop_now_ms());
     uint64_t said = leases_said(m->leases, s->id, connection);
-    if (ask.reclaim && (said != 0 || ask.lent == 0))
+    if (ask.reclaim && (said != 0 || ask.leased == 0))
         take_set(m, s, &ask, said);
     /* Also while it still writes out what it holds: who lists its files does not wait for that
      * (L18), nor who must change one of them to give something back himself (L24). */
     is_due = own_said(m, s->id, ask.own_from) || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)

@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/job.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/delegs.h"
 
@@ -27,7 +27,7 @@ static void give_back(struct metaserver *m, uint64_t inode)
     if (!m->claims)
         return; /* it ends */
     claims_release(m->claims, inode, loop_now_ms());
-    lend_go_on(m);
+    leasing_go_on(m);
 }
 
 int tickets_take(struct metaserver *m, uint64_t inode)
@@ -36,7 +36,7 @@ int tickets_take(struct metaserver *m, uint64_t inode)
     int status = t && t->is_wanted        ? -ERR_BUSY
                  : !sessions_have_told(m) ? -ERR_BUSY
                                           : claims_reserve(m->claims, inode, loop_now_ms());
-    lend_go_on(m); /* it may have to be asked for */
+    leasing_go_on(m); /* it may have to be asked for */
     if (status != 0)
         return status;
     if (!t) {

@@ -1,6 +1,6 @@
 /* Which inodes does an answer tell of? Reads messages only; any thread. */
 #include "common/wire/prim.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 
 static void tell(struct bytes *out, uint64_t inode)
 {
@@ -42,8 +42,8 @@ static void tell_list(const struct rpc_request *request, struct slice body, stru
         tell(out, entry.attr.inode);
 }
 
-void lend_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
-               struct bytes *out)
+void leasing_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
+                  struct bytes *out)
 {
     struct wire_in in = {request->body.data, request->body.data + request->body.size,
                          request->version};

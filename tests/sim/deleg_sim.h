@@ -70,10 +70,10 @@ void leader_start(void);
 void leader_change(void); /* another one, who knows nothing */
 void leader_stop(void);
 void leader_forget(int mount); /* its process has died */
-/* Messages of clients; `session` is the client's number, `lent` what it said last. */
-void leader_on_alive(int mount, uint64_t session, uint64_t lent, uint64_t sent_us);
-void leader_on_claim(int mount, uint64_t session, uint64_t lent, uint8_t hold);
-void leader_on_open(int mount, uint64_t session, uint64_t lent, int thread);
+/* Messages of clients; `session` is the client's number, `leased` what it said last. */
+void leader_on_alive(int mount, uint64_t session, uint64_t leased, uint64_t sent_us);
+void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold);
+void leader_on_open(int mount, uint64_t session, uint64_t leased, int thread);
 extern uint64_t sessions_ended;
 
 /* ---- client ---- */
@@ -94,7 +94,7 @@ void client_start(int mount);
 void client_stop(int mount); /* it is stopped (SIGSTOP) or goes on */
 void client_request(struct request *take_request);
 struct heard {
-    uint64_t session, lent, sent_us;
+    uint64_t session, leased, sent_us;
 };
 void client_heard(int mount, struct heard *take_heard);
 void client_granted(int mount, uint8_t hold);

@@ -20,8 +20,9 @@ static struct client {
     uint32_t units[UNITS], size;
     bool is_dirty, is_writing;
     /* of the leader */
-    uint64_t session, lent, lent_next; /* lent_next: to be said when nothing is held any more */
-    uint64_t sure_us;                  /* when the last keep-alive left that was answered */
+    uint64_t session, leased,
+        leased_next;  /* leased_next: to be said when nothing is held any more */
+    uint64_t sure_us; /* when the last keep-alive left that was answered */
     bool is_void, was_silent;
     bool is_lost; /* the session has ended: nothing may be written before the next turn */
     /* */
@@ -241,13 +242,13 @@ static void claim(struct client *c)
     c->was_silent = false;
     if (c->is_void) {
         c->is_void = c->is_lost = false;
-        c->lent = c->lent_next;
+        c->leased = c->leased_next;
         send_alive(c);
         for (int i = 0; i < THREADS; i++)
             if (c->is_opening[i]) /* perhaps lost with the last leader */
-                leader_on_open(mount, c->session, c->lent, i);
+                leader_on_open(mount, c->session, c->leased, i);
     }
-    leader_on_claim(mount, c->session, c->lent, c->deleg.mode_claimed);
+    leader_on_claim(mount, c->session, c->leased, c->deleg.mode_claimed);
 }
 
 static void run_all(struct client *c)
@@ -334,7 +335,7 @@ void client_invalidated(int mount)
 
 static void send_alive(struct client *c)
 {
-    leader_on_alive((int)(c - clients), c->session, c->lent, now_us);
+    leader_on_alive((int)(c - clients), c->session, c->leased, now_us);
 }
 
 static void alive(void *arg, uint64_t number)
@@ -366,15 +367,15 @@ static void on_heard(void *arg, uint64_t mount)
 {
     struct client *c = &clients[mount];
     struct heard *heard = arg;
-    uint64_t lent = heard->lent;
+    uint64_t leased = heard->leased;
     c->was_silent = c->was_silent || !is_sure(c);
     c->sure_us = heard->sent_us > c->sure_us ? heard->sent_us : c->sure_us;
     if (heard->session != c->session)
         lose(c);
     c->session = heard->session;
-    if (lent != c->lent && !(c->is_void && lent == c->lent_next)) {
+    if (leased != c->leased && !(c->is_void && leased == c->leased_next)) {
         c->is_void = true;
-        c->lent_next = lent;
+        c->leased_next = leased;
         if (c->deleg.phase == DELEG_CLAIMING)
             claim(c); /* the old one is void, too */
     }
@@ -416,7 +417,7 @@ static void on_open(void *arg, uint64_t thread)
 {
     struct client *c = arg;
     c->is_opening[thread] = true;
-    leader_on_open((int)(c - clients), c->session, c->lent, (int)thread);
+    leader_on_open((int)(c - clients), c->session, c->leased, (int)thread);
 }
 
 void client_open(int mount, int thread)

@@ -7,7 +7,7 @@ enum { TICK_US = 100000, INODE = 7 };
 
 static struct session {
     uint64_t id, heard_us;
-    uint64_t lent;               /* offered or said; 0 = the next keep-alive is offered one */
+    uint64_t leased;             /* offered or said; 0 = the next keep-alive is offered one */
     bool is_said;                /* nothing older is kept */
     bool is_unknown;             /* by this leader */
     uint64_t last_to, last_from; /* one connection: messages arrive in order */
@@ -20,7 +20,7 @@ uint64_t sessions_ended;
 /* ---- messages: lost when the leader changes ---- */
 
 struct message {
-    uint64_t term, session, lent, sent_us;
+    uint64_t term, session, leased, sent_us;
     int mount, thread;
     uint8_t hold;
     void (*on)(const struct message *m);
@@ -49,7 +49,7 @@ static void post(struct message m, bool is_to_client)
 static void to_heard(const struct message *m)
 {
     struct heard *heard = alloc(sizeof *heard);
-    *heard = (struct heard){.session = m->session, .lent = m->lent, .sent_us = m->sent_us};
+    *heard = (struct heard){.session = m->session, .leased = m->leased, .sent_us = m->sent_us};
     client_heard(m->mount, heard);
 }
 
@@ -133,7 +133,7 @@ static void on_tick(void *arg, uint64_t number)
             end_session(i);
         }
         if (is_silent)
-            s->lent = 0;
+            s->leased = 0;
         go_on();
     }
     after_us(TICK_US, -1, on_tick, NULL, number);
@@ -146,8 +146,8 @@ static void alive(const struct message *m)
     struct session *s = &sessions[m->mount];
     if (m->session == s->id)
         s->heard_us = now_us;
-    if (m->session != s->id || m->lent != s->lent || s->lent == 0) {
-        s->lent = s->lent != 0 && !s->is_said ? s->lent : ++last_number;
+    if (m->session != s->id || m->leased != s->leased || s->leased == 0) {
+        s->leased = s->leased != 0 && !s->is_said ? s->leased : ++last_number;
         s->is_said = false;
     } else if (!s->is_said) {
         s->is_said = true;
@@ -157,24 +157,24 @@ static void alive(const struct message *m)
     }
     post((struct message){.mount = m->mount,
                           .session = s->id,
-                          .lent = s->lent,
+                          .leased = s->leased,
                           .sent_us = m->sent_us,
                           .on = to_heard},
          true);
 }
 
-void leader_on_alive(int mount, uint64_t session, uint64_t lent, uint64_t sent_us)
+void leader_on_alive(int mount, uint64_t session, uint64_t leased, uint64_t sent_us)
 {
     post(
         (struct message){
-            .mount = mount, .session = session, .lent = lent, .sent_us = sent_us, .on = alive},
+            .mount = mount, .session = session, .leased = leased, .sent_us = sent_us, .on = alive},
         false);
 }
 
 static bool is_in_order(const struct message *m)
 {
     const struct session *s = &sessions[m->mount];
-    return m->session == s->id && s->is_said && m->lent == s->lent;
+    return m->session == s->id && s->is_said && m->leased == s->leased;
 }
 
 static void on_claim(const struct message *m)
@@ -189,11 +189,11 @@ static void on_claim(const struct message *m)
     go_on();
 }
 
-void leader_on_claim(int mount, uint64_t session, uint64_t lent, uint8_t hold)
+void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold)
 {
     post(
         (struct message){
-            .mount = mount, .session = session, .lent = lent, .hold = hold, .on = on_claim},
+            .mount = mount, .session = session, .leased = leased, .hold = hold, .on = on_claim},
         false);
 }
 
@@ -206,11 +206,11 @@ static void on_open(const struct message *m)
          true);
 }
 
-void leader_on_open(int mount, uint64_t session, uint64_t lent, int thread)
+void leader_on_open(int mount, uint64_t session, uint64_t leased, int thread)
 {
     post(
         (struct message){
-            .mount = mount, .session = session, .lent = lent, .thread = thread, .on = on_open},
+            .mount = mount, .session = session, .leased = leased, .thread = thread, .on = on_open},
         false);
 }
 
@@ -240,7 +240,7 @@ void leader_change(void)
     for (int i = 0; i < MOUNTS; i++) {
         struct session *s = &sessions[i];
         claims_drop(claims, s->id, 0);
-        s->lent = 0;
+        s->leased = 0;
         s->is_said = false;
         s->is_unknown = true;
         s->heard_us = now_us;

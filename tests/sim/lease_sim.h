@@ -48,10 +48,10 @@ struct state {
 
 struct answer {
     int status;
-    bool is_lent, is_repeated;
+    bool is_leased, is_repeated;
     struct wire_attr attr, other; /* inode 0 = none */
     uint64_t index;               /* of the entry, or of the state that a question was read from */
-    uint64_t lent;
+    uint64_t leased;
     uint32_t recall_count, count;
     uint64_t recalls[RECALLS_MAX];
 };
@@ -80,7 +80,7 @@ struct process {
 struct client {
     struct attr_cache cache;
     struct process processes[PROCESSES];
-    uint64_t lent, sent_ms;
+    uint64_t leased, sent_ms;
     uint32_t recalls_done;
     bool is_alive_sent;
     struct msg_session_alive alive;

@@ -3,7 +3,14 @@
 
 #include <sys/stat.h>
 
-enum { LENT_MS = 4000, THINK_MS = 30, WAY_MS = 3, LATE_MS = 3000, REOPEN_MS = 200, FORGET_MS = 20 };
+enum {
+    META_LEASE_MS = 4000,
+    THINK_MS = 30,
+    WAY_MS = 3,
+    LATE_MS = 3000,
+    REOPEN_MS = 200,
+    FORGET_MS = 20
+};
 
 static uint64_t max(uint64_t a, uint64_t b)
 {
@@ -60,7 +67,7 @@ static void send_alive(struct world *w, unsigned which)
     c->is_alive_sent = true;
     c->sent_ms = w->now_ms;
     c->alive = (struct msg_session_alive){
-        .session = which + 1, .lent = c->lent, .recalls_done = c->recalls_done};
+        .session = which + 1, .leased = c->leased, .recalls_done = c->recalls_done};
     struct call call = {.action = ALIVE, .client = which, .alive = c->alive};
     send(w, which, &call);
     call.number = 1; /* L3: the same once more; its answer does not count */
@@ -82,21 +89,21 @@ static void hear_alive(struct world *w, unsigned which, const struct answer *ans
         sim_schedule(w, REOPEN_MS, on_alive_timer)->client = (int)which;
         return;
     }
-    c->cache.until_ms = c->sent_ms + LENT_MS;
-    if (answer->lent == c->lent && answer->count > 0 && prng_chance(&w->prng, 300)) {
+    c->cache.until_ms = c->sent_ms + META_LEASE_MS;
+    if (answer->leased == c->leased && answer->count > 0 && prng_chance(&w->prng, 300)) {
         /* A kernel goes by it for a little longer: the next keep-alive says that it is not done. */
         sim_schedule(w, FORGET_MS, on_alive_timer)->client = (int)which;
         return;
     }
-    if (answer->lent != c->lent)
+    if (answer->leased != c->leased)
         (void)attr_cache_recall_all(&c->cache, w->now_ms);
     for (unsigned i = 0; i < answer->count; i++)
         (void)attr_cache_recall(&c->cache, answer->recalls[i], w->now_ms);
-    if (answer->lent != c->lent || answer->count > 0)
+    if (answer->leased != c->leased || answer->count > 0)
         sim_trace(w, "client %u forgets %s%u inodes, first %lu", which,
-                  answer->lent != c->lent ? "all, and " : "", answer->count,
+                  answer->leased != c->leased ? "all, and " : "", answer->count,
                   (unsigned long)answer->recalls[0]);
-    c->lent = answer->lent;
+    c->leased = answer->leased;
     c->recalls_done = answer->recall_count;
     send_alive(w, which);
 }
@@ -233,51 +240,51 @@ static void on_think(struct world *w, struct event *e)
     start(w, p);
 }
 
-static void know(struct client *c, unsigned place, uint64_t inode, uint64_t lent_at)
+static void know(struct client *c, unsigned place, uint64_t inode, uint64_t leased_at)
 {
-    attr_cache_name_put(&c->cache, sim_dir(place), name_text(place), inode, lent_at);
+    attr_cache_name_put(&c->cache, sim_dir(place), name_text(place), inode, leased_at);
 }
 
-static void answer_dir(struct client *c, unsigned place, uint64_t lent_at, bool may_have_changed)
+static void answer_dir(struct client *c, unsigned place, uint64_t leased_at, bool may_have_changed)
 {
-    if (lent_at != 0) {
-        attr_cache_lend(&c->cache, sim_dir(place));
+    if (leased_at != 0) {
+        attr_cache_lease(&c->cache, sim_dir(place));
     } else if (may_have_changed) {
         attr_cache_change(&c->cache, sim_dir(place));
         know(c, place, 0, 0);
     }
 }
 
-static void absorb(struct client *c, const struct wire_attr *attr, uint64_t lent_at)
+static void absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at)
 {
     if (attr->inode != 0)
-        attr_cache_put(&c->cache, attr, lent_at);
+        attr_cache_put(&c->cache, attr, leased_at);
 }
 
 static void learn(struct client *c, const struct process *p, const struct answer *a)
 {
     enum action action = p->call.action;
-    uint64_t lent_at = a->is_lent && c->lent != 0 ? p->asked_at : 0;
+    uint64_t leased_at = a->is_leased && c->leased != 0 ? p->asked_at : 0;
     if (action == ASK_NAME || action >= LINK)
-        answer_dir(c, p->call.place, lent_at, action >= LINK && a->status == 0);
+        answer_dir(c, p->call.place, leased_at, action >= LINK && a->status == 0);
     if (action == MOVE)
-        answer_dir(c, p->call.new_place, lent_at, a->status == 0);
+        answer_dir(c, p->call.new_place, leased_at, a->status == 0);
     if (action == ASK_NAME && (a->status == 0 || a->status == -ERR_NO_ENTRY))
-        know(c, p->call.place, a->attr.inode, lent_at);
+        know(c, p->call.place, a->attr.inode, leased_at);
     if (a->status != 0)
         return;
     if (action == LINK)
-        know(c, p->call.place, a->attr.inode, lent_at);
+        know(c, p->call.place, a->attr.inode, leased_at);
     if (action == UNLINK || (action == MOVE && a->attr.inode != a->other.inode))
-        know(c, p->call.place, 0, lent_at);
+        know(c, p->call.place, 0, leased_at);
     if (action == MOVE)
-        know(c, p->call.new_place, a->attr.inode, lent_at);
+        know(c, p->call.new_place, a->attr.inode, leased_at);
     if (action >= LINK)
         attr_cache_touch_dir(&c->cache, sim_dir(p->call.place), &a->attr, 0);
     if (action == MOVE)
         attr_cache_touch_dir(&c->cache, sim_dir(p->call.new_place), &a->attr, 0);
-    absorb(c, &a->other, lent_at);
-    absorb(c, &a->attr, lent_at);
+    absorb(c, &a->other, leased_at);
+    absorb(c, &a->attr, leased_at);
 }
 
 static void check_answer(struct world *w, const struct process *p, const struct answer *a)
@@ -310,7 +317,7 @@ void client_hears(struct world *w, struct event *take_e)
                p->call.number == take_e->call.number) {
         sim_trace(w, "client %u.%u hears: %s: status %d, inode %lu at %lu%s", which,
                   p->call.process, sim_words(&p->call), a->status, (unsigned long)a->attr.inode,
-                  (unsigned long)a->index, a->is_lent ? ", lent" : "");
+                  (unsigned long)a->index, a->is_leased ? ", leased" : "");
         learn(c, p, a);
         check_answer(w, p, a);
         rest(w, p);

@@ -20,14 +20,14 @@ static void reply(struct world *w, struct event *take_request, const struct answ
 static void answer_alive(struct world *w, struct leader *l, unsigned client)
 {
     struct event *request = l->alive[client];
-    struct msg_session_alive_r r = {.lent = 0};
+    struct msg_session_alive_r r = {.leased = 0};
     struct answer answer = {.status = 0};
     if (!request)
         return;
     l->alive[client] = NULL;
     leases_answer(l->leases, client + 1, &r);
     CHECK(r.recalls.count <= RECALLS_MAX);
-    answer.lent = r.lent;
+    answer.leased = r.leased;
     answer.recall_count = r.recall_count;
     answer.count = r.recalls.count;
     for (unsigned i = 0; i < r.recalls.count; i++)
@@ -53,7 +53,7 @@ static void end(struct world *w, struct leader *l, struct change *take_c)
     free(take_c);
 }
 
-/* What a lent answer to a change tells of: its inodes are all there is. */
+/* What a leased answer to a change tells of: its inodes are all there is. */
 static void on_committed(struct world *w, struct event *e)
 {
     struct leader *l = e->leader;
@@ -73,8 +73,8 @@ static void on_committed(struct world *w, struct event *e)
                                  .since = LEASES_IN_ORDER};
     memcpy(inodes, c->inodes, sizeof inodes);
     end(w, l, c);
-    answer.is_lent = answer.status == 0 && !answer.is_repeated && told.count > 0 &&
-                     leases_lend(l->leases, &told, w->now_ms);
+    answer.is_leased = answer.status == 0 && !answer.is_repeated && told.count > 0 &&
+                       leases_grant(l->leases, &told, w->now_ms);
     reply(w, request, &answer);
     go_on(w, l);
 }
@@ -141,8 +141,8 @@ static void check_quiet(struct world *w, const struct leader *l, const struct ev
                         uint64_t inode)
 {
     if (w->now_ms < l->quiet[inode] && l->quiet_of[inode] != e->call.client + 1)
-        sim_fail(w, "L6: inode %lu is lent to client %u right after a recall", (unsigned long)inode,
-                 e->call.client);
+        sim_fail(w, "L6: inode %lu is leased to client %u right after a recall",
+                 (unsigned long)inode, e->call.client);
 }
 
 static void on_built(struct world *w, struct event *e)
@@ -164,8 +164,8 @@ static void on_built(struct world *w, struct event *e)
                                  .inodes = inodes,
                                  .count = count,
                                  .since = e->since};
-    e->answer.is_lent = leases_lend(l->leases, &told, w->now_ms);
-    for (unsigned i = 0; e->answer.is_lent && i < count; i++)
+    e->answer.is_leased = leases_grant(l->leases, &told, w->now_ms);
+    for (unsigned i = 0; e->answer.is_leased && i < count; i++)
         check_quiet(w, l, e, inodes[i]);
     if (leases_count(l->leases) > LEASES_FEW + TOUCHED_MAX)
         sim_fail(w, "L10: %lu leases", (unsigned long)leases_count(l->leases));

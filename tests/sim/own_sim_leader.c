@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "metaserver/fs/kv.h"
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/own.h"
 #include "metaserver/node/delegs.h"
@@ -227,7 +227,7 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
     uint16_t code = 0;
     bool opens = take_request->code == MSG_meta_open;
     int status = opens ? decode_meta_open(take_request->body, take_request->version, &open) : 0;
-    lend_asked(of, take_request);
+    leasing_asked(of, take_request);
     if (opens && (meta_removes(of, open.inode) || tickets_is_changing(of, open.inode)))
         status = -ERR_BUSY;
     else if (opens && !sessions_exists(of, open.caller.session))
@@ -235,10 +235,10 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
     else
         status =
             fs_query(of->fs, meta_view(of), take_request->code, take_request->body, &code, &out);
-    lend_told(take_request, status, code, bytes_slice(&out), &told);
+    leasing_told(take_request, status, code, bytes_slice(&out), &told);
     if (!own_holds_up_question(of, take_request, bytes_slice(&told), answer_question)) {
         bool may_write = (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-        lend_answer(of, take_request, bytes_slice(&told));
+        leasing_answer(of, take_request, bytes_slice(&told));
         if (opens && status == 0)
             delegs_on_open(of, take_request, open.inode, may_write);
         if (status != 0)
@@ -356,7 +356,7 @@ void leader_begin(void)
     CHECK(fs_open(kv_mem_create(), &m.fs) == 0 && fs_view_begin(m.fs, &m.view) == 0);
     m.results = meta_results_create();
     meta_apply_init(&m);
-    lend_init(&m);
+    leasing_init(&m);
     encode_cluster_init(
         &body, &(struct msg_cluster_init){.copies = 1, .shard_count = 8, .initial_targets = 1});
     command(MSG_cluster_init, &body);

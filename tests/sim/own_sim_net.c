@@ -34,7 +34,7 @@ struct letter {
     uint64_t connection, call;
     uint16_t code;
     int status;
-    bool is_lent;
+    bool is_leased;
     uint8_t hold;
     struct bytes body;
 };
@@ -141,7 +141,7 @@ static void on_answer(void *arg)
                                            .code = letter->code,
                                            .version = WIRE_VERSION,
                                            .body = bytes_slice(&letter->body),
-                                           .is_lent = letter->is_lent,
+                                           .is_leased = letter->is_leased,
                                            .hold = letter->hold,
                                            .detail = "",
                                            .leader = ""});
@@ -159,7 +159,7 @@ static void answer(struct rpc_request *take_request, int status, uint16_t code, 
                                   .call = q->letter.call,
                                   .code = code,
                                   .status = status > 0 ? -status : status,
-                                  .is_lent = take_request->is_lent,
+                                  .is_leased = take_request->is_leased,
                                   .hold = take_request->hold};
         bytes_append(&letter->body, body.data, body.size);
         deliver(&l->down_ms, letter, on_answer);

@@ -275,7 +275,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     struct answer *a = arg;
     a->status = reply->status;
     a->code = reply->code;
-    a->is_lent = reply->is_lent;
+    a->is_leased = reply->is_leased;
     (void)snprintf(a->detail, sizeof a->detail, "%s", reply->detail);
     bytes_clear(&a->body);
     if (reply->status == 0)

@@ -287,17 +287,17 @@ static void handing_over(void)
     (void)printf("# handed over and created in %u ms\n", (unsigned)fastest_ms);
 }
 
-/* ---- what is lent (docs/internals/coherence.md) ---- */
+/* ---- what is leased (docs/internals/coherence.md) ---- */
 
 static struct client_session keeper;
-static uint64_t lent, contents_asked; /* the last file that it was to give back */
+static uint64_t leased, contents_asked; /* the last file that it was to give back */
 static uint32_t recalls_done;
 
 static void send_alive(struct answer *answer)
 {
     struct bytes body = {0};
-    ENCODE(session_alive, &body, .session = keeper.id, .lent = lent, .recalls_done = recalls_done,
-           .reclaim = 1);
+    ENCODE(session_alive, &body, .session = keeper.id, .leased = leased,
+           .recalls_done = recalls_done, .reclaim = 1);
     ask_async(MSG_session_alive, &body, answer);
 }
 
@@ -308,7 +308,7 @@ static uint64_t take_alive(struct answer *answer)
     struct rec_recall recall = {0}, more;
     wait_answer(answer);
     CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(session_alive_r, answer, &r) == 0);
-    lent = r.lent;
+    leased = r.leased;
     recalls_done = r.recall_count;
     for (unsigned i = 0; rec_recall_next(&r.recalls.raw, &more); i++) {
         recall = i == 0 ? more : recall;
@@ -335,30 +335,30 @@ static void send_mkdir(struct client_session *s, const char *name, struct answer
 
 /* A change waits until the client that keeps the directory has forgotten it, or was silent for 5 s.
  */
-static void lent_and_recalled(void)
+static void leased_and_recalled(void)
 {
     static struct answer alive, made;
-    lent = recalls_done = 0;
+    leased = recalls_done = 0;
     keeper.keeps = 1;
     session_begin(&keeper);
     send_alive(&alive);
     CU_ASSERT_EQUAL(take_alive(&alive), 0);
-    CU_ASSERT_FALSE(keeper_looks_up("nothing")->is_lent); /* it has not said its number */
+    CU_ASSERT_FALSE(keeper_looks_up("nothing")->is_leased); /* it has not said its number */
     send_alive(&alive);
     struct answer *a = keeper_looks_up("nothing");
-    CU_ASSERT_TRUE(a->status == -ERR_NO_ENTRY && a->is_lent);
-    CU_ASSERT_TRUE(keeper_looks_up("first")->is_lent);
+    CU_ASSERT_TRUE(a->status == -ERR_NO_ENTRY && a->is_leased);
+    CU_ASSERT_TRUE(keeper_looks_up("first")->is_leased);
     CU_ASSERT_FALSE(alive.is_done);
     send_mkdir(&two, "nothing", &made);
     CU_ASSERT_EQUAL(take_alive(&alive), ROOT_INODE);
     CU_ASSERT_EQUAL(keeper_looks_up("nothing")->status, -ERR_NO_ENTRY);
-    CU_ASSERT_FALSE(made.is_done || keeper_looks_up("nothing")->is_lent);
+    CU_ASSERT_FALSE(made.is_done || keeper_looks_up("nothing")->is_leased);
     send_alive(&alive);
     wait_answer(&made);
-    CU_ASSERT_TRUE(made.status == 0 && !made.is_lent);
+    CU_ASSERT_TRUE(made.status == 0 && !made.is_leased);
     send_mkdir(&keeper, "own", &made);
     wait_answer(&made);
-    CU_ASSERT_TRUE(made.status == 0 && made.is_lent);
+    CU_ASSERT_TRUE(made.status == 0 && made.is_leased);
     CU_ASSERT_EQUAL(take_alive(&alive), 0); /* after a second */
     uint64_t begun = loop_now_ms();
     send_mkdir(&two, "silent", &made);
@@ -417,22 +417,22 @@ static void removed_while_held(void)
     bytes_release(&removed.body);
 }
 
-/* L2: what the last leader lent is unknown, so others' changes wait; its own do not. */
-static void lent_by_another_leader(void)
+/* L2: what the last leader leased is unknown, so others' changes wait; its own do not. */
+static void leased_by_another_leader(void)
 {
     static struct answer alive, made;
     send_alive(&alive);
     (void)take_alive(&alive);
     send_alive(&alive);
-    while (!keeper_looks_up("first")->is_lent) /* L6: not for some ms after a recall */
+    while (!keeper_looks_up("first")->is_leased) /* L6: not for some ms after a recall */
         pause_ms(10);
     daemons_change_leader();
     send_mkdir(&keeper, "its own", &made);
     wait_answer(&made);
     CU_ASSERT_EQUAL(made.status, 0);
-    uint64_t before = lent;
+    uint64_t before = leased;
     send_mkdir(&two, "later", &made);
-    while (lent == before) { /* the one that was under way is sent again */
+    while (leased == before) { /* the one that was under way is sent again */
         (void)take_alive(&alive);
         CU_ASSERT_FALSE(made.is_done);
         send_alive(&alive);
@@ -455,7 +455,7 @@ static void leads_while_busy(void)
     uint64_t inode = 0;
     session_begin(&one);
     CU_ASSERT_EQUAL(file_create(&one, "busy", &inode), 0);
-    lent = recalls_done = 0;
+    leased = recalls_done = 0;
     keeper.keeps = 1;
     session_begin(&keeper);
     send_alive(&alive);
@@ -555,8 +555,8 @@ CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"asked_by_tools", asked_by_tools},
                                      {"sessions_have_owners", sessions_have_owners},
                                      {"handing_over", handing_over},
-                                     {"lent_and_recalled", lent_and_recalled},
-                                     {"lent_by_another_leader", lent_by_another_leader},
+                                     {"leased_and_recalled", leased_and_recalled},
+                                     {"leased_by_another_leader", leased_by_another_leader},
                                      {"leads_while_busy", leads_while_busy},
                                      {"alone", alone},
                                      CU_TEST_INFO_NULL};

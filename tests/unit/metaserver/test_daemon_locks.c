@@ -143,7 +143,7 @@ static void new_leader(void)
     CU_ASSERT_EQUAL(lock(&two, 1, LOCK_NONE, 0, 9), 0);
 }
 
-/* Nobody waits for a client that is dead longer than for what it was lent: 5 s, not 30. */
+/* Nobody waits for a client that is dead longer than for what it was leased: 5 s, not 30. */
 static void silent_holder(void)
 {
     struct answer second;
@@ -191,7 +191,7 @@ static void own_no_more(void)
            .valid = SETATTR_MODE, .mode = 0700);
     ask_async(MSG_meta_setattr, &body, &changed);
     while (!changed.is_done && a->status == 0) {
-        ENCODE(session_alive, &body, .session = keeper.id, .lent = 1, .own_from = r.first + 1);
+        ENCODE(session_alive, &body, .session = keeper.id, .leased = 1, .own_from = r.first + 1);
         a = ask(MSG_session_alive, &body);
         pause_ms(50);
     }
@@ -229,7 +229,7 @@ static void listed_all_the_same(void)
             ask_async_elsewhere(MSG_meta_readdir, &body, &list);
         }
         wait_answer(&said[count % UNDER_WAY]);
-        ENCODE(session_alive, &body, .session = keeper.id, .lent = alive.lent, .reclaim = 1,
+        ENCODE(session_alive, &body, .session = keeper.id, .leased = alive.leased, .reclaim = 1,
                .own_from = r.first + 1 + count);
         ask_async(MSG_session_alive, &body, &said[count % UNDER_WAY]);
     }

@@ -123,7 +123,7 @@ struct mount {
     struct client_session s;
     uint64_t first;      /* of its numbers */
     uint64_t from, said; /* smaller ones are everybody's */
-    uint64_t lent;
+    uint64_t leased;
     uint32_t recalls_done;
     bool is_up, is_asked; /* for what is its own */
     bool is_slow;         /* it cannot say yet that it holds no contents */
@@ -135,7 +135,7 @@ static struct client_session other;
 static void say(struct mount *m, struct answer *answer)
 {
     struct bytes body = {0};
-    ENCODE(session_alive, &body, .session = m->s.id, .lent = m->lent,
+    ENCODE(session_alive, &body, .session = m->s.id, .leased = m->leased,
            .recalls_done = m->recalls_done, .reclaim = !m->is_slow, .own_from = m->from);
     m->said = m->from;
     ask_async(MSG_session_alive, &body, answer);
@@ -148,7 +148,7 @@ static void hear(struct mount *m)
     m->is_up = m->alive.status == 0 && DECODE(session_alive_r, &m->alive, &r) == 0;
     if (!m->is_up)
         return;
-    m->lent = r.lent;
+    m->leased = r.leased;
     m->recalls_done = r.recall_count;
     while (rec_recall_next(&r.recalls.raw, &recall))
         m->is_asked = m->is_asked || (recall.contents && recall.inode == 0);

@@ -31,7 +31,7 @@ void data_setup_with(uint64_t write_buffer_bytes, unsigned deadline_ms);
 /* Runs the loop until nothing is pending, at most 40 s; the last status. */
 int data_wait(void);
 void data_sleep_ms(unsigned ms);
-/* The leader has asked all back that it lent. */
+/* The leader has asked all back that it leased. */
 void data_recall_all(void);
 /* Counts a call as pending; pass the callbacks below. */
 void data_begin(void);

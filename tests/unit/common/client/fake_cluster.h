@@ -43,7 +43,7 @@ struct fake_cluster {
     unsigned slot_count[FAKE_FILES];
     uint32_t moved_generation[FAKE_FILES];
     uint64_t index, session, inode_count;
-    struct rpc_request *alive; /* a keep-alive that waits: all that is answered is lent */
+    struct rpc_request *alive; /* a keep-alive that waits: all that is answered is leased */
     struct loop_timer alive_timer;
     uint64_t renumbered, recalled; /* what the next answer says: another number; an inode */
     uint32_t recall_count;

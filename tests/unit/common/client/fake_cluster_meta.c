@@ -13,7 +13,7 @@ enum { ALIVE_MS = 200 };
 
 static void reply(struct rpc_request *req, uint16_t code, struct bytes *body)
 {
-    req->is_lent = true;
+    req->is_leased = true;
     rpc_reply(req, code, bytes_slice(body), NULL, 0);
     bytes_release(body);
 }
@@ -301,7 +301,7 @@ static void answer_alive(void *arg)
     k->recall_count += k->recalled != 0;
     encode_session_alive_r(&body, &(struct msg_session_alive_r){
                                       .term = 1,
-                                      .lent = 1 + k->renumbered,
+                                      .leased = 1 + k->renumbered,
                                       .is_ample = 1,
                                       .recall_count = k->recall_count,
                                       .recalls = {.count = k->recalled != 0, .items = &recall}});
@@ -331,8 +331,8 @@ static void dispatch(void *arg, struct rpc_request *req)
         if (k->alive)
             rpc_request_drop(k->alive);
         k->alive = req;
-        k->told = r.reclaim ? r.lent : k->told;
-        loop_timer_start_ms(&k->alive_timer, r.lent != 0 && !r.reclaim ? ALIVE_MS : 0);
+        k->told = r.reclaim ? r.leased : k->told;
+        loop_timer_start_ms(&k->alive_timer, r.leased != 0 && !r.reclaim ? ALIVE_MS : 0);
     } else if (req->code == MSG_shard_table) {
         shard_table_encode(&k->table, 0, &body);
         reply(req, MSG_shard_table_r, &body);

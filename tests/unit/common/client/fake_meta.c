@@ -87,7 +87,7 @@ static void with_caller(struct fake_meta *m, struct rpc_request *req)
         return;
     struct fake_reply a = {0};
     fake_execute(m, &a, req);
-    req->is_lent = true;
+    req->is_leased = true;
     if (sequence == 0 && m->is_slow) {
         m->is_slow = false;
         m->late = req;
@@ -133,7 +133,7 @@ static void answer_alive(struct fake_meta *m, struct rpc_request *req)
         &body, &(struct msg_session_alive_r){.term = 1,
                                              .want_reclaim = m->want_reclaim,
                                              .time_ns = fake_time_ns(m),
-                                             .lent = m->lent,
+                                             .leased = m->leased,
                                              .is_ample = !m->is_crowded,
                                              .recall_count = m->recalls_told,
                                              .recalls = {.count = count, .items = recalls}});
@@ -185,7 +185,7 @@ static void on_alive(struct fake_meta *m, struct rpc_request *req)
     }
     m->recalls_done = r.recalls_done;
     m->own_from = r.own_from;
-    if (r.lent != 0 && r.lent == m->lent && !r.reclaim)
+    if (r.leased != 0 && r.leased == m->leased && !r.reclaim)
         hold_alive(m, req);
     else
         answer_alive(m, req);
@@ -287,7 +287,7 @@ struct fake_meta *fake_meta_create(struct loop *loop)
     struct err_text why = {""};
     CHECK(m);
     m->loop = loop;
-    m->table_version = m->lent = 1;
+    m->table_version = m->leased = 1;
     loop_timer_init(&m->alive_timer, loop, on_alive_timer, m);
     m->identity = (struct rpc_identity){
         .cluster = uuid_make(), .tls = test_tls(), .role = ROLE_META, .node = 1};

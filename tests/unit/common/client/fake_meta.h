@@ -45,8 +45,8 @@ struct fake_meta {
     struct fake_answer answers[FAKE_ANSWERS];
     unsigned answer_count;
 
-    /* leases: all that is answered is lent under this number */
-    uint64_t lent;
+    /* leases: all that is answered is leased under this number */
+    uint64_t leased;
     struct rpc_request *alive; /* a keep-alive that waits */
     uint64_t alive_ms;         /* since then */
     struct loop_timer alive_timer;

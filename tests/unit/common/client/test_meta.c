@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* What is lent is answered from memory; own changes are known without asking. */
+/* What is leased is answered from memory; own changes are known without asking. */
 static void names_are_cached(void)
 {
     CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "a"), -ERR_NO_ENTRY);
@@ -235,7 +235,7 @@ static void truncate_by_open(void)
     uint32_t groups[] = {7, 8};
     struct client_caller who = {.uid = 5, .gid = 6, .groups = groups, .group_count = 2};
     client_open(fx.client, &who, inode, OPEN_WRITE | OPEN_TRUNCATE, fx_on_open, NULL);
-    groups[0] = 0; /* they are lent for the call only */
+    groups[0] = 0; /* they are leased for the call only */
     CU_ASSERT_EQUAL(fx_wait(), 0);
     CU_ASSERT_EQUAL(fx.meta->setattr_groups, 2);
     client_release(fx.opened.handle);

@@ -97,8 +97,8 @@ static struct wire_attr attr_of(uint64_t inode, uint64_t version)
                               .data_version = version};
 }
 
-/* Only what is lent is believed, until it is recalled, its time is over, or we change it ourselves.
- * Older answers lose. */
+/* Only what is leased is believed, until it is recalled, its time is over, or we change it
+ * ourselves. Older answers lose. */
 static void cache_attrs(void)
 {
     struct wire_attr a = attr_of(5, 7);
@@ -126,7 +126,7 @@ static void cache_attrs(void)
     CU_ASSERT_PTR_NULL(attr_cache_get(&cache, 5, 600));
     attr_cache_put(&cache, &newer, cache.moment);
     (void)attr_cache_recall_all(&cache, 0);
-    attr_cache_lend(&cache, 5); /* for a name in it: its attributes may be others now */
+    attr_cache_lease(&cache, 5); /* for a name in it: its attributes may be others now */
     CU_ASSERT_PTR_NULL(attr_cache_get(&cache, 5, 600));
     for (uint64_t inode = 10; inode < 20; inode++) {
         struct wire_attr b = attr_of(inode, 1);
@@ -150,7 +150,7 @@ static void cache_names(void)
     cache.until_ms = 1000;
     attr_cache_name_put(&cache, 1, slice_str("a"), 9, cache.moment);
     CU_ASSERT_EQUAL(find(1, 10), NAME_UNKNOWN);
-    attr_cache_lend(&cache, 1);
+    attr_cache_lease(&cache, 1);
     CU_ASSERT_EQUAL(find(1, 10), NAME_UNKNOWN);
     attr_cache_name_put(&cache, 1, slice_str("a"), 0, cache.moment);
     CU_ASSERT_EQUAL(find(1, 10), NAME_ABSENT);
@@ -159,7 +159,7 @@ static void cache_names(void)
     CU_ASSERT_EQUAL(find(1, 10), NAME_KNOWN);
     CU_ASSERT_EQUAL(find(1, 1000), NAME_UNKNOWN);
     (void)attr_cache_recall(&cache, 1, 0);
-    attr_cache_lend(&cache, 1);
+    attr_cache_lease(&cache, 1);
     CU_ASSERT_EQUAL(find(1, 10), NAME_UNKNOWN);
     attr_cache_name_put(&cache, 1, slice_str("a"), 9, cache.moment);
     uint64_t asked = cache.moment;
@@ -187,15 +187,15 @@ static void cache_shown(void)
     for (unsigned i = 0; i < 2; i++)
         attr_cache_put(&cache, &files[i], cache.moment);
     CU_ASSERT_TRUE(attr_cache_show(&cache, 0, 5, now_ms));
-    CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms)); /* the directory is not lent */
-    attr_cache_lend(&cache, 1);
+    CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms)); /* the directory is not leased */
+    attr_cache_lease(&cache, 1);
     CU_ASSERT_TRUE(attr_cache_show(&cache, 1, 0, now_ms)); /* a name that is not there */
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 6, now_ms), 0);
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 1, now_ms + 100), WAIT_MS - 100);
     CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 5, now_ms + 100));
     now_ms += WAIT_MS;
     CU_ASSERT_EQUAL(attr_cache_recall_all(&cache, now_ms), 0);
-    attr_cache_lend(&cache, 1);
+    attr_cache_lease(&cache, 1);
     for (unsigned i = 0; i < 2; i++)
         attr_cache_put(&cache, &files[i], cache.moment);
     CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 5, now_ms));

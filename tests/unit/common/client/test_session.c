@@ -305,8 +305,8 @@ static unsigned asked(uint16_t code, int status, int expected)
 }
 
 /* docs/internals/coherence.md: an inode that is asked back is forgotten with the names in it, and
- * nothing else; a new number ends all leases, and answers that are not lent are good once. */
-static void gives_back_what_was_lent(void)
+ * nothing else; a new number ends all leases, and answers that are not leased are good once. */
+static void gives_back_what_was_leased(void)
 {
     uint64_t dir = fake_meta_make(fx.meta, ROOT_INODE, "d", S_IFDIR | 0755);
     uint64_t file = fake_meta_make(fx.meta, dir, "f", S_IFREG | 0644);
@@ -338,12 +338,12 @@ static void gives_back_what_was_lent(void)
     CU_ASSERT(fx.meta->recalls_done < first);
     fx_recall(shown);
     CU_ASSERT(client_lease_ms() >= told_ms + ATTR_SHOWN_MS + ATTR_LATE_MS);
-    fx.meta->lent = 2;
-    while (fx.client->session.lent != 2)
+    fx.meta->leased = 2;
+    while (fx.client->session.leased != 2)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
-    fx.meta->lent = 0;
-    while (fx.client->session.lent != 0)
+    fx.meta->leased = 0;
+    while (fx.client->session.leased != 0)
         fx_sleep_ms(1);
     for (unsigned i = 0; i < 3; i++)
         CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
@@ -381,7 +381,7 @@ static void asks_for_what_it_changes(void)
     T(other_history)                        \
     T(times_are_by_one_clock)               \
     T(reclaims_when_asked)                  \
-    T(gives_back_what_was_lent)             \
+    T(gives_back_what_was_leased)           \
     T(asks_for_what_it_changes)             \
     T(no_set_while_a_nameless_file_is_made) \
     T(open_files_have_a_limit)              \

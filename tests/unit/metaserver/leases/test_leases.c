@@ -12,16 +12,16 @@ static uint64_t now_ms;
 
 /* A client that does as it should. `now_ms` is one clock for all. */
 static struct client {
-    uint64_t connection, lent;
+    uint64_t connection, leased;
     uint32_t recalls_done;
     unsigned recalled; /* with the last answer */
 } clients[4];
 
 static void hear(unsigned who)
 {
-    struct msg_session_alive_r r = {.lent = 0};
+    struct msg_session_alive_r r = {.leased = 0};
     leases_answer(l, who, &r);
-    clients[who].lent = r.lent;
+    clients[who].leased = r.leased;
     clients[who].recalls_done = r.recall_count;
     clients[who].recalled = r.recalls.count;
 }
@@ -30,7 +30,7 @@ static void hear(unsigned who)
 static bool say(unsigned who)
 {
     struct msg_session_alive m = {
-        .session = who, .lent = clients[who].lent, .recalls_done = clients[who].recalls_done};
+        .session = who, .leased = clients[who].leased, .recalls_done = clients[who].recalls_done};
     return leases_on_alive(l, &m, clients[who].connection, now_ms);
 }
 
@@ -67,20 +67,20 @@ static uint64_t asked(unsigned who)
     return leases_asked(l, who, clients[who].connection);
 }
 
-static bool lend_since(unsigned who, uint64_t inode, uint64_t since)
+static bool leasing_since(unsigned who, uint64_t inode, uint64_t since)
 {
-    return leases_lend(l,
-                       &(struct leases_answer){.session = who,
-                                               .connection = clients[who].connection,
-                                               .inodes = &inode,
-                                               .count = 1,
-                                               .since = since},
-                       now_ms);
+    return leases_grant(l,
+                        &(struct leases_answer){.session = who,
+                                                .connection = clients[who].connection,
+                                                .inodes = &inode,
+                                                .count = 1,
+                                                .since = since},
+                        now_ms);
 }
 
-static bool lend(unsigned who, uint64_t inode)
+static bool lease(unsigned who, uint64_t inode)
 {
-    return lend_since(who, inode, asked(who));
+    return leasing_since(who, inode, asked(who));
 }
 
 static const uint64_t x = X, y = Y;
@@ -95,13 +95,13 @@ static void own_is_free(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(A, X));
-    CU_ASSERT_TRUE(lend(B, Y));
+    CU_ASSERT_TRUE(lease(A, X));
+    CU_ASSERT_TRUE(lease(B, Y));
     CU_ASSERT_TRUE(leases_begin(l, &change));
     CU_ASSERT_EQUAL(leases_next_asked(l), 0);
-    CU_ASSERT_TRUE(lend_since(A, X, LEASES_IN_ORDER));
+    CU_ASSERT_TRUE(leasing_since(A, X, LEASES_IN_ORDER));
     leases_end(l, &change, now_ms);
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_TRUE(lease(B, X));
     stop();
 }
 
@@ -109,7 +109,7 @@ static void others_give_back(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(A, X) && lend(B, X) && lend(C, X));
+    CU_ASSERT_TRUE(lease(A, X) && lease(B, X) && lease(C, X));
     CU_ASSERT_FALSE(leases_begin(l, &change));
     CU_ASSERT_EQUAL(leases_next_asked(l), B);
     CU_ASSERT_EQUAL(leases_next_asked(l), C);
@@ -122,13 +122,13 @@ static void others_give_back(void)
     CU_ASSERT_FALSE(say(C));
     CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
     CU_ASSERT_PTR_NULL(leases_next_ready(l));
-    CU_ASSERT_FALSE(lend(B, X));
+    CU_ASSERT_FALSE(lease(B, X));
     leases_end(l, &change, now_ms);
     /* L6: the next change shall not wait for who only looks. */
-    CU_ASSERT_FALSE(lend(B, X));
-    CU_ASSERT_TRUE(lend(A, X));
+    CU_ASSERT_FALSE(lease(B, X));
+    CU_ASSERT_TRUE(lease(A, X));
     now_ms += LEASES_QUIET_MS;
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_TRUE(lease(B, X));
     stop();
 }
 
@@ -137,7 +137,7 @@ static void crossing(void)
 {
     start_joined();
     struct leases_change first = change_of(A, &x), second = change_of(A, &y);
-    CU_ASSERT_TRUE(lend(B, X) && lend(B, Y));
+    CU_ASSERT_TRUE(lease(B, X) && lease(B, Y));
     struct client before = clients[B];
     CU_ASSERT_FALSE(leases_begin(l, &first));
     hear(B);
@@ -165,7 +165,7 @@ static void slow_recalls(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_TRUE(lease(B, X));
     CU_ASSERT_FALSE(leases_begin(l, &change));
     hear(B);
     struct client done = clients[B];
@@ -178,12 +178,12 @@ static void slow_recalls(void)
     clients[B] = done;
     CU_ASSERT_TRUE(say(B));
     CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
-    for (unsigned i = 0; i < 1000 && clients[B].lent == done.lent; i++) {
+    for (unsigned i = 0; i < 1000 && clients[B].leased == done.leased; i++) {
         hear(B);
         clients[B].recalls_done = done.recalls_done;
         CU_ASSERT_TRUE(say(B));
     }
-    CU_ASSERT_TRUE(clients[B].lent > done.lent);
+    CU_ASSERT_TRUE(clients[B].leased > done.leased);
     stop();
 }
 
@@ -194,12 +194,12 @@ static void late_answers(void)
     struct leases_change change = change_of(A, &x);
     uint64_t before = asked(B);
     CU_ASSERT_TRUE(leases_begin(l, &change));
-    CU_ASSERT_FALSE(lend(B, X));
+    CU_ASSERT_FALSE(lease(B, X));
     leases_end(l, &change, now_ms);
-    CU_ASSERT_FALSE(lend_since(B, X, before));
-    CU_ASSERT_FALSE(lend_since(A, X, before));
-    CU_ASSERT_TRUE(lend_since(B, Y, before));
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_FALSE(leasing_since(B, X, before));
+    CU_ASSERT_FALSE(leasing_since(A, X, before));
+    CU_ASSERT_TRUE(leasing_since(B, Y, before));
+    CU_ASSERT_TRUE(lease(B, X));
     stop();
 }
 
@@ -211,9 +211,9 @@ static void changes_of_two(void)
     CU_ASSERT_TRUE(leases_begin(l, &of_a));
     CU_ASSERT_TRUE(leases_begin(l, &of_b));
     leases_end(l, &of_a, now_ms);
-    CU_ASSERT_FALSE(lend_since(A, X, LEASES_IN_ORDER));
+    CU_ASSERT_FALSE(leasing_since(A, X, LEASES_IN_ORDER));
     leases_end(l, &of_b, now_ms);
-    CU_ASSERT_TRUE(lend_since(B, X, LEASES_IN_ORDER));
+    CU_ASSERT_TRUE(leasing_since(B, X, LEASES_IN_ORDER));
     stop();
 }
 
@@ -243,7 +243,7 @@ static void silent_clients(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_TRUE(lease(B, X));
     CU_ASSERT_FALSE(leases_begin(l, &change));
     hear(B);
     now_ms += LEASES_SILENT_MS - 1;
@@ -255,11 +255,11 @@ static void silent_clients(void)
     CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
     leases_end(l, &change, now_ms);
     now_ms += LEASES_QUIET_MS;
-    CU_ASSERT_FALSE(lend(B, X)); /* it has to forget first */
-    uint64_t old = clients[B].lent;
+    CU_ASSERT_FALSE(lease(B, X)); /* it has to forget first */
+    uint64_t old = clients[B].leased;
     join(B);
-    CU_ASSERT_NOT_EQUAL(clients[B].lent, old);
-    CU_ASSERT_TRUE(lend(B, X));
+    CU_ASSERT_NOT_EQUAL(clients[B].leased, old);
+    CU_ASSERT_TRUE(lease(B, X));
     stop();
 }
 
@@ -268,22 +268,22 @@ static void new_connection(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(B, X));
-    uint64_t old = clients[B].lent;
+    CU_ASSERT_TRUE(lease(B, X));
+    uint64_t old = clients[B].leased;
     clients[B].connection += 10;
-    CU_ASSERT_FALSE(lend(B, Y));
+    CU_ASSERT_FALSE(lease(B, Y));
     CU_ASSERT_TRUE(say(B));
     hear(B);
-    CU_ASSERT_TRUE(clients[B].lent > old);
-    CU_ASSERT_FALSE(lend(B, Y));
+    CU_ASSERT_TRUE(clients[B].leased > old);
+    CU_ASSERT_FALSE(lease(B, Y));
     CU_ASSERT_FALSE(leases_begin(l, &change));
     CU_ASSERT_FALSE(say(B));
     CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
-    CU_ASSERT_TRUE(lend(B, Y));
+    CU_ASSERT_TRUE(lease(B, Y));
     stop();
 }
 
-/* L2: nobody knows what the last leader lent. */
+/* L2: nobody knows what the last leader leased. */
 static void new_leader(void)
 {
     start(false);
@@ -307,14 +307,14 @@ static void ends(void)
 {
     start_joined();
     struct leases_change change = change_of(A, &x);
-    CU_ASSERT_TRUE(lend(B, X) && lend(C, X));
+    CU_ASSERT_TRUE(lease(B, X) && lease(C, X));
     CU_ASSERT_FALSE(leases_begin(l, &change));
     leases_session_ended(l, B);
     CU_ASSERT_PTR_NULL(leases_next_ready(l));
-    clients[C].lent = 0;
+    clients[C].leased = 0;
     CU_ASSERT_TRUE(say(C));
     CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
-    CU_ASSERT_FALSE(lend(C, Y));
+    CU_ASSERT_FALSE(lease(C, Y));
     stop();
 }
 
@@ -325,7 +325,7 @@ static void bounded(void)
     unsigned again = 0;
     for (uint64_t inode = 1; inode <= 100 * MAX; inode++) {
         CU_ASSERT_TRUE(leases_count(l) <= MAX);
-        (void)lend(inode % 8 ? B : C, inode);
+        (void)lease(inode % 8 ? B : C, inode);
         for (uint64_t who; (who = leases_next_asked(l)) != 0;) {
             hear((unsigned)who);
             CU_ASSERT_FALSE(say((unsigned)who));

@@ -1,5 +1,5 @@
 /* Which inodes do requests change, and answers tell of? */
-#include "metaserver/node/lend.h"
+#include "metaserver/node/leasing.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -61,9 +61,9 @@ static enum kind kind_of(uint16_t code)
     }
 }
 
-static void add(struct lend_change *c, uint64_t inode)
+static void add(struct leasing_change *c, uint64_t inode)
 {
-    CHECK(c->change.count < LEND_FEW);
+    CHECK(c->change.count < LEASING_FEW);
     for (unsigned i = 0; i < c->change.count; i++)
         if (c->few[i] == inode)
             return;
@@ -83,7 +83,7 @@ static bool skip_head(uint16_t code, struct wire_in *in)
 }
 
 /* What cannot be read changes nothing. */
-static void add_inode(struct lend_change *c, struct wire_in *in)
+static void add_inode(struct leasing_change *c, struct wire_in *in)
 {
     uint64_t inode;
     if (get_u64(in, &inode))
@@ -92,7 +92,8 @@ static void add_inode(struct lend_change *c, struct wire_in *in)
 
 /* The directory, and what the name means there. Whoever changes this name next waits until this
  * change is applied, so it means the same then. */
-static bool add_dir(struct metaserver *m, struct lend_change *c, unsigned which, struct wire_in *in)
+static bool add_dir(struct metaserver *m, struct leasing_change *c, unsigned which,
+                    struct wire_in *in)
 {
     uint64_t parent;
     struct slice name;
@@ -105,21 +106,21 @@ static bool add_dir(struct metaserver *m, struct lend_change *c, unsigned which,
     return false;
 }
 
-static void add_name(struct metaserver *m, struct lend_change *c, unsigned which,
+static void add_name(struct metaserver *m, struct leasing_change *c, unsigned which,
                      struct wire_in *in)
 {
     if (add_dir(m, c, which, in))
         add(c, c->found[which]);
 }
 
-static uint64_t *make_many(struct lend_change *c, unsigned count)
+static uint64_t *make_many(struct leasing_change *c, unsigned count)
 {
     c->many = xcalloc(count + 1, sizeof *c->many);
     c->change.inodes = c->many;
     return c->many;
 }
 
-static void add_times(struct lend_change *c, uint8_t version, struct slice body)
+static void add_times(struct leasing_change *c, uint8_t version, struct slice body)
 {
     struct msg_meta_read_times times;
     struct rec_read_time time;
@@ -130,7 +131,7 @@ static void add_times(struct lend_change *c, uint8_t version, struct slice body)
         inodes[c->change.count++] = time.inode;
 }
 
-static void add_list(struct lend_change *c, uint8_t version, struct slice body)
+static void add_list(struct leasing_change *c, uint8_t version, struct slice body)
 {
     struct msg_copies_change change;
     struct rec_inode_ref ref;
@@ -141,8 +142,8 @@ static void add_list(struct lend_change *c, uint8_t version, struct slice body)
         inodes[c->change.count++] = ref.inode;
 }
 
-static void find_inodes(struct metaserver *m, struct lend_change *c, uint16_t code, uint8_t version,
-                        struct slice body)
+static void find_inodes(struct metaserver *m, struct leasing_change *c, uint16_t code,
+                        uint8_t version, struct slice body)
 {
     struct wire_in in = {body.data, body.data + body.size, version};
     uint32_t job;
@@ -183,7 +184,7 @@ static void find_inodes(struct metaserver *m, struct lend_change *c, uint16_t co
     }
 }
 
-static void read_names(struct lend_change *c, uint16_t code, uint8_t version, struct slice body)
+static void read_names(struct leasing_change *c, uint16_t code, uint8_t version, struct slice body)
 {
     struct wire_in in = {body.data, body.data + body.size, version};
     enum kind kind = kind_of(code);
@@ -208,16 +209,16 @@ static uint64_t session_of(const struct rpc_request *request)
     return request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
 }
 
-static void begin(struct metaserver *m, struct lend_change *c)
+static void begin(struct metaserver *m, struct leasing_change *c)
 {
     if (leases_begin(m->leases, &c->change))
         c->propose(c);
     else
-        lend_go_on(m);
+        leasing_go_on(m);
 }
 
-static void take_turn(struct metaserver *m, struct lend_change *c, uint16_t code, uint8_t version,
-                      struct slice body)
+static void take_turn(struct metaserver *m, struct leasing_change *c, uint16_t code,
+                      uint8_t version, struct slice body)
 {
     c->has_turn = true;
     find_inodes(m, c, code, version, body);
@@ -225,7 +226,7 @@ static void take_turn(struct metaserver *m, struct lend_change *c, uint16_t code
         begin(m, c);
 }
 
-void lend_again(struct metaserver *m, struct lend_change *c)
+void leasing_again(struct metaserver *m, struct leasing_change *c)
 {
     const struct rpc_request *r = c->request;
     if (!r) { /* it names its inodes, and they are the same */
@@ -240,8 +241,8 @@ void lend_again(struct metaserver *m, struct lend_change *c)
     take_turn(m, c, r->code, r->version, r->body);
 }
 
-void lend_begin(struct metaserver *m, struct lend_change *c, const struct rpc_request *request,
-                uint16_t code, struct slice body)
+void leasing_begin(struct metaserver *m, struct leasing_change *c,
+                   const struct rpc_request *request, uint16_t code, struct slice body)
 {
     uint8_t version = request ? request->version : WIRE_VERSION;
     c->request = request;
@@ -265,25 +266,25 @@ void lend_begin(struct metaserver *m, struct lend_change *c, const struct rpc_re
         take_turn(m, c, code, version, body);
 }
 
-void lend_end(struct metaserver *m, struct lend_change *c)
+void leasing_end(struct metaserver *m, struct leasing_change *c)
 {
     if (m->leases && m->is_leader && m->leader_term == c->term &&
         leases_end(m->leases, &c->change, loop_now_ms()))
-        lend_go_on(m);
+        leasing_go_on(m);
     free(c->many);
     c->many = NULL;
 }
 
 /* ---- answers ---- */
 
-void lend_asked(struct metaserver *m, struct rpc_request *request)
+void leasing_asked(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t since =
         m->leases ? leases_asked(m->leases, session_of(request), request->remote->connection) : 0;
     request->user = (void *)(uintptr_t)since;
 }
 
-void lend_answer(struct metaserver *m, struct rpc_request *request, struct slice told)
+void leasing_answer(struct metaserver *m, struct rpc_request *request, struct slice told)
 {
     unsigned count = (unsigned)(told.size / sizeof(uint64_t));
     struct leases_answer answer = {.session = session_of(request),
@@ -291,7 +292,7 @@ void lend_answer(struct metaserver *m, struct rpc_request *request, struct slice
                                    .inodes = (const uint64_t *)(const void *)told.data,
                                    .count = count,
                                    .since = (uintptr_t)request->user};
-    request->is_lent = m->leases && count > 0 && leases_lend(m->leases, &answer, loop_now_ms());
+    request->is_leased = m->leases && count > 0 && leases_grant(m->leases, &answer, loop_now_ms());
 }
 
 /* The inode that the change makes; 0 = none. */
@@ -311,7 +312,7 @@ static uint64_t made_by(const struct rec_change *change, uint8_t version)
 }
 
 /* Its client keeps what it has made, also when that is not its own any more. */
-static void lend_made(struct metaserver *m, struct rpc_request *request)
+static void leasing_made(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t inodes[MANY_MAX];
     struct slice changes = msg_changes(request->code, request->body, request->version);
@@ -323,17 +324,17 @@ static void lend_made(struct metaserver *m, struct rpc_request *request)
     while (answer.count < MANY_MAX && rec_change_next(&changes, &change))
         if ((inodes[answer.count] = made_by(&change, request->version)) != 0)
             answer.count++;
-    request->is_lent = leases_lend(m->leases, &answer, loop_now_ms());
+    request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
 }
 
-void lend_changed(struct metaserver *m, struct rpc_request *request, const struct lend_change *c,
-                  uint16_t code, struct slice body)
+void leasing_changed(struct metaserver *m, struct rpc_request *request,
+                     const struct leasing_change *c, uint16_t code, struct slice body)
 {
-    uint64_t inodes[LEND_FEW + 1];
+    uint64_t inodes[LEASING_FEW + 1];
     unsigned count = c->change.count;
     if (m->leases && request->code == MSG_meta_many)
-        lend_made(m, request);
-    if (!m->leases || count == 0 || count > LEND_FEW)
+        leasing_made(m, request);
+    if (!m->leases || count == 0 || count > LEASING_FEW)
         return; /* the answers to changes of many files tell of none */
     memcpy(inodes, c->few, count * sizeof inodes[0]);
     if ((code == MSG_meta_entry_r || code == MSG_meta_open_r) && body.size >= sizeof(uint64_t))
@@ -343,7 +344,7 @@ void lend_changed(struct metaserver *m, struct rpc_request *request, const struc
                                    .inodes = inodes,
                                    .count = count,
                                    .since = LEASES_IN_ORDER};
-    request->is_lent = leases_lend(m->leases, &answer, loop_now_ms());
+    request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
 }
 
 /* ---- going on ---- */
@@ -354,7 +355,7 @@ static void on_hook(void *arg)
     struct leases_change *change;
     uint64_t session;
     while (m->leases && (change = leases_next_ready(m->leases))) {
-        struct lend_change *c = CONTAINER_OF(change, struct lend_change, change);
+        struct leasing_change *c = CONTAINER_OF(change, struct leasing_change, change);
         const struct rpc_request *r = c->request;
         if (c->has_turn)
             c->propose(c);
@@ -368,30 +369,30 @@ static void on_hook(void *arg)
         sessions_answer(m, session);
 }
 
-void lend_go_on(struct metaserver *m)
+void leasing_go_on(struct metaserver *m)
 {
-    loop_defer_schedule(&m->lend_hook);
+    loop_defer_schedule(&m->leasing_hook);
 }
 
-void lend_init(struct metaserver *m)
+void leasing_init(struct metaserver *m)
 {
-    loop_defer_init(&m->lend_hook, m->loop, on_hook, m);
+    loop_defer_init(&m->leasing_hook, m->loop, on_hook, m);
     list_init(&m->lock_waits);
     list_init(&m->waiting_claims);
     list_init(&m->expired);
     list_init(&m->own_waiters);
 }
 
-void lend_start(struct metaserver *m)
+void leasing_start(struct metaserver *m)
 {
-    lend_stop(m);
+    leasing_stop(m);
     m->leases = leases_create(m->leader_term << 32, LEASES_MAX);
     delegs_start(m);
 }
 
-void lend_stop(struct metaserver *m)
+void leasing_stop(struct metaserver *m)
 {
-    loop_defer_cancel(&m->lend_hook);
+    loop_defer_cancel(&m->leasing_hook);
     own_stop(m);
     delegs_stop(m);
     leases_destroy(m->leases);
