@@ -192,7 +192,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         bool is_up = t->targets[i].state == TARGET_UP;
         r.targets += is_up;
-        r.targets_told += is_up && h && h->index_seen >= m->guests_index;
+        r.targets_told += is_up && h && h->index_seen >= m->allowlist_index;
     }
     r.clients = (struct wire_list){.count = count, .items = items};
     encode_client_list_r(&out, &r);

@@ -1,7 +1,7 @@
 /* The moment an operation gets its place in a chunk's history: at the head a version, elsewhere the
  * check that it follows what this replica has. */
 #include "chunkserver/chain/chain_internal.h"
-#include "chunkserver/chain/guests.h"
+#include "chunkserver/chain/allowlist.h"
 
 #include "common/base/banned.h"
 
@@ -85,7 +85,7 @@ static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
 static int client_error(struct chain *c, struct chunk_state *k, const struct op *op)
 {
     /* S12: it lived when the request came, and may have waited since. */
-    if (c->options.guests && !guests_have(c->options.guests, op->session))
+    if (c->options.allowlist && !allowlist_have(c->options.allowlist, op->session))
         return -ERR_NO_SESSION;
     if (op->kind == CHAIN_DELETE)
         return 0;

@@ -53,18 +53,19 @@ enum {
 };
 
 struct chain;
-struct guests;
+struct allowlist;
 
 /* All limits of the core; chain_options_defaults fills the values in brackets. */
 struct chain_options {
-    uint32_t target;             /* who we are in the shard table; never 0 */
-    uint64_t incarnation;        /* of this process, as registered */
-    bool has_suspects;           /* the store holds chunks with torn blocks: reads look before they
-                                  * serve (see CHAIN_WORK_STORE_RESOLVE) */
-    bool simulated;              /* writes come without payload and CRCs */
-    const struct guests *guests; /* whose writes get a place; NULL: everybody's (simulations) */
-    uint32_t chunks_max;         /* [8192] chunks with state in memory; all busy: -ERR_BUSY */
-    uint32_t chunk_pending_max;  /* [64] operations under way per chunk; beyond: -ERR_BUSY */
+    uint32_t target;      /* who we are in the shard table; never 0 */
+    uint64_t incarnation; /* of this process, as registered */
+    bool has_suspects;    /* the store holds chunks with torn blocks: reads look before they
+                           * serve (see CHAIN_WORK_STORE_RESOLVE) */
+    bool simulated;       /* writes come without payload and CRCs */
+    const struct allowlist
+        *allowlist;             /* whose writes get a place; NULL: everybody's (simulations) */
+    uint32_t chunks_max;        /* [8192] chunks with state in memory; all busy: -ERR_BUSY */
+    uint32_t chunk_pending_max; /* [64] operations under way per chunk; beyond: -ERR_BUSY */
     uint32_t held_max;        /* [1024] requests that wait for a newer table; beyond: -ERR_STALE */
     uint32_t held_ms;         /* [2000] the longest such wait; then -ERR_STALE */
     uint32_t reads_max;       /* [4096] reads under way; beyond: -ERR_BUSY */

@@ -8,8 +8,8 @@ noinst_LIBRARIES += %D%/libchain.a
     %D%/check.c \
     %D%/chunk.c \
     %D%/entry.c \
-    %D%/guests.c \
-    %D%/guests.h \
+    %D%/allowlist.c \
+    %D%/allowlist.h \
     %D%/lease.c \
     %D%/lease.h \
     %D%/op.c \

@@ -25,7 +25,7 @@ void driver_start(struct chunkserver *cs, uint32_t target)
     chain_options_defaults(&options);
     options.target = target;
     options.incarnation = cs->info.incarnation;
-    options.guests = &cs->guests;
+    options.allowlist = &cs->allowlist;
     options.has_suspects = cs->has_suspects;
     options.resync_jobs_max = RESYNC_JOBS_MAX;
     options.resync_chunks_max = RESYNC_CHUNKS_MAX;

@@ -320,7 +320,7 @@ static int release(struct chunkserver *cs, bool abandon)
     copy_tasks_release(cs);
     driver_release(cs);
     strangers_drop(cs);
-    guests_release(&cs->guests);
+    allowlist_release(&cs->allowlist);
     while (!list_empty(&cs->pendings))
         pending_drop(CONTAINER_OF(cs->pendings.next, struct pending, node));
     if (cs->server)

@@ -275,7 +275,7 @@ static void read_piece(struct taken_task *c)
 
 static uint64_t session_of(const struct chunkserver *cs)
 {
-    return GUESTS_SERVERS | cs->target;
+    return ALLOWLIST_SERVERS | cs->target;
 }
 
 static void on_written(void *arg, struct rpc_reply *reply)

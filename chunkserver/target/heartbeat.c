@@ -223,7 +223,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
         label_hear(cs, m);
     h->term_told = m->index_term;
     h->index_told = m->index;
-    guests_take(&cs->guests, m); /* before the lease: see guests.h */
+    allowlist_take(&cs->allowlist, m); /* before the lease: see allowlist.h */
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         h->registered = false;

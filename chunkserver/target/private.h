@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #include "chunkserver/chain/chain.h"
-#include "chunkserver/chain/guests.h"
+#include "chunkserver/chain/allowlist.h"
 #include "chunkserver/target/chunkserver.h"
 #include "chunkserver/chain/lease.h"
 #include "common/base/bucket.h"
@@ -267,7 +267,7 @@ struct chunkserver {
     struct shard_table table;
     struct loop_timer tick;
     struct list pendings;
-    struct guests guests;
+    struct allowlist allowlist;
     struct rpc_request *strangers; /* linked by their `user` */
     uint64_t space_bytes_pending;
     uint32_t target;
@@ -308,7 +308,7 @@ void pending_drop(struct pending *take_pending);
 
 /* ---- strangers.c ---- */
 
-/* May it be served? False: it was refused, or waits for a newer guest list. */
+/* May it be served? False: it was refused, or waits for a newer allowlist. */
 bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
 /* There is an answer, or will be none: those who waited are served or refused. */
 void strangers_look_again(struct chunkserver *cs);

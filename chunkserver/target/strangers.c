@@ -1,4 +1,4 @@
-/* Who may ask: requests of clients are compared with the guest list. What comes by a session that
+/* Who may ask: requests of clients are compared with the allowlist. What comes by a session that
  * is newer than the list waits for the next one, which is asked for at once (S12). */
 #include "chunkserver/target/private.h"
 #include "common/base/banned.h"
@@ -14,20 +14,23 @@ static int check(const struct chunkserver *cs, const struct rpc_request *q)
     switch (q->code) {
     case MSG_chunk_write:
         status = decode_chunk_write(q->body, q->version, &write);
-        return status ? status
-                      : guests_check(&cs->guests, write.session, client, write.id.inode, true);
+        return status
+                   ? status
+                   : allowlist_check(&cs->allowlist, write.session, client, write.id.inode, true);
     case MSG_chunk_change:
         status = decode_chunk_change(q->body, q->version, &change);
-        return status ? status
-                      : guests_check(&cs->guests, change.session, client, change.id.inode, true);
+        return status
+                   ? status
+                   : allowlist_check(&cs->allowlist, change.session, client, change.id.inode, true);
     case MSG_chunk_read:
         status = decode_chunk_read(q->body, q->version, &read);
         return status ? status
-                      : guests_check(&cs->guests, read.session, client, read.id.inode, false);
+                      : allowlist_check(&cs->allowlist, read.session, client, read.id.inode, false);
     case MSG_chunk_suspect:
         status = decode_chunk_suspect(q->body, q->version, &suspect);
         return status ? status
-                      : guests_check(&cs->guests, suspect.session, client, suspect.id.inode, false);
+                      : allowlist_check(&cs->allowlist, suspect.session, client, suspect.id.inode,
+                                        false);
     default:
         return -ERR_NOT_SUPPORTED;
     }

@@ -203,10 +203,10 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     }
     const struct shard_table *t = fs_shard_table(m->fs);
     const struct target *target = shard_table_target(t, ask.target);
-    if (ask.term_seen == 0 || ask.index_seen < m->guests_index) {
-        const struct guest_list *guests = sessions_guests(m);
-        r.guests_end = fs_sessions_end(m->fs);
-        r.guests = (struct wire_list){.count = guests->count, .items = guests->rows};
+    if (ask.term_seen == 0 || ask.index_seen < m->allowlist_index) {
+        const struct allowed_list *allowlist = sessions_allowlist(m);
+        r.allowlist_end = fs_sessions_end(m->fs);
+        r.allowlist = (struct wire_list){.count = allowlist->count, .items = allowlist->rows};
     }
     r.term = m->leader_term;
     r.index = meta_applied(m);

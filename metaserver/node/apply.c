@@ -87,7 +87,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
     if (!m->is_leader)
         return;
     if (result->sessions_changed)
-        m->guests_index = index;
+        m->allowlist_index = index;
     if (result->block)
         own_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
     if (uuid_is_custom(&result->client_ended))

@@ -21,7 +21,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 void delegs_dropped(struct metaserver *m, uint64_t session);
 
 /* The session has ended by itself, and may have writes on their way. Others go on when no
- * chunkserver takes them any more: each has heard the new guest list by then, or has lost its lease
+ * chunkserver takes them any more: each has heard the new allowlist by then, or has lost its lease
  * (L16). `may_hold`: things that another leader granted. */
 void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold);
 /* The sessions are known; some may have ended a moment ago. */

@@ -108,13 +108,13 @@ struct metaserver {
     struct list commands;  /* the leader's own that wait for clients */
     struct leases *leases; /* leader: what clients keep; NULL = not ready */
     struct loop_defer leasing_hook;
-    struct map sessions;   /* leader: id -> struct session_state */
-    uint64_t guests_index; /* leader: the last entry by which a session began or ended */
-    struct guest_list {
-        struct rec_guest *rows;
+    struct map sessions;      /* leader: id -> struct session_state */
+    uint64_t allowlist_index; /* leader: the last entry by which a session began or ended */
+    struct allowed_list {
+        struct rec_allowed *rows;
         uint32_t count, capacity;
-        uint64_t index; /* guests_index when it was made */
-    } guests;
+        uint64_t index; /* allowlist_index when it was made */
+    } allowlist;
     struct list lock_waits;              /* leader: of locks.c */
     struct claims *claims;               /* whose turn it is with which file; with `leases` */
     struct list waiting_claims, expired; /* of delegs.c */
@@ -271,7 +271,7 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
  * has to say something, and has not done so for long; `since_ms`: since it was asked, or 0. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
 /* The list of living sessions, for chunkservers; valid until the loop goes on. */
-const struct guest_list *sessions_guests(struct metaserver *m);
+const struct allowed_list *sessions_allowlist(struct metaserver *m);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* It has said its number on this connection, and holds no file under an older one. */

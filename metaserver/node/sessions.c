@@ -205,11 +205,11 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
     return true;
 }
 
-const struct guest_list *sessions_guests(struct metaserver *m)
+const struct allowed_list *sessions_allowlist(struct metaserver *m)
 {
-    struct guest_list *g = &m->guests;
+    struct allowed_list *g = &m->allowlist;
     struct fs_session row = {.id = 0};
-    if (g->index == m->guests_index)
+    if (g->index == m->allowlist_index)
         return g;
     g->count = 0;
     while (fs_next_session(meta_view(m), row.id, &row) == 0) {
@@ -217,12 +217,12 @@ const struct guest_list *sessions_guests(struct metaserver *m)
             g->capacity = g->capacity ? 2 * g->capacity : 64;
             g->rows = xrealloc(g->rows, g->capacity * sizeof *g->rows);
         }
-        g->rows[g->count++] = (struct rec_guest){.session = row.id,
-                                                 .owner = row.owner,
-                                                 .rights = row.rights,
-                                                 .export_id = export_of(row.root)};
+        g->rows[g->count++] = (struct rec_allowed){.session = row.id,
+                                                   .owner = row.owner,
+                                                   .rights = row.rights,
+                                                   .export_id = export_of(row.root)};
     }
-    g->index = m->guests_index;
+    g->index = m->allowlist_index;
     return g;
 }
 

@@ -220,7 +220,7 @@ void oracle_end(void)
 
 bool chunks_write(int mount, uint64_t session, const uint32_t *units, uint32_t size)
 {
-    if (!chunks_is_guest(mount, session))
+    if (!chunks_is_allowed(mount, session))
         return false;
     for (uint32_t i = 0; i < size; i++) {
         if (units[i] == 0 || units[i] == stored[i])

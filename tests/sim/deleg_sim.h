@@ -64,7 +64,7 @@ extern uint64_t reads_judged, appends_kept;
 extern uint32_t stored[UNITS], stored_size;
 /* Writes what is not 0. False: the session has ended. */
 bool chunks_write(int mount, uint64_t session, const uint32_t *units, uint32_t size);
-bool chunks_is_guest(int mount, uint64_t session); /* what the leader has told them */
+bool chunks_is_allowed(int mount, uint64_t session); /* what the leader has told them */
 
 void leader_start(void);
 void leader_change(void); /* another one, who knows nothing */

@@ -69,7 +69,7 @@ static bool is_sure(const struct client *c)
 bool client_is_doubtful(int mount)
 {
     const struct client *c = &clients[mount];
-    return c->is_stopped || c->was_silent || !is_sure(c) || !chunks_is_guest(mount, c->session);
+    return c->is_stopped || c->was_silent || !is_sure(c) || !chunks_is_allowed(mount, c->session);
 }
 
 /* ---- writing out ---- */

@@ -255,7 +255,7 @@ void leader_forget(int mount)
     end_session(mount);
 }
 
-bool chunks_is_guest(int mount, uint64_t session)
+bool chunks_is_allowed(int mount, uint64_t session)
 {
     return sessions[mount].id == session;
 }

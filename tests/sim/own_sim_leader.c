@@ -289,7 +289,7 @@ static void lead(void *arg)
     raft.leads = m.is_leader = m.is_data_ample = true;
     m.leader_term = raft.term;
     m.leader_ready_ms = loop_now_ms();
-    m.guests_index = meta_applied(&m);
+    m.allowlist_index = meta_applied(&m);
     trace("leader %lu", (unsigned long)raft.term);
     sessions_start(&m);
 }
@@ -383,7 +383,7 @@ void leader_end(void)
     meta_refuse_waiting(&m);
     (void)meta_commit(&m);
     meta_results_destroy(m.results);
-    free(m.guests.rows);
+    free(m.allowlist.rows);
     fs_view_end(m.view);
     fs_close(m.fs);
     for (; raft.last > raft.applied; raft.last--)

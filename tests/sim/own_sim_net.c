@@ -356,10 +356,10 @@ static void end_chunk_call(struct chunk_call *take_call, int status, bool is_rem
 static void on_written(void *arg)
 {
     struct chunk_call *call = arg;
-    bool is_guest = leader_has_session(call->session);
-    if (is_guest)
+    bool is_allowed = leader_has_session(call->session);
+    if (is_allowed)
         store(&call->chunk);
-    end_chunk_call(call, is_guest ? 0 : -ERR_NO_SESSION, true);
+    end_chunk_call(call, is_allowed ? 0 : -ERR_NO_SESSION, true);
 }
 
 uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options, rpc_reply_fn *fn,

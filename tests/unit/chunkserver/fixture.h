@@ -8,7 +8,7 @@
 #include "common/ring/shard_table.h"
 #include "tests/lib/tap.h"
 
-enum { SERVERS_MAX = 4, DELETES_MAX = 64, COPY_TASKS_GIVEN = 16, SHARDS = 8, GUESTS_MAX = 100 };
+enum { SERVERS_MAX = 4, DELETES_MAX = 64, COPY_TASKS_GIVEN = 16, SHARDS = 8, ALLOWLIST_MAX = 100 };
 
 struct leader {
     struct rpc_server *server;
@@ -40,9 +40,10 @@ struct leader {
     uint32_t copy_count;
     struct rec_copy_result copied[COPY_TASKS_GIVEN]; /* the last ones */
     uint32_t copied_count;
-    struct rec_guest guests[GUESTS_MAX]; /* sessions that live: at first all below guests_end */
-    uint32_t guest_count;
-    uint64_t guests_end, guests_index; /* told to whoever has not seen this index */
+    struct rec_allowed
+        allowlist[ALLOWLIST_MAX]; /* sessions that live: at first all below allowlist_end */
+    uint32_t allowed_count;
+    uint64_t allowlist_end, allowlist_index; /* told to whoever has not seen this index */
     struct loop_timer tick;
 };
 

@@ -72,9 +72,9 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .index_term = l->term};
     CHECK(decode_heartbeat(q->body, q->version, &m) == 0);
     l->heartbeats++;
-    if (m.index_seen < l->guests_index || m.index_seen == 0) {
-        r.guests_end = l->guests_end;
-        r.guests = (struct wire_list){.count = l->guest_count, .items = l->guests};
+    if (m.index_seen < l->allowlist_index || m.index_seen == 0) {
+        r.allowlist_end = l->allowlist_end;
+        r.allowlist = (struct wire_list){.count = l->allowed_count, .items = l->allowlist};
     }
     if (m.index_seen != 0 && m.incarnation <= l->past_incarnation) {
         rpc_reply_error(q, -ERR_OTHER_HISTORY, NULL, NULL);
@@ -220,9 +220,9 @@ void leader_start(void)
         .cluster = f.cluster, .tls = test_tls(), .role = ROLE_META, .node = 1};
     l->term = 5;
     l->lease_ms = 1000;
-    l->guests_end = GUESTS_MAX + 1;
-    for (l->guest_count = 0; l->guest_count < GUESTS_MAX; l->guest_count++)
-        l->guests[l->guest_count] = (struct rec_guest){.session = l->guest_count + 1};
+    l->allowlist_end = ALLOWLIST_MAX + 1;
+    for (l->allowed_count = 0; l->allowed_count < ALLOWLIST_MAX; l->allowed_count++)
+        l->allowlist[l->allowed_count] = (struct rec_allowed){.session = l->allowed_count + 1};
     shard_table_init(&l->table, SHARDS);
     struct rpc_server_options options = {
         .address = "127.0.0.1:0", .identity = &l->identity, .dispatch = dispatch, .arg = l};

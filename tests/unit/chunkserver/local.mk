@@ -13,7 +13,7 @@ check_PROGRAMS += %D%/test-chunkserver
     %D%/test_dead_chunks.c \
     %D%/test_daemon.c \
     %D%/test_stray.c \
-    %D%/test_guests.c \
+    %D%/test_allowlist.c \
     %D%/test_lease.c \
     %D%/test_life.c \
     %D%/test_load.c \

@@ -15,7 +15,7 @@ int main(int argc, char **argv)
         {"chunkserver/lease", NULL, NULL, NULL, NULL, lease_tests},
         {"chunkserver/options", NULL, NULL, NULL, NULL, option_tests},
         {"chunkserver/life", NULL, NULL, fixture_setup, fixture_teardown, life_tests},
-        {"chunkserver/guests", NULL, NULL, fixture_setup, fixture_teardown, guest_tests},
+        {"chunkserver/allowlist", NULL, NULL, fixture_setup, fixture_teardown, allowlist_tests},
         {"chunkserver/daemon", NULL, NULL, fixture_setup, fixture_teardown, daemon_tests},
         {"chunkserver/cluster", NULL, NULL, fixture_setup, fixture_teardown, cluster_tests},
         {"chunkserver/bad_disk", NULL, NULL, fixture_setup, fixture_teardown, bad_disk_tests},

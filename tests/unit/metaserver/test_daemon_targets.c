@@ -104,37 +104,37 @@ static int lists(uint64_t session, uint64_t *term_seen, uint64_t *index_seen)
 {
     struct bytes body = {0};
     struct msg_heartbeat_r r;
-    struct rec_guest guest;
+    struct rec_allowed allowed;
     ENCODE(heartbeat, &body, .target = a.id, .incarnation = a.incarnation, .term_seen = *term_seen,
            .index_seen = *index_seen);
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
     CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(heartbeat_r, answer, &r) == 0);
     *term_seen = r.index_term;
     *index_seen = r.index;
-    if (r.guests_end == 0)
+    if (r.allowlist_end == 0)
         return -1;
-    CU_ASSERT_TRUE(r.guests_end > session);
-    struct slice cursor = r.guests.raw;
-    while (rec_guest_next(&cursor, &guest))
-        if (guest.session == session)
+    CU_ASSERT_TRUE(r.allowlist_end > session);
+    struct slice cursor = r.allowlist.raw;
+    while (rec_allowed_next(&cursor, &allowed))
+        if (allowed.session == session)
             return 1;
     return 0;
 }
 
 /* S12: each answer with a lease tells of all sessions that began or ended since the last one, also
  * when another metaserver leads. */
-static void guest_list(void)
+static void allowed_list(void)
 {
-    static struct client_session guest;
+    static struct client_session allowed;
     uint64_t term = 0, index = 0;
     struct bytes body = {0};
-    session_begin(&guest);
-    CU_ASSERT_EQUAL(lists(guest.id, &term, &index), 1);
-    CU_ASSERT_EQUAL(lists(guest.id, &term, &index), -1);
-    ENCODE(session_close, &body, .session = guest.id);
+    session_begin(&allowed);
+    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), 1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), -1);
+    ENCODE(session_close, &body, .session = allowed.id);
     CU_ASSERT_EQUAL(ask(MSG_session_close, &body)->status, 0);
-    CU_ASSERT_EQUAL(lists(guest.id, &term, &index), 0);
-    CU_ASSERT_EQUAL(lists(guest.id, &term, &index), -1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), 0);
+    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), -1);
     daemons_change_leader();
     CU_ASSERT_EQUAL(lists(user.id, &term, &index), 1);
     beat_for(1500, true, true);
@@ -442,7 +442,7 @@ void stall_is_no_silence(void)
 
 CU_TestInfo daemon_target_tests[] = {
     {"leases", leases},
-    {"guest_list", guest_list},
+    {"allowed_list", allowed_list},
     {"who_accuses_is_not_believed", who_accuses_is_not_believed},
     {"garbage", garbage},
     {"inventory_names_the_dead", inventory_names_the_dead},

@@ -505,12 +505,12 @@ static CU_TestInfo tests[] = {
 #undef T
         CU_TEST_INFO_NULL};
 
-extern CU_TestInfo guest_tests[], order_tests[], own_store_tests[], pace_tests[];
+extern CU_TestInfo allowlist_tests[], order_tests[], own_store_tests[], pace_tests[];
 
 int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {
-        {"chunkserver/chain/guests", NULL, NULL, core_start, core_stop, guest_tests},
+        {"chunkserver/chain/allowlist", NULL, NULL, core_start, core_stop, allowlist_tests},
         {"chunkserver/chain/order", NULL, NULL, core_start, core_stop, order_tests},
         {"chunkserver/chain/own_store", NULL, NULL, core_start, core_stop, own_store_tests},
         {"chunkserver/chain/resync", NULL, NULL, core_start, core_stop, tests},

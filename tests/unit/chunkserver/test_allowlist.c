@@ -25,15 +25,15 @@ static int read_some(void)
 static void change_list(uint32_t count, uint64_t end)
 {
     struct leader *l = &f.leader;
-    l->guest_count = count;
-    l->guests_end = end;
+    l->allowed_count = count;
+    l->allowlist_end = end;
     l->index_ahead += 10;
-    l->guests_index = l->table.version + l->index_ahead;
+    l->allowlist_index = l->table.version + l->index_ahead;
 }
 
 static bool has_list(void)
 {
-    return f.servers[0]->guests.index >= f.leader.guests_index;
+    return f.servers[0]->allowlist.index >= f.leader.allowlist_index;
 }
 
 /* S12: the session began a moment ago. Its first request waits for the next list, which is asked
@@ -43,7 +43,7 @@ static void new_sessions_are_served_at_once(void)
     cluster_start(1, 1);
     change_list(0, 1);
     CU_ASSERT_TRUE(run_until(has_list, 5000));
-    change_list(GUESTS_MAX, GUESTS_MAX + 1);
+    change_list(ALLOWLIST_MAX, ALLOWLIST_MAX + 1);
     uint64_t begun_ms = loop_now_ms();
     CU_ASSERT_EQUAL(write_some(), 0);
     CU_ASSERT_EQUAL(read_some(), 0);
@@ -67,7 +67,7 @@ static void unknown_sessions_wait_for_nothing(void)
 static void ended_sessions_are_refused(void)
 {
     cluster_start(1, 1);
-    change_list(0, GUESTS_MAX + 1);
+    change_list(0, ALLOWLIST_MAX + 1);
     CU_ASSERT_TRUE(run_until(has_list, 5000));
     CU_ASSERT_EQUAL(write_some(), -ERR_NO_SESSION);
     CU_ASSERT_EQUAL(read_some(), -ERR_NO_SESSION);
@@ -93,7 +93,7 @@ static void nobody_waits_without_a_leader(void)
     leader_unmute();
 }
 
-CU_TestInfo guest_tests[] = {
+CU_TestInfo allowlist_tests[] = {
     {"new_sessions_are_served_at_once", new_sessions_are_served_at_once},
     {"unknown_sessions_wait_for_nothing", unknown_sessions_wait_for_nothing},
     {"ended_sessions_are_refused", ended_sessions_are_refused},
