@@ -202,8 +202,8 @@ static void on_news(void *arg, const struct client_news *news)
     case CLIENT_LEADER_SILENT:
         log_warn("leader.silent", "address=%s", news->address);
         return;
-    case CLIENT_CARRIED:
-        log_warn("server.carried", "address=%s: this host does not reach it, another server does",
+    case CLIENT_RELAYED:
+        log_warn("server.relayed", "address=%s: this host does not reach it, another server does",
                  news->address);
         return;
     case CLIENT_DIRECT:

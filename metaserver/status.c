@@ -72,7 +72,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     if (!h)
         return;
     ret->figures = h->figures;
-    ret->carries = slice_str(h->carries);
+    ret->relays = slice_str(h->relays);
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;
     if (h->heard_ms != 0)
         ret->heard_ms = (uint32_t)(loop_now_ms() - h->heard_ms);

@@ -274,13 +274,13 @@ static const char *host_name(const struct msg_status_r *s, const char *host,
     return ret_name;
 }
 
-static void judge_ways(const struct msg_status_r *s, const struct rec_target_status *t,
-                       struct health_report *r)
+static void judge_routes(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
 {
     char text[HEALTH_LINE_MAX + 64], from[TARGET_NAME_MAX], to[TARGET_NAME_MAX],
         via[TARGET_NAME_MAX];
     char *at = text, *host, *target;
-    (void)snprintf(text, sizeof text, "%.*s", (int)t->carries.size, (const char *)t->carries.data);
+    (void)snprintf(text, sizeof text, "%.*s", (int)t->relays.size, (const char *)t->relays.data);
     while ((host = strtok_r(at, " ", &at)) && (target = strtok_r(at, " ", &at)))
         add_single(
             r, HEALTH_WARN,
@@ -327,7 +327,7 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
             judge_absent(s, &t, r);
         judge_faults(s, &t, r);
         judge_pace(s, &t, r);
-        judge_ways(s, &t, r);
+        judge_routes(s, &t, r);
         if (t.state == TARGET_FAILED)
             add_single(r, HEALTH_WARN,
                        "DISK_FAILED  %.*s was taken out, its copies are made anew; replace its "

@@ -27,8 +27,8 @@ void enter_say(const char *what, const char *format, ...)
 }
 
 /* S25: a firewall may let out what it does not let in. */
-static int check_way(const struct key *key, const char *from, uint8_t role, uint32_t node,
-                     const char *to)
+static int check_route(const struct key *key, const char *from, uint8_t role, uint32_t node,
+                       const char *to)
 {
     struct err_text why = {""};
     uint64_t end = loop_now_ms() + ENTER_MS;
@@ -62,7 +62,7 @@ static int check_member(const struct key *key, uint32_t node, const char *addres
         code = complain_text(EXIT_NO_LEADER, "no metaserver leads: %s\n  try: cairn meta ls",
                              why.text);
     else if (all.leader->node != node)
-        code = check_way(key, all.leader->address, ROLE_META, node, address);
+        code = check_route(key, all.leader->address, ROLE_META, node, address);
     *ret_votes = all.count >= META_WANTED || (all.leader && all.leader->node == node);
     members_release(&all);
     return code;
@@ -197,7 +197,7 @@ static int check_targets(const struct key *key, const struct survey *s)
     for (unsigned i = 0; code == EXIT_GOOD && s->other.target != 0 && i < s->up; i++) {
         (void)snprintf(to, sizeof to, "%.*s", (int)s->own[i].address.size,
                        (const char *)s->own[i].address.data);
-        code = check_way(key, from, ROLE_CHUNK, s->own[i].target, to);
+        code = check_route(key, from, ROLE_CHUNK, s->own[i].target, to);
     }
     return code;
 }

@@ -10,7 +10,7 @@
 #include "common/base/banned.h"
 
 enum { REGISTER_DEADLINE_MS = 3000, REPORT_DEADLINE_MS = 2000, GOODBYE_MS = 1000 };
-enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, CARRIES_MAX = 256 };
+enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, RELAYS_MAX = 256 };
 
 struct beat {
     struct chunkserver *cs;
@@ -286,8 +286,8 @@ static void beat_send(struct chunkserver *cs, bool failed)
     struct held held = stray_held(cs);
     struct chain_counters chain = chain_counters(cs->driver.chain);
     struct rec_copy_result copied[COPY_TASKS_TOLD_MAX];
-    char carries[CARRIES_MAX];
-    rpc_server_carries(cs->server, carries, sizeof carries);
+    char relays[RELAYS_MAX];
+    rpc_server_relays(cs->server, relays, sizeof relays);
     struct msg_heartbeat m = {.target = cs->target,
                               .incarnation = cs->info.incarnation,
                               .table_version = cs->table.version,
@@ -313,7 +313,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
                               .disk_ms = housekeeping_work_ms(cs),
-                              .carries = slice_str(carries),
+                              .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);

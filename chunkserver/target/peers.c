@@ -35,26 +35,26 @@ static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *wh
 }
 
 static unsigned helpers(void *arg, struct rpc_peer *rpc,
-                        char ret_addresses[WAY_HELPERS_MAX][SOCK_TEXT_SIZE])
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct peer *peer = arg;
-    const struct target *others[WAY_HELPERS_MAX];
+    const struct target *others[ROUTE_HELPERS_MAX];
     unsigned count = shard_table_others(&peer->cs->table, peer->target, peer->cs->target, others,
-                                        WAY_HELPERS_MAX);
+                                        ROUTE_HELPERS_MAX);
     (void)rpc;
     for (unsigned i = 0; i < count; i++)
         (void)snprintf(ret_addresses[i], SOCK_TEXT_SIZE, "%s", others[i]->address);
     return count;
 }
 
-static void on_way(void *arg, struct rpc_peer *rpc, enum rpc_way_event event, const char *via)
+static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event, const char *via)
 {
     const struct peer *peer = arg;
     (void)rpc;
-    if (event == RPC_WAY_CARRIED)
-        log_warn("peer.carried", "target=%u address=%s via=%s: it cannot be reached directly",
+    if (event == RPC_ROUTE_RELAYED)
+        log_warn("peer.relayed", "target=%u address=%s via=%s: it cannot be reached directly",
                  peer->target, peer->address, via);
-    else if (event == RPC_WAY_DIRECT)
+    else if (event == RPC_ROUTE_DIRECT)
         log_info("peer.direct", "target=%u address=%s: it can be reached again", peer->target,
                  peer->address);
 }
@@ -116,7 +116,7 @@ static struct peer *peer_get(struct chunkserver *cs, uint32_t target)
                                        .role = ROLE_CHUNK,
                                        .node = target,
                                        .helpers = helpers,
-                                       .way = on_way,
+                                       .route = on_route,
                                        .state = on_state,
                                        .table_version = table_version,
                                        .arg = peer,

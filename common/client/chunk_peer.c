@@ -22,24 +22,24 @@ static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *wh
 }
 
 static unsigned helpers(void *arg, struct rpc_peer *rpc,
-                        char ret_addresses[WAY_HELPERS_MAX][SOCK_TEXT_SIZE])
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct chunk_peer *peer = arg;
-    const struct target *others[WAY_HELPERS_MAX];
+    const struct target *others[ROUTE_HELPERS_MAX];
     unsigned count =
-        shard_table_others(client_shard_table(peer->c), peer->target, 0, others, WAY_HELPERS_MAX);
+        shard_table_others(client_shard_table(peer->c), peer->target, 0, others, ROUTE_HELPERS_MAX);
     (void)rpc;
     for (unsigned i = 0; i < count; i++)
         (void)snprintf(ret_addresses[i], SOCK_TEXT_SIZE, "%s", others[i]->address);
     return count;
 }
 
-static void on_way(void *arg, struct rpc_peer *rpc, enum rpc_way_event event, const char *via)
+static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event, const char *via)
 {
     struct chunk_peer *peer = arg;
     (void)rpc, (void)via;
-    client_tell_way(peer->c, event, peer->address);
-    if (event == RPC_WAY_SILENT)
+    client_tell_route(peer->c, event, peer->address);
+    if (event == RPC_ROUTE_SILENT)
         chunk_io_silent(peer->c, peer->target);
 }
 
@@ -58,7 +58,7 @@ static void connect_peer(struct chunk_peer *peer, const char *address)
                                                    .role = ROLE_CHUNK,
                                                    .node = peer->target,
                                                    .helpers = helpers,
-                                                   .way = on_way,
+                                                   .route = on_route,
                                                    .state = on_state,
                                                    .table_version = table_version,
                                                    .arg = peer,

@@ -41,16 +41,16 @@ static void on_leader_changed(void *arg, const char *address)
     session_leader_changed(arg, address != NULL);
 }
 
-static void on_leader_way(void *arg, struct rpc_peer *peer, enum rpc_way_event event,
-                          const char *via)
+static void on_leader_route(void *arg, struct rpc_peer *peer, enum rpc_route_event event,
+                            const char *via)
 {
     const struct client *c = arg;
     (void)via;
-    if (event == RPC_WAY_SILENT)
+    if (event == RPC_ROUTE_SILENT)
         client_tell(c, &(struct client_news){.event = CLIENT_LEADER_SILENT,
                                              .address = rpc_peer_address(peer)});
     else
-        client_tell_way(c, event, rpc_peer_address(peer));
+        client_tell_route(c, event, rpc_peer_address(peer));
 }
 
 static void on_unkept(void *arg, const char *why)
@@ -96,7 +96,7 @@ static void make_leader(struct client *c)
                                                .identity = &c->identity,
                                                .table_version = client_table_version,
                                                .changed = on_leader_changed,
-                                               .way = on_leader_way,
+                                               .route = on_leader_route,
                                                .unkept = on_unkept,
                                                .arg = c,
                                                .follow = true,
@@ -405,11 +405,11 @@ void client_tell(const struct client *c, const struct client_news *news)
         c->news(c->news_arg, news);
 }
 
-void client_tell_way(const struct client *c, enum rpc_way_event event, const char *address)
+void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address)
 {
-    bool is_carried = event == RPC_WAY_CARRIED;
-    if (event != RPC_WAY_SILENT)
-        client_tell(c, &(struct client_news){.event = is_carried ? CLIENT_CARRIED : CLIENT_DIRECT,
+    bool is_relayed = event == RPC_ROUTE_RELAYED;
+    if (event != RPC_ROUTE_SILENT)
+        client_tell(c, &(struct client_news){.event = is_relayed ? CLIENT_RELAYED : CLIENT_DIRECT,
                                              .address = address});
 }
 

@@ -136,7 +136,7 @@ void client_on_over(struct client *c, client_over_fn *over, void *arg);
 /* What the owner of the client should write into its log. */
 enum client_event {
     CLIENT_LEADER_SILENT, /* for a second; another one, or another way to it, is looked for */
-    CLIENT_CARRIED,       /* this host does not reach the server at `address`; another one carries
+    CLIENT_RELAYED,       /* this host does not reach the server at `address`; another one carries
                              the connection */
     CLIENT_DIRECT,        /* it does again */
     CLIENT_SESSION_LOST,

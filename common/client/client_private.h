@@ -472,8 +472,8 @@ void client_heard_time(struct client *c, int64_t leader_ns);
 /* A change that the leader has made at that time. */
 void client_heard_change(struct client *c, int64_t ctime_ns);
 void client_tell(const struct client *c, const struct client_news *news);
-/* A connection's way has changed (common/net/way.h). */
-void client_tell_way(const struct client *c, enum rpc_way_event event, const char *address);
+/* A connection's way has changed (common/net/route.h). */
+void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address);
 /* Session or table came up during client_create. */
 void client_progress(struct client *c);
 /* It was refused: client_create ends with this, a moment later. */

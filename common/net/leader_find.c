@@ -66,7 +66,7 @@ static void on_state(void *arg, struct rpc_peer *peer, bool is_up, const char *w
 static void ask_next(struct rpc_leader *leader, unsigned after);
 
 /* It may be stopped, or out of our reach: the others know whether it still leads. Meanwhile a way
- * round is looked for (way.h). */
+ * round is looked for (route.h). */
 static void on_silent(struct leader_server *server)
 {
     struct rpc_leader *leader = server->leader;
@@ -83,25 +83,25 @@ static void on_silent(struct leader_server *server)
     (void)leader_leave(leader);
 }
 
-static void on_way(void *arg, struct rpc_peer *peer, enum rpc_way_event event, const char *via)
+static void on_route(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via)
 {
     struct leader_server *server = arg;
     const struct rpc_leader_options *o = &server->leader->options;
-    if (o->way && (server->leader->found == server || event != RPC_WAY_SILENT))
-        o->way(o->arg, peer, event, via);
-    if (event == RPC_WAY_SILENT)
+    if (o->route && (server->leader->found == server || event != RPC_ROUTE_SILENT))
+        o->route(o->arg, peer, event, via);
+    if (event == RPC_ROUTE_SILENT)
         on_silent(server);
 }
 
 static unsigned helpers(void *arg, struct rpc_peer *peer,
-                        char ret_addresses[WAY_HELPERS_MAX][SOCK_TEXT_SIZE])
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct leader_server *server = arg;
     const struct rpc_leader *leader = server->leader;
     int index = index_of(leader, server);
     unsigned count = 0;
     (void)peer;
-    for (unsigned i = 1; i < leader->server_count && count < WAY_HELPERS_MAX && index >= 0; i++)
+    for (unsigned i = 1; i < leader->server_count && count < ROUTE_HELPERS_MAX && index >= 0; i++)
         (void)snprintf(ret_addresses[count++], SOCK_TEXT_SIZE, "%s",
                        leader->servers[((unsigned)index + i) % leader->server_count]->address);
     return count;
@@ -125,7 +125,7 @@ struct leader_server *leader_server_add(struct rpc_leader *leader, const char *a
                                        .identity = leader->options.identity,
                                        .role = ROLE_META,
                                        .helpers = helpers,
-                                       .way = on_way,
+                                       .route = on_route,
                                        .state = on_state,
                                        .table_version = table_version,
                                        .arg = server,

@@ -22,5 +22,5 @@ noinst_LIBRARIES += %D%/libnet.a
     %D%/tls_keys.c \
     %D%/tls_stream.c \
     %D%/transport.c %D%/transport.h \
-    %D%/way.c %D%/way.h \
+    %D%/route.c %D%/route.h \
     %D%/work.c %D%/work.h

@@ -255,7 +255,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
         refuse(relay, -ERR_LIMIT, "cannot look up its name");
 }
 
-void rpc_server_carries(struct rpc_server *server, char *ret_text, size_t size)
+void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size)
 {
     size_t used = 0;
     ret_text[0] = '\0';

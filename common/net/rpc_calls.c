@@ -324,7 +324,7 @@ uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options,
         peer_connect_soon(peer);
     }
     queue_add(peer, queue_of(peer, slot->state), index);
-    way_watch(&peer->way);
+    route_watch(&peer->route);
     if (options->deadline_ms &&
         (!peer->deadline_timer.place || options->deadline_ms < peer->deadline_timer.expires_ms))
         loop_timer_start_at_ms(&peer->deadline_timer, options->deadline_ms);

@@ -58,7 +58,7 @@ static void clear_state(struct rpc_peer *peer)
     peer->fd = -1;
     conn_destroy(peer->conn);
     peer->conn = NULL;
-    peer->way.is_carried = false;
+    peer->route.is_relayed = false;
     peer->state = PEER_IDLE;
 }
 
@@ -105,7 +105,7 @@ void peer_down(struct rpc_peer *peer, int status, const char *why)
     set_problem(peer, text);
     if (!was_up) {
         peer->failures++;
-        way_failed(&peer->way);
+        route_failed(&peer->route);
     }
     /* Even after a good connection: a server that accepts and closes must not be hammered. */
     pause_then_connect(peer);
@@ -219,7 +219,7 @@ static void on_reached(struct rpc_peer *peer, const struct conn_message *message
     peer->fd = conn_duplicate(peer->conn);
     conn_destroy(peer->conn);
     peer->conn = NULL;
-    peer->way.is_carried = true;
+    peer->route.is_relayed = true;
     if (peer->fd < 0)
         peer_down(peer, -ERR_LIMIT, "no descriptor is left");
     else
@@ -239,7 +239,7 @@ static void on_hello_reply(struct rpc_peer *peer, const struct conn_message *mes
         peer_down(peer, -ERR_PROTOCOL, "answered hello with something else");
     } else if (clusters_differ(&hello.cluster, &peer->options.identity->cluster)) {
         peer_down(peer, -ERR_WRONG_CLUSTER, "the server belongs to another cluster");
-    } else if (peer->way.via[0] && !peer->way.is_carried) {
+    } else if (peer->route.via[0] && !peer->route.is_relayed) {
         conn_settle(peer->conn, hello.in_clear);
         ask_to_reach(peer);
     } else if (!is_wanted_one(peer, &hello)) {
@@ -341,9 +341,9 @@ static void begin_connect(struct rpc_peer *peer)
 {
     struct sock_address address;
     struct err_text why;
-    const char *text = peer->way.via[0] ? peer->way.via : peer->address;
+    const char *text = peer->route.via[0] ? peer->route.via : peer->address;
     int status = sock_parse_numeric(text, &address, &why);
-    peer->way.tried_ms = loop_now_ms();
+    peer->route.tried_ms = loop_now_ms();
     if (status == -ERR_NOT_SUPPORTED) {
         peer->resolving = resolve_start(peer->loop, text, on_resolved, peer);
         peer->state = PEER_RESOLVING;
@@ -417,7 +417,7 @@ struct rpc_peer *rpc_peer_create(struct loop *loop, const struct rpc_peer_option
     peer->fd = -1;
     loop_timer_init(&peer->connect_timer, loop, on_connect_timer, peer);
     calls_init(peer);
-    way_init(&peer->way, peer);
+    route_init(&peer->route, peer);
     if (peer->options.keep_connected)
         peer_connect_soon(peer);
     return peer;
@@ -429,7 +429,7 @@ void rpc_peer_destroy(struct rpc_peer *peer)
     CHECK(loop_is_here(peer->loop) && !peer->is_doomed);
     peer->is_doomed = true;
     peer_enter(peer);
-    way_release(&peer->way);
+    route_release(&peer->route);
     clear_state(peer);
     calls_fail(peer, &peer->sent, -ERR_CANCELLED, "the connection is being shut down");
     calls_fail(peer, &peer->waiting, -ERR_CANCELLED, "the connection is being shut down");

@@ -44,14 +44,14 @@ struct rpc_reply {
  * and destroy the peer. */
 typedef void rpc_reply_fn(void *arg, struct rpc_reply *reply);
 
-/* What happened to the way of a connection (way.h). */
-enum rpc_way_event {
-    RPC_WAY_SILENT,  /* no sign of life for a second, while something is under way */
-    RPC_WAY_CARRIED, /* another server carries it, at `via` */
-    RPC_WAY_DIRECT,  /* no longer */
+/* What happened to the way of a connection (route.h). */
+enum rpc_route_event {
+    RPC_ROUTE_SILENT,  /* no sign of life for a second, while something is under way */
+    RPC_ROUTE_RELAYED, /* another server carries it, at `via` */
+    RPC_ROUTE_DIRECT,  /* no longer */
 };
 
-enum { WAY_HELPERS_MAX = 2 };
+enum { ROUTE_HELPERS_MAX = 2 };
 
 struct rpc_peer_options {
     const char *address; /* "host:port"; copied. A name is resolved anew at each connect */
@@ -67,9 +67,9 @@ struct rpc_peer_options {
     /* Other servers of the same kind, that may carry the connection when the direct way is broken:
      * their number. NULL: it always goes directly. */
     unsigned (*helpers)(void *arg, struct rpc_peer *peer,
-                        char ret_addresses[WAY_HELPERS_MAX][SOCK_TEXT_SIZE]);
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE]);
     /* May be NULL. Must not destroy the peer; may take back calls and make others. */
-    void (*way)(void *arg, struct rpc_peer *peer, enum rpc_way_event event, const char *via);
+    void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* Connection came up (hello answered) or went down; may be NULL. On the loop, before the
      * callbacks of the calls that this ends. Frames sent from inside an "up" are the first
      * ones on the new connection, before calls that waited. Must not destroy the peer. */

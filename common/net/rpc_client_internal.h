@@ -6,7 +6,7 @@
 #include "common/net/conn.h"
 #include "common/net/rpc_client.h"
 #include "common/net/sock.h"
-#include "common/net/way.h"
+#include "common/net/route.h"
 
 enum { RPC_PEER_MAGIC = 0x72707072, NO_SLOT = UINT32_MAX };
 
@@ -72,7 +72,7 @@ struct rpc_peer {
     bool calls_second;               /* with the key before the new one (tls.h) */
     unsigned failures;               /* attempts in a row */
     char problem[160];               /* of the last attempt or connection */
-    struct way way;
+    struct route route;
     struct rpc_identity remote;
     uint64_t caller, connections; /* which object this is, how often it has said hello */
     uint64_t generation;

@@ -8,8 +8,8 @@
  * run (ERR_NOT_LEADER, no connection). While no leader is known, one call at a time looks
  * for it; when it is found all waiting calls leave at once, in the order they were made.
  *
- * A leader that is silent (way.h) is left, so that a paused one does not use up the whole deadline.
- * Where only the way to it is broken, another metaserver carries the connection. */
+ * A leader that is silent (route.h) is left, so that a paused one does not use up the whole
+ * deadline. Where only the way to it is broken, another metaserver carries the connection. */
 #ifndef CAIRN_NET_RPC_LEADER_H
 #define CAIRN_NET_RPC_LEADER_H
 
@@ -34,7 +34,7 @@ struct rpc_leader_options {
      * those who must tell a new leader something of their own accord (open files, sessions). */
     void (*changed)(void *arg, const char *address);
     /* The leader is silent, or another metaserver carries a connection; may be NULL. */
-    void (*way)(void *arg, struct rpc_peer *peer, enum rpc_way_event event, const char *via);
+    void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* `list_file` could not be written; may be NULL. */
     void (*unkept)(void *arg, const char *why);
     void *arg; /* of these functions */

@@ -115,7 +115,7 @@ const char *rpc_server_address(const struct rpc_server *server);
 unsigned rpc_server_request_count(const struct rpc_server *server);
 /* Which hosts go through this server for want of a better way, and to whom: "10.0.0.5 3 10.0.0.7 3
  * " for two that do not reach node 3. As many as fit. */
-void rpc_server_carries(struct rpc_server *server, char *ret_text, size_t size);
+void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
 /* Closes the connection with this remote->connection, if it is still there. Its event comes later.
  */
 void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);

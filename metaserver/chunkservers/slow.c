@@ -33,7 +33,7 @@ struct leg {
 struct tried {
     struct trial *trial;
     uint32_t target, took_ms;
-    struct leg legs[1 + WAY_HELPERS_MAX]; /* the first one goes directly */
+    struct leg legs[1 + ROUTE_HELPERS_MAX]; /* the first one goes directly */
     unsigned leg_count;
 };
 
@@ -162,7 +162,7 @@ static uint32_t limit_of(const struct trial *trial)
 static bool try_through_others(struct trial *trial, unsigned i)
 {
     const struct target *t = target_of(trial, i), *first = NULL;
-    for (unsigned k = 0; t && k < trial->count && trial->tried[i].leg_count <= WAY_HELPERS_MAX;
+    for (unsigned k = 0; t && k < trial->count && trial->tried[i].leg_count <= ROUTE_HELPERS_MAX;
          k++) {
         const struct target *other = target_of(trial, k);
         if (!other || !is_back(trial, k) || target_is_same_place(t, other) ||

@@ -164,8 +164,8 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->disk_ms = ask->disk_ms;
     /* A higher one is from before the metadata was put back. The next checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
-    (void)snprintf(h->carries, sizeof h->carries, "%.*s", (int)ask->carries.size,
-                   (const char *)ask->carries.data);
+    (void)snprintf(h->relays, sizeof h->relays, "%.*s", (int)ask->relays.size,
+                   (const char *)ask->relays.data);
     h->table_version = ask->table_version;
     h->index_seen = ask->index_seen;
     h->failed = ask->failed != 0;

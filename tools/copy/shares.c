@@ -10,7 +10,7 @@
 #include "common/base/banned.h"
 
 enum {
-    /* More connections: to other metaservers, and those of a race (common/net/way.h). */
+    /* More connections: to other metaservers, and those of a race (common/net/route.h). */
     CONNECTIONS_SPARE = 6,
     /* Open for a moment: a directory before the oldest is closed, one for a link, one to sync. */
     BRIEF = 3,

@@ -159,7 +159,7 @@ static void dead_servers_warn(void)
     targets[1].pace = PACE_ASIDE;
     expect_one(HEALTH_WARN, "SLOW  c2");
     healthy();
-    targets[1].carries = slice_str("10.9.9.9 1 ");
+    targets[1].relays = slice_str("10.9.9.9 1 ");
     expect_one(HEALTH_WARN, "BROKEN_PATH  10.9.9.9 does not reach c1, and goes by c2;");
 }
 

@@ -92,7 +92,7 @@ static void given_up_is_aborted(void)
 
 static struct rpc_server *helper;
 static struct rpc_identity helper_identity;
-static unsigned carried, direct, silent;
+static unsigned relayed, direct, silent;
 
 static void refuse_all(void *arg, struct rpc_request *request)
 {
@@ -117,30 +117,30 @@ static void start_helper(void)
                                    .encrypt = f.encrypt};
     helper_identity = f.server_identity;
     helper_identity.node = 2;
-    carried = direct = silent = 0;
+    relayed = direct = silent = 0;
     CHECK(rpc_server_create(f.loop, &o, &helper, NULL) == 0);
 }
 
 static unsigned helpers(void *arg, struct rpc_peer *peer,
-                        char ret_addresses[WAY_HELPERS_MAX][SOCK_TEXT_SIZE])
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     (void)arg, (void)peer;
     (void)snprintf(ret_addresses[0], SOCK_TEXT_SIZE, "%s", rpc_server_address(helper));
     return 1;
 }
 
-static void on_way(void *arg, struct rpc_peer *peer, enum rpc_way_event event, const char *via)
+static void on_route(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via)
 {
     (void)arg, (void)peer;
-    silent += event == RPC_WAY_SILENT;
-    direct += event == RPC_WAY_DIRECT;
-    carried += event == RPC_WAY_CARRIED && strcmp(via, rpc_server_address(helper)) == 0;
+    silent += event == RPC_ROUTE_SILENT;
+    direct += event == RPC_ROUTE_DIRECT;
+    relayed += event == RPC_ROUTE_RELAYED && strcmp(via, rpc_server_address(helper)) == 0;
 }
 
 static struct rpc_peer *peer_to(const char *address)
 {
     return fixture_peer_with((struct rpc_peer_options){
-        .address = address, .role = ROLE_META, .node = 1, .helpers = helpers, .way = on_way});
+        .address = address, .role = ROLE_META, .node = 1, .helpers = helpers, .route = on_route});
 }
 
 /* Nobody answers at the address that is known. After a second of silence a third server carries the
@@ -162,7 +162,7 @@ static void goes_round_a_broken_path(void)
     CU_ASSERT(wait_for(&o.count, 1));
     CU_ASSERT_EQUAL(o.good, 1);
     CU_ASSERT(loop_now_ms() - begin_ms < 4000); /* B11 */
-    CU_ASSERT_EQUAL(carried, 1);
+    CU_ASSERT_EQUAL(relayed, 1);
     CU_ASSERT_EQUAL(rpc_peer_remote(peer)->node, 1);
     for (unsigned i = 0; i < 20; i++)
         (void)call(peer, CODE_BULK, "much", 0, &o);
@@ -202,7 +202,7 @@ static void busy_server_is_not_left(void)
     (void)call(peer, CODE_ECHO, "second", 0, &o);
     CU_ASSERT(wait_for(&silent, 1));
     run_for_ms(1500);
-    CU_ASSERT_EQUAL(carried, 0);
+    CU_ASSERT_EQUAL(relayed, 0);
     CU_ASSERT_EQUAL(rpc_peer_generation(peer), generation);
     CU_ASSERT_EQUAL(o.count, 0);
     rpc_peer_destroy(peer);
@@ -210,7 +210,7 @@ static void busy_server_is_not_left(void)
 }
 
 /* B10: only to servers of this cluster, by number; who is refused may go on asking. */
-static void carries_only_to_known_servers(void)
+static void relays_only_to_known_servers(void)
 {
     fixture_serve(NULL);
     start_helper();
@@ -232,7 +232,7 @@ static void carries_only_to_known_servers(void)
 }
 
 /* B10: one caller does not get all places. */
-static void carries_so_many_of_each(void)
+static void relays_so_many_of_each(void)
 {
     struct rpc_peer *peers[RELAYS_EACH_MAX + 1];
     struct bytes body = {0};
@@ -255,13 +255,13 @@ static void carries_so_many_of_each(void)
 }
 
 #define TESTS(T)                       \
-    T(carries_so_many_of_each)         \
+    T(relays_so_many_of_each)          \
     T(newer_connection_ends_the_older) \
     T(given_up_is_aborted)             \
     T(goes_round_a_broken_path)        \
     T(goes_round_with_a_key)           \
     T(busy_server_is_not_left)         \
-    T(carries_only_to_known_servers)
+    T(relays_only_to_known_servers)
 
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

@@ -11,8 +11,8 @@
  *   - The direct way is tried again after 10 s, 20 s, ... 10 min.
  *
  * Inside of rpc_client; on its loop. */
-#ifndef CAIRN_NET_WAY_H
-#define CAIRN_NET_WAY_H
+#ifndef CAIRN_NET_ROUTE_H
+#define CAIRN_NET_ROUTE_H
 
 #include "common/net/loop.h"
 #include "common/net/rpc_client.h"
@@ -20,7 +20,7 @@
 
 struct race;
 
-struct way {
+struct route {
     struct rpc_peer *peer;
     struct loop_timer look;   /* runs while something is under way */
     uint64_t since_ms;        /* something is under way since then, */
@@ -29,17 +29,17 @@ struct way {
     uint64_t taken_ms;        /* and when these grew last */
     bool is_asked, is_told;   /* pinged; called silent */
     char via[SOCK_TEXT_SIZE]; /* who carries it; "" = nobody */
-    bool is_carried;          /* he has said that he does */
+    bool is_relayed;          /* he has said that he does */
     uint64_t raced_ms, direct_at_ms;
     unsigned direct_ms; /* the pause before the direct way is tried again */
     struct race *race;
 };
 
-void way_init(struct way *way, struct rpc_peer *peer);
-void way_release(struct way *way);
+void route_init(struct route *route, struct rpc_peer *peer);
+void route_release(struct route *route);
 /* A call or an attempt to connect begins. */
-void way_watch(struct way *way);
+void route_watch(struct route *route);
 /* An attempt to connect has failed: not by him again. */
-void way_failed(struct way *way);
+void route_failed(struct route *route);
 
 #endif

@@ -1,5 +1,5 @@
 /* Signs of life, and the race for a better way. */
-#include "common/net/way.h"
+#include "common/net/route.h"
 
 #include <linux/tcp.h>
 #include <netinet/in.h>
@@ -26,7 +26,7 @@ enum {
     SLOW_MS = 300, /* where nothing is wrong yet */
     DIRECT_MIN_MS = 10000,
     DIRECT_MAX_MS = 600000,
-    LEGS_MAX = 1 + WAY_HELPERS_MAX,
+    LEGS_MAX = 1 + ROUTE_HELPERS_MAX,
 };
 
 /* One runner: a connection of its own. */
@@ -37,7 +37,7 @@ struct leg {
 };
 
 struct race {
-    struct way *way;
+    struct route *route;
     struct leg legs[LEGS_MAX]; /* the first one goes directly */
     unsigned count, running;
     uint64_t began_ms;
@@ -50,56 +50,57 @@ static bool is_waiting(const struct rpc_peer *peer)
     return peer->sent.count + peer->waiting.count > 0;
 }
 
-static void tell(struct way *way, enum rpc_way_event event)
+static void tell(struct route *route, enum rpc_route_event event)
 {
-    const struct rpc_peer_options *o = &way->peer->options;
-    if (o->way)
-        o->way(o->arg, way->peer, event, way->via);
+    const struct rpc_peer_options *o = &route->peer->options;
+    if (o->route)
+        o->route(o->arg, route->peer, event, route->via);
 }
 
 /* B8: what the other kernel took. The connection is dead only if some of ours was sent again. */
-static bool look_at_socket(struct way *way, uint64_t now_ms)
+static bool look_at_socket(struct route *route, uint64_t now_ms)
 {
     struct tcp_info info;
     socklen_t size = sizeof info;
     memset(&info, 0, sizeof info);
-    int fd = conn_fd(way->peer->conn);
+    int fd = conn_fd(route->peer->conn);
     if (fd < 0 || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
         return false;
     /* When it has taken all, an answer must come, if only that to our ping. */
-    bool is_more = info.tcpi_unacked > 0 || conn_queued_bytes(way->peer->conn) > 0;
-    if (info.tcpi_bytes_acked != way->taken && is_more)
-        way->taken_ms = now_ms;
-    way->taken = info.tcpi_bytes_acked;
+    bool is_more = info.tcpi_unacked > 0 || conn_queued_bytes(route->peer->conn) > 0;
+    if (info.tcpi_bytes_acked != route->taken && is_more)
+        route->taken_ms = now_ms;
+    route->taken = info.tcpi_bytes_acked;
     return info.tcpi_retransmits > 0;
 }
 
 /* ---- taking a way ---- */
 
-static void change_to(struct way *way, const char *via)
+static void change_to(struct route *route, const char *via)
 {
     uint64_t now_ms = loop_now_ms();
     if (via[0]) {
-        bool was_long_good = now_ms > way->direct_at_ms + DIRECT_MAX_MS;
-        way->direct_ms = was_long_good || !way->direct_ms ? DIRECT_MIN_MS : way->direct_ms * 2;
-        if (way->direct_ms > DIRECT_MAX_MS)
-            way->direct_ms = DIRECT_MAX_MS;
+        bool was_long_good = now_ms > route->direct_at_ms + DIRECT_MAX_MS;
+        route->direct_ms =
+            was_long_good || !route->direct_ms ? DIRECT_MIN_MS : route->direct_ms * 2;
+        if (route->direct_ms > DIRECT_MAX_MS)
+            route->direct_ms = DIRECT_MAX_MS;
     }
-    way->direct_at_ms = now_ms + way->direct_ms;
-    bool is_other = strcmp(way->via, via) != 0;
-    (void)snprintf(way->via, sizeof way->via, "%s", via);
+    route->direct_at_ms = now_ms + route->direct_ms;
+    bool is_other = strcmp(route->via, via) != 0;
+    (void)snprintf(route->via, sizeof route->via, "%s", via);
     if (is_other)
-        tell(way, via[0] ? RPC_WAY_CARRIED : RPC_WAY_DIRECT);
-    peer_again(way->peer,
+        tell(route, via[0] ? RPC_ROUTE_RELAYED : RPC_ROUTE_DIRECT);
+    peer_again(route->peer,
                via[0] ? "silent: another server carries it from now on" : "silent: connected anew");
 }
 
-void way_failed(struct way *way)
+void route_failed(struct route *route)
 {
-    if (way->via[0] == '\0')
+    if (route->via[0] == '\0')
         return;
-    way->via[0] = '\0';
-    way->raced_ms = 0; /* the next one is asked as soon as it is silent again */
+    route->via[0] = '\0';
+    route->raced_ms = 0; /* the next one is asked as soon as it is silent again */
 }
 
 /* ---- the race ---- */
@@ -107,7 +108,7 @@ void way_failed(struct way *way)
 static void race_end(struct race *race)
 {
     loop_timer_stop(&race->timer);
-    race->way->race = NULL;
+    race->route->race = NULL;
     race->running = 0;
     for (unsigned i = 0; i < race->count; i++)
         rpc_peer_destroy(race->legs[i].rpc); /* may call on_leg once more */
@@ -115,34 +116,34 @@ static void race_end(struct race *race)
 }
 
 /* The present connection lives after all. */
-static bool is_back(struct way *way, uint64_t since_ms)
+static bool is_back(struct route *route, uint64_t since_ms)
 {
-    if (way->peer->state != PEER_UP)
+    if (route->peer->state != PEER_UP)
         return false;
-    (void)look_at_socket(way, loop_now_ms());
-    return conn_heard_ms(way->peer->conn) > since_ms || way->taken_ms > since_ms;
+    (void)look_at_socket(route, loop_now_ms());
+    return conn_heard_ms(route->peer->conn) > since_ms || route->taken_ms > since_ms;
 }
 
 static void decide(struct race *race)
 {
-    struct way *way = race->way;
+    struct route *route = race->route;
     const struct leg *best = NULL;
     char via[SOCK_TEXT_SIZE] = "";
     for (unsigned i = race->count; i-- > 0;)
         if (race->legs[i].is_there)
             best = &race->legs[i];
     if (best)
-        (void)snprintf(via, sizeof via, "%s", best->rpc->way.via);
+        (void)snprintf(via, sizeof via, "%s", best->rpc->route.via);
     bool is_doubt = race->is_doubt;
     uint64_t began_ms = race->began_ms;
     race_end(race);
-    bool is_other = best && strcmp(way->via, via) != 0;
+    bool is_other = best && strcmp(route->via, via) != 0;
     bool goes_back = is_other && via[0] == '\0';
-    if (goes_back || (is_other && is_doubt) || (best && !is_doubt && !is_back(way, began_ms)))
-        change_to(way, via);
-    else if (way->via[0]) /* not yet */
-        way->direct_at_ms =
-            loop_now_ms() + (way->direct_ms *= way->direct_ms < DIRECT_MAX_MS ? 2 : 1);
+    if (goes_back || (is_other && is_doubt) || (best && !is_doubt && !is_back(route, began_ms)))
+        change_to(route, via);
+    else if (route->via[0]) /* not yet */
+        route->direct_at_ms =
+            loop_now_ms() + (route->direct_ms *= route->direct_ms < DIRECT_MAX_MS ? 2 : 1);
 }
 
 static void on_race_over(void *arg)
@@ -184,7 +185,7 @@ struct rpc_peer *rpc_peer_try(struct loop *loop, const struct rpc_peer_options *
                                     .payload_count = 1,
                                     .deadline_ms = loop_now_ms() + RACE_MS};
     memset(block->data, 0, RACE_SIZE);
-    (void)snprintf(peer->way.via, sizeof peer->way.via, "%s", via);
+    (void)snprintf(peer->route.via, sizeof peer->route.via, "%s", via);
     (void)rpc_call(peer, &call, fn, arg);
     buf_unref(block);
     return peer;
@@ -192,7 +193,7 @@ struct rpc_peer *rpc_peer_try(struct loop *loop, const struct rpc_peer_options *
 
 static void start_leg(struct race *race, const char *via)
 {
-    struct rpc_peer *peer = race->way->peer;
+    struct rpc_peer *peer = race->route->peer;
     struct leg *leg = &race->legs[race->count++];
     struct rpc_peer_options whom = peer->options;
     whom.address = peer->address;
@@ -203,16 +204,16 @@ static void start_leg(struct race *race, const char *via)
     race->running++;
 }
 
-static void race_begin(struct way *way, bool only_direct)
+static void race_begin(struct route *route, bool only_direct)
 {
-    const struct rpc_peer_options *o = &way->peer->options;
-    char helpers[WAY_HELPERS_MAX][SOCK_TEXT_SIZE];
-    unsigned count = only_direct ? 0 : o->helpers(o->arg, way->peer, helpers);
+    const struct rpc_peer_options *o = &route->peer->options;
+    char helpers[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE];
+    unsigned count = only_direct ? 0 : o->helpers(o->arg, route->peer, helpers);
     struct race *race = xcalloc(1, sizeof *race);
-    race->way = way;
-    race->began_ms = way->raced_ms = loop_now_ms();
-    way->race = race;
-    loop_timer_init(&race->timer, way->peer->loop, on_race_over, race);
+    race->route = route;
+    race->began_ms = route->raced_ms = loop_now_ms();
+    route->race = race;
+    loop_timer_init(&race->timer, route->peer->loop, on_race_over, race);
     loop_timer_start_ms(&race->timer, RACE_MS);
     start_leg(race, "");
     for (unsigned i = 0; i < count; i++)
@@ -221,90 +222,90 @@ static void race_begin(struct way *way, bool only_direct)
 
 /* ---- signs of life ---- */
 
-static uint64_t last_sign_ms(struct way *way)
+static uint64_t last_sign_ms(struct route *route)
 {
-    uint64_t last_ms = way->since_ms;
-    if (way->peer->state != PEER_UP)
-        return way->tried_ms > last_ms ? way->tried_ms : last_ms;
-    uint64_t heard_ms = conn_heard_ms(way->peer->conn);
+    uint64_t last_ms = route->since_ms;
+    if (route->peer->state != PEER_UP)
+        return route->tried_ms > last_ms ? route->tried_ms : last_ms;
+    uint64_t heard_ms = conn_heard_ms(route->peer->conn);
     if (heard_ms > last_ms)
         last_ms = heard_ms;
-    return way->taken_ms > last_ms ? way->taken_ms : last_ms;
+    return route->taken_ms > last_ms ? route->taken_ms : last_ms;
 }
 
 /* A server that is merely busy, or stopped, takes what we send: then no other way is better. Only
  * who carries a connection takes bytes that the server never sees. */
-static bool is_silent(struct way *way, uint64_t now_ms)
+static bool is_silent(struct route *route, uint64_t now_ms)
 {
-    bool is_stuck = way->peer->state != PEER_UP || look_at_socket(way, now_ms) || way->via[0];
-    return is_stuck && is_waiting(way->peer) && now_ms >= last_sign_ms(way) + SILENT_MS;
+    bool is_stuck = route->peer->state != PEER_UP || look_at_socket(route, now_ms) || route->via[0];
+    return is_stuck && is_waiting(route->peer) && now_ms >= last_sign_ms(route) + SILENT_MS;
 }
 
-static void ask(struct way *way)
+static void ask(struct route *route)
 {
-    way->is_asked = true; /* its answer belongs to no call: that it comes is enough */
-    (void)peer_send_frame(way->peer, UINT64_MAX, MSG_ping, slice_of(NULL, 0), NULL, 0);
+    route->is_asked = true; /* its answer belongs to no call: that it comes is enough */
+    (void)peer_send_frame(route->peer, UINT64_MAX, MSG_ping, slice_of(NULL, 0), NULL, 0);
 }
 
 static void on_look(void *arg)
 {
-    struct way *way = arg;
-    struct rpc_peer *peer = way->peer;
+    struct route *route = arg;
+    struct rpc_peer *peer = route->peer;
     uint64_t now_ms = loop_now_ms();
     bool is_trying = peer->state == PEER_CONNECTING || peer->state == PEER_HELLO;
     if (!is_waiting(peer)) {
-        way->since_ms = 0;
+        route->since_ms = 0;
         return;
     }
-    loop_timer_start_ms(&way->look, LOOK_MS);
+    loop_timer_start_ms(&route->look, LOOK_MS);
     if (peer->state == PEER_UP)
-        (void)look_at_socket(way, now_ms);
-    uint64_t silent_ms = now_ms - last_sign_ms(way);
+        (void)look_at_socket(route, now_ms);
+    uint64_t silent_ms = now_ms - last_sign_ms(route);
     if (silent_ms < ASK_MS)
-        way->is_asked = way->is_told = false;
-    else if (peer->state == PEER_UP && !way->is_asked)
-        ask(way);
-    bool may_race = peer->options.helpers && !way->race;
-    if (may_race && now_ms >= way->raced_ms + RACE_PAUSE_MS &&
-        (is_trying || peer->state == PEER_UP) && is_silent(way, now_ms))
-        race_begin(way, false);
-    else if (may_race && way->via[0] && now_ms >= way->direct_at_ms)
-        race_begin(way, true);
-    if (silent_ms >= SILENT_MS && !way->is_told) {
-        way->is_told = true;
-        tell(way, RPC_WAY_SILENT); /* last: it may take back all calls */
+        route->is_asked = route->is_told = false;
+    else if (peer->state == PEER_UP && !route->is_asked)
+        ask(route);
+    bool may_race = peer->options.helpers && !route->race;
+    if (may_race && now_ms >= route->raced_ms + RACE_PAUSE_MS &&
+        (is_trying || peer->state == PEER_UP) && is_silent(route, now_ms))
+        race_begin(route, false);
+    else if (may_race && route->via[0] && now_ms >= route->direct_at_ms)
+        race_begin(route, true);
+    if (silent_ms >= SILENT_MS && !route->is_told) {
+        route->is_told = true;
+        tell(route, RPC_ROUTE_SILENT); /* last: it may take back all calls */
     }
 }
 
 void rpc_peer_doubt(struct rpc_peer *peer)
 {
-    struct way *way = &peer->way;
+    struct route *route = &peer->route;
     CHECK_OBJ(peer, RPC_PEER_MAGIC);
-    if (!peer->options.helpers || way->race || way->via[0] ||
-        loop_now_ms() < way->raced_ms + RACE_PAUSE_MS)
+    if (!peer->options.helpers || route->race || route->via[0] ||
+        loop_now_ms() < route->raced_ms + RACE_PAUSE_MS)
         return;
-    race_begin(way, false);
-    way->race->is_doubt = true;
+    race_begin(route, false);
+    route->race->is_doubt = true;
 }
 
-void way_watch(struct way *way)
+void route_watch(struct route *route)
 {
-    if (way->since_ms != 0)
+    if (route->since_ms != 0)
         return;
-    way->since_ms = loop_now_ms();
-    way->is_asked = way->is_told = false;
-    loop_timer_start_ms(&way->look, LOOK_MS);
+    route->since_ms = loop_now_ms();
+    route->is_asked = route->is_told = false;
+    loop_timer_start_ms(&route->look, LOOK_MS);
 }
 
-void way_init(struct way *way, struct rpc_peer *peer)
+void route_init(struct route *route, struct rpc_peer *peer)
 {
-    way->peer = peer;
-    loop_timer_init(&way->look, peer->loop, on_look, way);
+    route->peer = peer;
+    loop_timer_init(&route->look, peer->loop, on_look, route);
 }
 
-void way_release(struct way *way)
+void route_release(struct route *route)
 {
-    loop_timer_stop(&way->look);
-    if (way->race)
-        race_end(way->race);
+    loop_timer_stop(&route->look);
+    if (route->race)
+        race_end(route->race);
 }
