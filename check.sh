@@ -33,7 +33,7 @@ fi
 job() { local IFS=$'\t'; echo "$*"; }
 lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
     case ${1##*/} in
-    sim-* | test-history | test-common-@(base|wire|ring) | test-metaserver-@(raft|fs|cluster|leases|own) | test-chunkserver-chain) echo computes ;;
+    sim-* | test-history | test-common-@(base|wire|ring) | test-metaserver-@(raft|fs|cluster|leases|private) | test-chunkserver-chain) echo computes ;;
     *) echo waits ;;
     esac
 }

@@ -8,7 +8,7 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
@@ -71,7 +71,7 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
         return;
     }
     leasing_told(take_request, status, code, bytes_slice(&out), &told);
-    if (own_holds_up_question(m, take_request, bytes_slice(&told), query)) {
+    if (private_holds_up_query(m, take_request, bytes_slice(&told), query)) {
         bytes_release(&out);
         bytes_release(&told);
         return;
@@ -114,7 +114,7 @@ void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned
             answer_query(m, a->request, false); /* at once: it may change all the time */
             continue;
         }
-        if (own_holds_up_question(m, a->request, a->told, query))
+        if (private_holds_up_query(m, a->request, a->told, query))
             continue;
         leasing_answer(m, a->request, a->told);
         if (a->status != 0)

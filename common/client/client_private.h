@@ -10,7 +10,7 @@
  *   read_times.c  when files were read last                            c->reads
  *   meta_open.c   open, create
  *   open_ahead.c  files that a program will open next                  c->ahead
- *   own.c         changes that are answered here first                  c->own
+ *   write_behind.c         changes that are answered here first                  c->own
  *   queue.c       and how the leader hears of them                      c->queue
  *   lock.c        flock and fcntl locks                                 file->lockers
  *   chunk_map.c   chunk maps: load, made, commit                        file->chunks
@@ -138,9 +138,9 @@ struct client_queue {
     struct loop_timer pause; /* runs for a moment after each message */
 };
 
-/* ---- own.c
+/* ---- write_behind.c
  * ---------------------------------------------------------------------------------- */
-struct client_own {
+struct client_write_behind {
     uint64_t from, next, end; /* numbers: ours alone since `from`, given to inodes up to `next` */
     uint32_t generation;      /* of the chunks of files with these numbers */
     bool is_asked;            /* for numbers */
@@ -207,7 +207,7 @@ struct client {
     struct client_reads reads;
     struct client_delegs delegs;
     struct client_queue queue;
-    struct client_own own;
+    struct client_write_behind behind;
     struct client_ahead ahead;
     bool waits;                /* for each change: -o sync_metadata */
     struct list opens_waiting; /* meta_open.c */

@@ -2,7 +2,7 @@
 #include "common/client/file_data.h"
 #include "common/base/xalloc.h"
 #include "common/client/file_deleg.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 #include "common/client/queue.h"
 
 #include <stdlib.h>
@@ -472,7 +472,7 @@ static void flush_handle(struct client_handle *h, enum flush_kind kind, client_d
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    if (!(h->flags & OPEN_WRITE) || own_close(h)) {
+    if (!(h->flags & OPEN_WRITE) || write_behind_close(h)) {
         done(arg, 0);
         return;
     }

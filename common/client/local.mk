@@ -19,7 +19,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/read_times.c \
     %D%/op.c %D%/op.h \
     %D%/open_ahead.c %D%/open_ahead.h \
-    %D%/own.c %D%/own.h \
+    %D%/write_behind.c %D%/write_behind.h \
     %D%/queue.c %D%/queue.h \
     %D%/session.c \
     %D%/table.c %D%/table.h

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 #include "common/client/queue.h"
 #include "common/wire/codec.h"
 
@@ -203,11 +203,13 @@ static void begin(struct meta_call *call)
 /* ---- behind what was answered before it was told (queue.h) ---- */
 
 /* `rm -r` lists each directory while the removals of the one before are on their way. What has
- * changed of the files in such a directory is put right when the list is here (own_is_newer). */
+ * changed of the files in such a directory is put right when the list is here
+ * (write_behind_is_newer). */
 static bool is_told(void *arg, uint64_t *inode)
 {
     const struct client *c = arg;
-    return !own_has(c, *inode) || attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment);
+    return !inode_is_private(c, *inode) ||
+           attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment);
 }
 
 /* Changes always wait: else a power cut could leave this one and not those before. A question does

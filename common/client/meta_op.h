@@ -28,12 +28,12 @@ struct meta_op {
     uint64_t inode, parent, new_parent;
     uint32_t flags;
     uint32_t uid, gid;
-    uint64_t asked_at;           /* the cache's `moment` when it was asked */
-    uint64_t leased_at;          /* the same, once it has an answer that is leased; else 0 */
-    uint64_t reclaims;           /* sets of open files sent when it was asked */
-    uint64_t own_from, own_next; /* of client_own, when it was asked */
-    struct client_file *file;    /* held, or NULL */
-    struct slice name, new_name; /* in `text` */
+    uint64_t asked_at;  /* the cache's `moment` when it was asked */
+    uint64_t leased_at; /* the same, once it has an answer that is leased; else 0 */
+    uint64_t reclaims;  /* sets of open files sent when it was asked */
+    uint64_t private_from, private_next; /* of client_write_behind, when it was asked */
+    struct client_file *file;            /* held, or NULL */
+    struct slice name, new_name;         /* in `text` */
     uint8_t text[];
 };
 

@@ -9,7 +9,7 @@
 #include "common/client/file_data.h"
 #include "common/client/file_deleg.h"
 #include "common/client/open_ahead.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include "common/base/banned.h"
 
@@ -270,7 +270,7 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
         done(arg, -ERR_TOO_MANY_FILES, NULL);
         return;
     }
-    if (own_create(c, who, parent, name, mode, flags, done, arg))
+    if (write_behind_create(c, who, parent, name, mode, flags, done, arg))
         return;
     struct opening *o = opening_new(c, who, flags, done, arg);
     bool is_nameless = flags & OPEN_NAMELESS;
@@ -278,13 +278,14 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
                                            name, slice_of(NULL, 0));
     op->parent = parent;
     c->session.nameless += is_nameless;
-    encode_meta_create(&op->call.body, &(struct msg_meta_create){
-                                           .caller = meta_caller(who),
-                                           .parent = parent,
-                                           .name = name,
-                                           .mode = mode,
-                                           .flags = flags,
-                                           .umask = who->umask,
-                                           .number = is_nameless ? 0 : own_number(c, parent)});
+    encode_meta_create(
+        &op->call.body,
+        &(struct msg_meta_create){.caller = meta_caller(who),
+                                  .parent = parent,
+                                  .name = name,
+                                  .mode = mode,
+                                  .flags = flags,
+                                  .umask = who->umask,
+                                  .number = is_nameless ? 0 : write_behind_number(c, parent)});
     meta_op_start(op, META_CHANGE, MSG_meta_create);
 }

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/client/file_deleg.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include "common/base/banned.h"
 
@@ -115,8 +115,8 @@ void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code)
     }
     op->asked_at = c->cache.moment;
     op->reclaims = c->session.reclaims;
-    op->own_from = c->own.from;
-    op->own_next = c->own.next;
+    op->private_from = c->behind.from;
+    op->private_next = c->behind.next;
     meta_call_start(&op->call, c, kind, code, on_call);
 }
 
@@ -174,7 +174,7 @@ static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *repl
                             op->leased_at);
     if (status == 0)
         attr_cache_found(&op->c->cache, op->parent);
-    if (status == 0 && own_is_newer(op, entry.attr.inode))
+    if (status == 0 && write_behind_is_newer(op, entry.attr.inode))
         client_getattr(op->c, &(struct client_caller){0}, entry.attr.inode, op->fn.attr, op->arg);
     else if (status == 0)
         meta_answer_attr(op, &entry.attr);
@@ -303,15 +303,16 @@ void client_mknod(struct client *c, const struct client_caller *who, uint64_t pa
 void client_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || own_mkdir(c, who, parent, name, mode, done, arg))
+    if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
-    encode_meta_mkdir(&op->call.body, &(struct msg_meta_mkdir){.caller = meta_caller(who),
-                                                               .parent = parent,
-                                                               .name = name,
-                                                               .mode = mode,
-                                                               .umask = who->umask,
-                                                               .number = own_number(c, parent)});
+    encode_meta_mkdir(&op->call.body,
+                      &(struct msg_meta_mkdir){.caller = meta_caller(who),
+                                               .parent = parent,
+                                               .name = name,
+                                               .mode = mode,
+                                               .umask = who->umask,
+                                               .number = write_behind_number(c, parent)});
     meta_op_start(op, META_CHANGE, MSG_meta_mkdir);
 }
 
@@ -324,7 +325,7 @@ void client_symlink(struct client *c, const struct client_caller *who, uint64_t 
         done(arg, -ERR_NAME_TOO_LONG, NULL);
         return;
     }
-    if (own_symlink(c, who, parent, name, link_target, done, arg))
+    if (write_behind_symlink(c, who, parent, name, link_target, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     encode_meta_symlink(&op->call.body, &(struct msg_meta_symlink){.caller = meta_caller(who),
@@ -395,7 +396,7 @@ static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name
 void client_unlink(struct client *c, const struct client_caller *who, uint64_t parent,
                    struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || own_remove(c, who, parent, name, false, done, arg))
+    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, false, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
@@ -410,7 +411,7 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
 void client_rmdir(struct client *c, const struct client_caller *who, uint64_t parent,
                   struct slice name, client_attr_fn *done, void *arg)
 {
-    if (refuse_name(name, done, arg) || own_remove(c, who, parent, name, true, done, arg))
+    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, true, done, arg))
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
@@ -474,7 +475,7 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
                    client_attr_fn *done, void *arg)
 {
     if (refuse_name(name, done, arg) || refuse_name(new_name, done, arg) ||
-        (flags == 0 && own_rename(c, who, parent, name, new_parent, new_name, done, arg)))
+        (flags == 0 && write_behind_rename(c, who, parent, name, new_parent, new_name, done, arg)))
         return;
     struct meta_op *op = meta_op_new_named(c, finish_rename, arg, name, new_name);
     op->fn.attr = done;

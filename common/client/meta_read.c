@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/client/open_ahead.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include "common/base/banned.h"
 
@@ -42,7 +42,7 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
         if (!rec_dirent_next(&cursor, &record) || record.attr.inode == 0)
             return -ERR_PROTOCOL;
         const struct wire_attr *newer = NULL;
-        if (!own_is_newer(op, record.attr.inode))
+        if (!write_behind_is_newer(op, record.attr.inode))
             file_absorb(c, &record.attr, op->leased_at);
         else if ((newer = attr_cache_last(&c->cache, record.attr.inode)) != NULL)
             record.attr = *newer;

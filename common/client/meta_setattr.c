@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include "common/base/banned.h"
 
@@ -144,7 +144,7 @@ void client_setattr(struct client *c, const struct client_caller *who, uint64_t 
         file_data_truncate(held, who, set->size, by_handle, s->deadline_ms, on_size_set, s);
         return;
     }
-    if (own_setattr(c, who, inode, set, done, arg))
+    if (write_behind_setattr(c, who, inode, set, done, arg))
         return;
     if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0) {
         /* A later commit would put the time of the last write over the one asked for. */

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include "common/base/banned.h"
 
@@ -73,7 +73,7 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
         done(arg, -ERR_RANGE);
         return;
     }
-    if (own_set_acl(c, who, inode, name, value, flags)) {
+    if (write_behind_set_acl(c, who, inode, name, value, flags)) {
         done(arg, 0);
         return;
     }

@@ -141,7 +141,7 @@ static void finish_many(struct meta_op *op, int status, struct rpc_reply *reply)
         return;
     }
     unsigned count = q->under_way;
-    c->own.is_unleased = c->own.is_unleased || op->leased_at == 0;
+    c->behind.is_unleased = c->behind.is_unleased || op->leased_at == 0;
     q->under_way = 0;
     end_items(c, count, (struct many_answer){.hold = reply->hold, .index = done.index});
     wake(c, 0);
@@ -250,7 +250,7 @@ uint64_t queue_deadline(void)
     return loop_now_ms() + NEVER_MS;
 }
 
-/* ---- for own.c ---- */
+/* ---- for write_behind.c ---- */
 
 static struct queued *append(struct client *c)
 {

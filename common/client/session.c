@@ -4,7 +4,7 @@
 #include "common/base/xalloc.h"
 #include "common/client/file_deleg.h"
 #include "common/client/meta_op.h"
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 #include "common/client/queue.h"
 #include "common/net/tls.h"
 #include "common/wire/frame.h"
@@ -186,7 +186,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         if (!recall.contents)
             s->recalls_wait = attr_cache_recall(&c->cache, inode, now_ms) > 0 || s->recalls_wait;
         else if (is_news && recall.inode == 0)
-            own_recalled(c);
+            write_behind_recalled(c);
         else if (is_news)
             delegs_recalled(c, recall.inode);
     }
@@ -202,7 +202,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
 static uint64_t pause_ms(const struct client *c, bool is_answered)
 {
     const struct client_session *s = &c->session;
-    if (s->recalls_wait || own_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
+    if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
         return GIVE_BACK_MS;
     if (is_answered && (s->leased != 0 || may_reclaim(s)))
         return 0;
@@ -231,7 +231,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         decode_session_alive_r(reply->body, reply->version, &r) == 0) {
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
-        own_heard(c, r.is_ample != 0);
+        write_behind_heard(c, r.is_ample != 0);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
         if (r.term != 0) {
@@ -261,7 +261,7 @@ static void send_alive(struct client *c)
         .leased = s->leased,
         .recalls_done = s->recalls_done,
         .key = tls_key(c->identity.tls)->mark,
-        .own_from = own_say_from(c),
+        .private_from = write_behind_say_from(c),
         .bytes_written = c->counters.bytes_written,
     };
     struct rec_inode_ref *set = NULL;
@@ -326,7 +326,7 @@ void session_lost(struct client *c, uint64_t session)
     client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
-    own_lost(c);
+    write_behind_lost(c);
     files_each(c, abandon_file, NULL);
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
     if (s->state == SESSION_NONE && !s->over) {

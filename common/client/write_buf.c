@@ -134,9 +134,9 @@ static struct piece *copy_small(struct file_data *fd, bool continues, uint64_t o
                                 const struct buf *buf, size_t at, uint32_t size)
 {
     size_t capacity = continues ? GATHER_SIZE : (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
-    struct buf *own = buf_create(capacity);
-    memcpy(own->data, buf->data + at, size);
-    struct piece *piece = piece_new(fd, offset, size, own, 0);
+    struct buf *behind = buf_create(capacity);
+    memcpy(behind->data, buf->data + at, size);
+    struct piece *piece = piece_new(fd, offset, size, behind, 0);
     piece->room = (uint32_t)(capacity - size);
     return piece;
 }

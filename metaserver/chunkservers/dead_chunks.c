@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
 
 enum { CHUNKS_MAX = 4096 }; /* of one request; about 10 ms of the loop */
@@ -33,7 +33,8 @@ static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask
     int status = 0;
     while (status == 0 && rec_chunk_ref_next(&at, &row)) {
         bool is_dead = false;
-        status = fs_chunk_is_dead(meta_view(m), &row.id, own_session(m, row.id.inode), &is_dead);
+        status =
+            fs_chunk_is_dead(meta_view(m), &row.id, private_session(m, row.id.inode), &is_dead);
         if (status == 0 && is_dead)
             dead[count++] = row;
     }

@@ -112,7 +112,7 @@ void fs_command_encode(const struct fs_command *c, struct bytes *out)
     put_u16(out, c->code);
     put_i64(out, c->time_ns);
     put_u64(out, c->victim);
-    put_u64(out, c->own_from);
+    put_u64(out, c->private_from);
     put_u16(out, (uint16_t)(c->holders.size / 8));
     bytes_append(out, c->holders.data, c->holders.size);
     bytes_append(out, c->body.data, c->body.size);
@@ -125,7 +125,7 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret)
     uint8_t version;
     uint16_t count;
     if (!get_u8(&in, &version) || version != FS_COMMAND_VERSION || !get_u16(&in, &c.code) ||
-        !get_i64(&in, &c.time_ns) || !get_u64(&in, &c.victim) || !get_u64(&in, &c.own_from) ||
+        !get_i64(&in, &c.time_ns) || !get_u64(&in, &c.victim) || !get_u64(&in, &c.private_from) ||
         !get_u16(&in, &count) || (size_t)(in.end - in.at) < (size_t)count * 8)
         return -ERR_PROTOCOL;
     c.holders = slice_of(in.at, (size_t)count * 8);
@@ -398,7 +398,7 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     }
     o.now_ns = c.time_ns;
     o.victim = c.victim;
-    o.own_from = c.own_from;
+    o.private_from = c.private_from;
     o.holders = c.holders;
     execute(&o, c.code, c.body);
     int64_t code = ret->status;

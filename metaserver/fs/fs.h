@@ -76,11 +76,11 @@ struct fs_command {
                         = not looked at. When a file loses its last link and it is another one,
                         because the leader had no room and saw an older state, the result is
                         -ERR_BUSY, nothing is done or remembered, and the caller asks again */
-    uint64_t own_from;    /* of meta_many: smaller inodes are not the session's own any more */
-    struct slice holders; /* little-endian u64 sessions that hold open what loses its last link */
-    struct slice body;    /* as received */
+    uint64_t private_from; /* of meta_many: smaller inodes are not the session's own any more */
+    struct slice holders;  /* little-endian u64 sessions that hold open what loses its last link */
+    struct slice body;     /* as received */
 };
-/* Appends the envelope: u8 version, u16 code, i64 time, u64 victim, u64 own_from, u16 count,
+/* Appends the envelope: u8 version, u16 code, i64 time, u64 victim, u64 private_from, u16 count,
  * holders, body. */
 void fs_command_encode(const struct fs_command *c, struct bytes *out);
 int fs_command_decode(struct slice envelope, struct fs_command *ret); /* -ERR_PROTOCOL */

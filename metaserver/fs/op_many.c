@@ -59,7 +59,7 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
 bool may_touch(const struct op *o, uint64_t inode)
 {
     return o->block == 0 ||
-           (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->own_from);
+           (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->private_from);
 }
 
 static bool is_own(void *arg, uint64_t *inode)

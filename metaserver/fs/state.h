@@ -117,7 +117,7 @@ struct op {
     uint32_t generation; /* of its chunks */
     /* Not 0: it is one of many changes, which may touch only inodes of this block of numbers, from
      * this one on. */
-    uint64_t block, own_from;
+    uint64_t block, private_from;
     struct fs_result *result;
     struct bytes *reply;
 };

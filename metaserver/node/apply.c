@@ -18,7 +18,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 
 /* ---- the transaction ---- */
@@ -89,7 +89,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
     if (result->sessions_changed)
         m->allowlist_index = index;
     if (result->block)
-        own_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
+        private_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
     if (uuid_is_custom(&result->client_ended))
         sessions_client_ended(m, &result->client_ended);
     else if (result->session_ended)

@@ -6,7 +6,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 
 #include "common/base/banned.h"
 
@@ -107,7 +107,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 {
     uint64_t session = load_u64(request->body.data);
     uint8_t hold = DELEG_MODE_NONE;
-    if (own_is_of(m, session, inode))
+    if (private_is_of(m, session, inode))
         hold = claims_made(m->claims, session, inode);
     if (!is_in_order(m, request, session))
         hold = DELEG_MODE_NONE;

@@ -8,7 +8,7 @@
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 
 /* ---- what a change changes ---- */
@@ -222,7 +222,7 @@ static void take_turn(struct metaserver *m, struct leasing_change *c, uint16_t c
 {
     c->has_turn = true;
     find_inodes(m, c, code, version, body);
-    if (!own_holds_up_change(m, c))
+    if (!private_holds_up_change(m, c))
         begin(m, c);
 }
 
@@ -230,7 +230,7 @@ void leasing_again(struct metaserver *m, struct leasing_change *c)
 {
     const struct rpc_request *r = c->request;
     if (!r) { /* it names its inodes, and they are the same */
-        if (!own_holds_up_change(m, c))
+        if (!private_holds_up_change(m, c))
             begin(m, c);
         return;
     }
@@ -362,7 +362,7 @@ static void on_hook(void *arg)
         else
             take_turn(m, c, r->code, r->version, r->body);
     }
-    own_go_on(m);
+    private_go_on(m);
     locks_go_on(m);
     delegs_go_on(m);
     while (m->leases && (session = leases_next_asked(m->leases)))
@@ -380,7 +380,7 @@ void leasing_init(struct metaserver *m)
     list_init(&m->lock_waits);
     list_init(&m->waiting_claims);
     list_init(&m->expired);
-    list_init(&m->own_waiters);
+    list_init(&m->private_waiters);
 }
 
 void leasing_start(struct metaserver *m)
@@ -393,7 +393,7 @@ void leasing_start(struct metaserver *m)
 void leasing_stop(struct metaserver *m)
 {
     loop_defer_cancel(&m->leasing_hook);
-    own_stop(m);
+    private_stop(m);
     delegs_stop(m);
     leases_destroy(m->leases);
     m->leases = NULL;

@@ -28,7 +28,7 @@ struct leasing_change {
 void leasing_begin(struct metaserver *m, struct leasing_change *c,
                    const struct rpc_request *request, uint16_t code, struct slice body);
 void leasing_end(struct metaserver *m, struct leasing_change *c);
-/* It waited for what was somebody's own (own.h). */
+/* It waited for what was somebody's own (private_inodes.h). */
 void leasing_again(struct metaserver *m, struct leasing_change *c);
 
 /* Appends the inodes, u64 each, that the answer tells of: those whose attributes are in it, and the

@@ -10,7 +10,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/locks.c \
     %D%/metaserver.h \
     %D%/options.h \
-    %D%/own.c %D%/own.h \
+    %D%/private_inodes.c %D%/private_inodes.h \
     %D%/propose.c \
     %D%/queries.c \
     %D%/queries.h \

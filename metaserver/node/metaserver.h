@@ -40,7 +40,7 @@ struct plan;
 struct planner;
 struct trial;
 struct session_state;
-struct own;
+struct private_block;
 struct claims;
 struct leases;
 struct meta_results;
@@ -120,8 +120,8 @@ struct metaserver {
     struct list waiting_claims, expired; /* of delegs.c */
     bool awaits_sure;                    /* claims are answered when this read ends */
     bool is_data_ample;                  /* the chunkservers have much room */
-    struct map own; /* of own.c: block of inode numbers -> session, as a pointer */
-    struct list own_waiters;
+    struct map privates; /* of private_inodes.c: block of inode numbers -> session, as a pointer */
+    struct list private_waiters;
     uint64_t own_ends;        /* so often has somebody given up what was his own, or ended */
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
     struct map tickets;       /* leader: inode -> struct ticket */
@@ -262,8 +262,8 @@ void sessions_orphaned(struct metaserver *m);
  * by the operation itself. */
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request);
 bool sessions_exists(const struct metaserver *m, uint64_t session);
-/* What own.c knows of it; NULL: there is none. */
-struct own *sessions_own(const struct metaserver *m, uint64_t session);
+/* What private_inodes.c knows of it; NULL: there is none. */
+struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* What its client may do, of the session that the request names. False: there is none. */
 bool sessions_rights(const struct metaserver *m, const struct rpc_request *request,
                      uint8_t *ret_rights, uint64_t *ret_root);

@@ -7,7 +7,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 
 /* Results of the batch being applied; their bodies live here until the answers have left. */
@@ -158,7 +158,7 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
         else if (change.code == MSG_meta_rename &&
                  decode_meta_rename(change.body, request->version, &rename) == 0)
             closed = rename.closed;
-        if (own_is_of(m, session, closed))
+        if (private_is_of(m, session, closed))
             claims_forget(m->claims, closed);
     }
 }
@@ -298,7 +298,7 @@ void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, 
 /* It waited, so all is looked at again that may have changed. */
 static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *why)
 {
-    if (p->request->code == MSG_meta_many && own_from(m, p->change.change.session) == 0)
+    if (p->request->code == MSG_meta_many && private_from(m, p->change.change.session) == 0)
         return -ERR_BUSY;
     int refusal = space_refusal(m, p->request->code);
     if (refusal == -ERR_NO_SPACE)
@@ -336,7 +336,7 @@ static void propose_request(struct leasing_change *c)
     }
     struct fs_command command = {.code = request->code,
                                  .victim = victim,
-                                 .own_from = own_from(m, p->change.change.session),
+                                 .private_from = private_from(m, p->change.change.session),
                                  .holders = bytes_slice(&holders),
                                  .body = request->body};
     propose(m, command, on_applied, p);

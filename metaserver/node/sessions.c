@@ -11,7 +11,7 @@
 #include "common/net/tls.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 
 enum {
@@ -36,7 +36,7 @@ struct session_state {
     uint64_t said;             /* the number under which it holds what we grant */
     struct uuid key;           /* mark of the newest one that it has */
     struct rpc_request *alive; /* its keep-alive, to be answered with the next recall; or NULL */
-    struct own own;
+    struct private_block privates;
 };
 
 static struct session_state *find(const struct metaserver *m, uint64_t id)
@@ -58,7 +58,7 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     s->may_hold = row->keeps && !reclaimed;
     if (row->keeps)
         leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
-    own_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
+    private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
     return s;
 }
 
@@ -110,7 +110,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
         rpc_reply_error(s->alive, -ERR_NO_SESSION, NULL, NULL);
     s->alive = NULL;
     bool may_hold = s->may_hold;
-    own_ended(m, &s->own);
+    private_ended(m, &s->privates);
     destroy(m, s);
     leases_session_ended(m->leases, session);
     locks_session_ended(m, session);
@@ -123,15 +123,15 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
 
 void sessions_client_ended(struct metaserver *m, const struct uuid *client)
 {
-    uint64_t own[FS_CLIENT_SESSIONS_MAX];
+    uint64_t privates[FS_CLIENT_SESSIONS_MAX];
     unsigned count = 0;
     size_t cursor = 0;
     struct map_entry *e;
     while (count < FS_CLIENT_SESSIONS_MAX && (e = map_next(&m->sessions, &cursor)))
         if (memcmp(&((struct session_state *)e->value)->owner, client, sizeof *client) == 0)
-            own[count++] = e->key;
+            privates[count++] = e->key;
     while (count > 0)
-        sessions_ended(m, own[--count], true);
+        sessions_ended(m, privates[--count], true);
 }
 
 void sessions_heard(struct metaserver *m, uint64_t session)
@@ -231,10 +231,10 @@ bool sessions_exists(const struct metaserver *m, uint64_t session)
     return find(m, session) != NULL;
 }
 
-struct own *sessions_own(const struct metaserver *m, uint64_t session)
+struct private_block *sessions_private(const struct metaserver *m, uint64_t session)
 {
     struct session_state *s = find(m, session);
-    return s ? &s->own : NULL;
+    return s ? &s->privates : NULL;
 }
 
 void sessions_orphaned(struct metaserver *m)
@@ -344,8 +344,8 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
     char text[KEYS_TEXT_SIZE] = "";
     s->alive = NULL;
     if (is_behind(m, s) && request->remote->gets_new_key) {
-        const struct keys all = tls_keys(m->tls), own = keys_of_client(&all, &s->owner);
-        keys_format(&own, text);
+        const struct keys all = tls_keys(m->tls), privates = keys_of_client(&all, &s->owner);
+        keys_format(&privates, text);
     }
     r.keys = slice_str(text);
     leases_answer(m->leases, s->id, &r);
@@ -497,7 +497,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         take_set(m, s, &ask, said);
     /* Also while it still writes out what it holds: who lists its files does not wait for that
      * (L18), nor who must change one of them to give something back himself (L24). */
-    is_due = own_said(m, s->id, ask.own_from) || is_due;
+    is_due = private_said(m, s->id, ask.private_from) || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);
     leasing_go_on(m);

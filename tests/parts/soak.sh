@@ -29,7 +29,7 @@ t0049-two-mounts             SECONDS_EACH=100
 t0052-one-by-one             HISTORIES=50
 t0053-histories              HISTORIES=50
 t0054-locks                  CYCLES=10000
-t0056-answered-first         ROUNDS=50
+t0056-write-behind         ROUNDS=50
 t0057-spoilt-disks           ROUNDS=100
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
@@ -37,7 +37,7 @@ tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-leases         SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
-tests/sim/sim-own            SEEDS=5000
+tests/sim/sim-behind            SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1
 tests/unit/chunkserver/store/test-chunkserver-store EVERY=1

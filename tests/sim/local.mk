@@ -77,13 +77,13 @@ check_PROGRAMS += %D%/sim-deleg
     common/client/deleg.c
 %C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
 # Whole clients and their leader: what a mount answers before the leader knows.
-check_PROGRAMS += %D%/sim-own
-%C%_sim_own_SOURCES = \
-    %D%/own_sim.c %D%/own_sim.h \
-    %D%/own_sim_leader.c \
-    %D%/own_sim_loop.c \
-    %D%/own_sim_mount.c \
-    %D%/own_sim_net.c \
-    %D%/own_sim_tree.c
-%C%_sim_own_LDADD = common/client/libclient.a metaserver/node/libnode.a metaserver/leases/libleases.a \
+check_PROGRAMS += %D%/sim-behind
+%C%_sim_behind_SOURCES = \
+    %D%/behind_sim.c %D%/behind_sim.h \
+    %D%/behind_sim_leader.c \
+    %D%/behind_sim_loop.c \
+    %D%/behind_sim_mount.c \
+    %D%/behind_sim_net.c \
+    %D%/behind_sim_tree.c
+%C%_sim_behind_LDADD = common/client/libclient.a metaserver/node/libnode.a metaserver/leases/libleases.a \
     common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

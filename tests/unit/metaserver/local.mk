@@ -53,11 +53,11 @@ check_PROGRAMS += %D%/test-metaserver-queries
 %C%_test_metaserver_queries_LDADD = $(TEST_LIBS) metaserver/node/libnode.a \
     metaserver/leases/libleases.a metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)
 
-# The leader of sim-own, in simulated time.
-check_PROGRAMS += %D%/test-metaserver-own
-%C%_test_metaserver_own_SOURCES = \
+# The leader of sim-behind, in simulated time.
+check_PROGRAMS += %D%/test-metaserver-private
+%C%_test_metaserver_private_SOURCES = \
     %D%/calls.c %D%/daemon_fixture.h \
-    %D%/test_own.c \
-    tests/sim/own_sim.h tests/sim/own_sim_leader.c tests/sim/own_sim_loop.c tests/sim/own_sim_net.c
-%C%_test_metaserver_own_LDADD = $(TEST_LIBS) metaserver/node/libnode.a metaserver/leases/libleases.a \
+    %D%/test_private_inodes.c \
+    tests/sim/behind_sim.h tests/sim/behind_sim_leader.c tests/sim/behind_sim_loop.c tests/sim/behind_sim_net.c
+%C%_test_metaserver_private_LDADD = $(TEST_LIBS) metaserver/node/libnode.a metaserver/leases/libleases.a \
     common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

@@ -191,7 +191,8 @@ static void own_no_more(void)
            .valid = SETATTR_MODE, .mode = 0700);
     ask_async(MSG_meta_setattr, &body, &changed);
     while (!changed.is_done && a->status == 0) {
-        ENCODE(session_alive, &body, .session = keeper.id, .leased = 1, .own_from = r.first + 1);
+        ENCODE(session_alive, &body, .session = keeper.id, .leased = 1,
+               .private_from = r.first + 1);
         a = ask(MSG_session_alive, &body);
         pause_ms(50);
     }
@@ -230,7 +231,7 @@ static void listed_all_the_same(void)
         }
         wait_answer(&said[count % UNDER_WAY]);
         ENCODE(session_alive, &body, .session = keeper.id, .leased = alive.leased, .reclaim = 1,
-               .own_from = r.first + 1 + count);
+               .private_from = r.first + 1 + count);
         ask_async(MSG_session_alive, &body, &said[count % UNDER_WAY]);
     }
     CU_ASSERT_TRUE(list.is_done && list.status == 0);

@@ -184,7 +184,7 @@ static void on_alive(struct fake_meta *m, struct rpc_request *req)
             m->inodes[ref.inode].opens = 1;
     }
     m->recalls_done = r.recalls_done;
-    m->own_from = r.own_from;
+    m->private_from = r.private_from;
     if (r.leased != 0 && r.leased == m->leased && !r.reclaim)
         hold_alive(m, req);
     else

@@ -54,7 +54,7 @@ struct fake_meta {
     uint32_t recalls_told, recall_count, recalls_done;
 
     /* numbers that clients give out: the upper half of `inodes` */
-    uint64_t wanted_number, own_from;
+    uint64_t wanted_number, private_from;
     bool is_crowded; /* a disk is full */
     unsigned blocks, changes_seen;
     int64_t commit_ns; /* the time of the last commit among them */

@@ -178,7 +178,7 @@ int main(int argc, char **argv)
         {"client/deleg", NULL, NULL, NULL, NULL, tests_deleg},
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},
-        {"client/own", NULL, NULL, client_setup, client_teardown, tests_own},
+        {"client/write_behind", NULL, NULL, client_setup, client_teardown, tests_write_behind},
         {"client/session", NULL, NULL, client_setup, client_teardown, tests_session},
         CU_SUITE_INFO_NULL,
     };

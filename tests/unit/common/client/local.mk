@@ -9,7 +9,7 @@ check_PROGRAMS += %D%/test-common-client
     %D%/test_lock.c \
     %D%/test_meta.c \
     %D%/test_op.c \
-    %D%/test_own.c \
+    %D%/test_write_behind.c \
     %D%/test_session.c \
     %D%/test_deleg.c
 %C%_test_common_client_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
@@ -25,7 +25,7 @@ check_PROGRAMS += %D%/test-common-client-data
     %D%/test_data_faults.c \
     %D%/test_data_model.c \
     %D%/test_data_others.c \
-    %D%/test_data_own.c \
+    %D%/test_data_write_behind.c \
     %D%/test_data_space.c \
     %D%/test_data_delegs.c
 %C%_test_common_client_data_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)

@@ -4,7 +4,7 @@
 
 #include "tests/lib/tap.h"
 
-extern CU_TestInfo tests_op[], tests_client[], tests_session[], tests_lock[], tests_own[],
+extern CU_TestInfo tests_op[], tests_client[], tests_session[], tests_lock[], tests_write_behind[],
     tests_deleg[];
 void client_setup(void);
 void client_teardown(void);

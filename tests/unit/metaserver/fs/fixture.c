@@ -44,7 +44,7 @@ int machine_apply(struct machine *m, uint16_t code)
     struct fs_command c = {.code = code,
                            .time_ns = m->now_ns,
                            .victim = m->victim,
-                           .own_from = m->own_from,
+                           .private_from = m->private_from,
                            .holders = m->holders,
                            .body = bytes_slice(&m->body)};
     bytes_clear(&m->envelope);

@@ -18,7 +18,7 @@ struct machine {
     int64_t now_ns;
     struct bytes envelope, body, out;
     struct slice holders;
-    uint64_t victim, own_from;
+    uint64_t victim, private_from;
     struct fs_result result;
     uint64_t session, sequence;
 };

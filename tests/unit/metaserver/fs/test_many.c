@@ -200,9 +200,9 @@ static void many_touch_their_own(void)
         all[i] = CHANGE(0, meta_setattr, n + 1, .valid = SETATTR_MODE, .mode = 0700);
     CU_ASSERT_EQUAL(many(MANY_MAX, all), 0);
     CU_ASSERT_EQUAL(many(MANY_MAX + 1, all), -ERR_INVALID);
-    m.own_from = n + 2; /* it has said that smaller ones are everybody's */
+    m.private_from = n + 2; /* it has said that smaller ones are everybody's */
     CU_ASSERT_EQUAL(many(1, all), -ERR_REFUSED);
-    m.own_from = 0;
+    m.private_from = 0;
     CU_ASSERT_TRUE(fs_is_refused_at(MSG_meta_many, SPACE_SHORT));
     release();
 }

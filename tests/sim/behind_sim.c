@@ -1,7 +1,7 @@
-/* sim-own: rounds of calls, faults, and the judge.
+/* sim-behind: rounds of calls, faults, and the judge.
  *   SEEDS=n   seeds to run     SEED=s   only this one, or the first of SEEDS
  *   ROUNDS=n  of each seed     TRACE=1  prints each step */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -54,7 +54,7 @@ void fail(const char *format, ...)
     if (is_bad)
         return;
     is_bad = true;
-    printf("not ok sim/own seed=%lu; again: SEED=%lu TRACE=1 tests/sim/sim-own\n# ",
+    printf("not ok sim/behind seed=%lu; again: SEED=%lu TRACE=1 tests/sim/sim-behind\n# ",
            (unsigned long)the_seed, (unsigned long)the_seed);
     va_start(arguments, format);
     (void)vprintf(format, arguments);
@@ -489,6 +489,6 @@ int main(void)
     }
     printf("# calls=%lu kills=%lu, lost sessions=%lu, changes=%lu\n", (unsigned long)calls,
            (unsigned long)kills, (unsigned long)losses, (unsigned long)lost);
-    printf("ok sim/own %lu seeds, 0 violations\n", (unsigned long)seeds);
+    printf("ok sim/behind %lu seeds, 0 violations\n", (unsigned long)seeds);
     return EXIT_SUCCESS;
 }

@@ -1,7 +1,7 @@
 /* The leader: all of metaserver/node that clients have to do with, above a log that only commits.
  * When it ends, some of what was not committed yet may still be by the next one, whose volatile
  * state begins anew. */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "metaserver/fs/kv.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
 
 struct proposal {
@@ -236,7 +236,7 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
         status =
             fs_query(of->fs, meta_view(of), take_request->code, take_request->body, &code, &out);
     leasing_told(take_request, status, code, bytes_slice(&out), &told);
-    if (!own_holds_up_question(of, take_request, bytes_slice(&told), answer_question)) {
+    if (!private_holds_up_query(of, take_request, bytes_slice(&told), answer_question)) {
         bool may_write = (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
         leasing_answer(of, take_request, bytes_slice(&told));
         if (opens && status == 0)
@@ -414,7 +414,7 @@ bool leader_has_session(uint64_t session)
 bool leader_is_dead(const struct chunk_id *id)
 {
     bool is_dead = false;
-    return fs_chunk_is_dead(meta_view(&m), id, own_session(&m, id->inode), &is_dead) == 0 &&
+    return fs_chunk_is_dead(meta_view(&m), id, private_session(&m, id->inode), &is_dead) == 0 &&
            is_dead;
 }
 

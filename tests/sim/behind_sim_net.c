@@ -1,6 +1,6 @@
 /* Connections of mounts to their leader, and the chunkservers. Both directions of a connection keep
  * their order; what is on its way when it breaks is lost, and calls are sent again. */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <string.h>
 

@@ -1,14 +1,14 @@
-/* sim-own: whole clients (common/client) and what leads them (metaserver/node, fs and leases), in
- * one process and in simulated time. The network, the log of the metaservers and the chunkservers
- * are imitated: they are late, break and fall silent.
+/* sim-behind: whole clients (common/client) and what leads them (metaserver/node, fs and leases),
+ * in one process and in simulated time. The network, the log of the metaservers and the
+ * chunkservers are imitated: they are late, break and fall silent.
  *
  * Each mount makes, changes and removes files, one call after the other, in its own tree and in
  * those of others. The oracle is a plain tree in which the same calls are carried out in the same
  * order: each answer must be the same, whoever asks. When a mount was killed or has lost its
  * session, what is there must be the work of all without the last calls of that one, none of them
  * from before its last sync; and a mount that lives was told that something is lost. */
-#ifndef CAIRN_TESTS_SIM_OWN_SIM_H
-#define CAIRN_TESTS_SIM_OWN_SIM_H
+#ifndef CAIRN_TESTS_SIM_BEHIND_SIM_H
+#define CAIRN_TESTS_SIM_BEHIND_SIM_H
 
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@ struct rpc_request;
 
 enum { MOUNTS = 3 };
 
-/* ---- own_sim_loop.c: one loop for all ---- */
+/* ---- behind_sim_loop.c: one loop for all ---- */
 extern struct loop *const the_loop;
 extern struct prng chance;
 void loop_begin(uint64_t seed);
@@ -37,7 +37,7 @@ static inline bool one_in(uint64_t count)
     return prng_below(&chance, count) == 0;
 }
 
-/* ---- own_sim_net.c ---- */
+/* ---- behind_sim_net.c ---- */
 void net_place(unsigned mount); /* the next client is this mount */
 void net_bury(unsigned mount);  /* it says nothing any more */
 void net_break(unsigned mount);
@@ -47,7 +47,7 @@ void net_check_chunks(void);    /* they drop what the leader calls dead, */
 bool net_lacks(uint64_t inode); /* and this file has lost something by it */
 void net_end(void);
 
-/* ---- own_sim_leader.c ---- */
+/* ---- behind_sim_leader.c ---- */
 void leader_begin(void);
 void leader_end(void);
 bool leader_leads(void);
@@ -61,7 +61,7 @@ bool leader_is_dead(const struct chunk_id *id);
 bool leader_finds(uint64_t parent, char name, struct wire_attr *ret_attr);
 void leader_check(void);
 
-/* ---- own_sim_tree.c: the oracle ---- */
+/* ---- behind_sim_tree.c: the oracle ---- */
 enum { NAMES = 4, DEPTH = 4, NODES = 1024 };
 
 /* WRITE: to the front; of 0 bytes it cuts the file to nothing. TEMPORARY: a file that loses its
@@ -125,7 +125,7 @@ bool tree_is_there(struct tree *t);
 uint64_t list_entry(unsigned name, uint32_t mode);
 void task_print(unsigned mount, const struct task *task, const struct result *result);
 
-/* ---- own_sim_mount.c ---- */
+/* ---- behind_sim_mount.c ---- */
 void mount_begin(unsigned mount);
 void mount_kill(unsigned mount);
 void mount_close(unsigned mount);
@@ -137,7 +137,7 @@ bool mount_is_done(unsigned mount, struct result *ret);
 bool mount_lost_session(unsigned mount);  /* since it was asked last */
 uint64_t mount_told_lost(unsigned mount); /* changes, so far */
 
-/* ---- own_sim.c ---- */
+/* ---- behind_sim.c ---- */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool refusals_happen(void); /* in this seed */

@@ -1,5 +1,5 @@
 /* Which inodes are a session's own, and who waits for that to end. */
-#include "metaserver/node/own.h"
+#include "metaserver/node/private_inodes.h"
 
 #include <stdlib.h>
 
@@ -14,22 +14,23 @@ enum {
 };
 
 struct waiter {
-    struct list node;            /* m->own_waiters */
+    struct list node;            /* m->private_waiters */
     uint64_t inode, until_ms;    /* until it is nobody's own any more, or this time */
     struct rpc_request *request; /* a question, or NULL */
     meta_request_fn *ask;
     struct leasing_change *change;
 };
 
-uint64_t own_session(const struct metaserver *m, uint64_t inode)
+uint64_t private_session(const struct metaserver *m, uint64_t inode)
 {
-    return (uintptr_t)map_get(&m->own, block_of_inode(inode));
+    return (uintptr_t)map_get(&m->privates, block_of_inode(inode));
 }
 
-bool own_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
+bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 {
-    const struct own *own = own_session(m, inode) == session ? sessions_own(m, session) : NULL;
-    return own && number_of_inode(inode) >= own->from;
+    const struct private_block *p =
+        private_session(m, inode) == session ? sessions_private(m, session) : NULL;
+    return p && number_of_inode(inode) >= p->from;
 }
 
 static void go_on(struct metaserver *m)
@@ -38,65 +39,65 @@ static void go_on(struct metaserver *m)
     leasing_go_on(m);
 }
 
-uint64_t own_from(const struct metaserver *m, uint64_t session)
+uint64_t private_from(const struct metaserver *m, uint64_t session)
 {
-    const struct own *own = sessions_own(m, session);
-    return own ? own->from : 0;
+    const struct private_block *p = sessions_private(m, session);
+    return p ? p->from : 0;
 }
 
-void own_given(struct metaserver *m, uint64_t session, uint64_t block, uint64_t from)
+void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint64_t from)
 {
-    struct own *own = sessions_own(m, session);
-    if (!own || own->block == block)
+    struct private_block *p = sessions_private(m, session);
+    if (!p || p->block == block)
         return;
-    own_ended(m, own);
-    own->block = block;
-    own->from = from;
-    (void)map_put(&m->own, block, (void *)(uintptr_t)session);
+    private_ended(m, p);
+    p->block = block;
+    p->from = from;
+    (void)map_put(&m->privates, block, (void *)(uintptr_t)session);
 }
 
-void own_ended(struct metaserver *m, const struct own *own)
+void private_ended(struct metaserver *m, const struct private_block *p)
 {
-    if (own->block == 0)
+    if (p->block == 0)
         return;
-    (void)map_remove(&m->own, own->block);
+    (void)map_remove(&m->privates, p->block);
     go_on(m);
 }
 
 /* Changes that are under way may touch all that was its own when they came. So it is not given up
  * yet: the next keep-alive says the same. */
-bool own_said(struct metaserver *m, uint64_t session, uint64_t from)
+bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
 {
-    struct own *own = sessions_own(m, session);
-    if (from > own->from && block_of_inode(from - 1) == own->block && !meta_is_told(m, session)) {
-        own->from = from;
-        own->is_asked = false;
+    struct private_block *p = sessions_private(m, session);
+    if (from > p->from && block_of_inode(from - 1) == p->block && !meta_is_told(m, session)) {
+        p->from = from;
+        p->is_asked = false;
         go_on(m);
     }
-    return own->is_asked && loop_now_ms() < own->asked_ms + PAUSE_MS;
+    return p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS;
 }
 
 /* Who is silent ends, and who holds others up for too long: whatever he gives up meanwhile, and
  * whatever he has made since. */
 static void ask_back(struct metaserver *m, uint64_t session)
 {
-    struct own *own = sessions_own(m, session);
+    struct private_block *p = sessions_private(m, session);
     uint64_t now_ms = loop_now_ms();
-    if (own->is_asked && now_ms < own->asked_ms + ASK_AGAIN_MS)
+    if (p->is_asked && now_ms < p->asked_ms + ASK_AGAIN_MS)
         return;
-    if (now_ms >= own->asked_ms + PAUSE_MS)
-        own->since_ms = now_ms;
-    own->asked_ms = now_ms;
-    own->is_asked = true;
+    if (now_ms >= p->asked_ms + PAUSE_MS)
+        p->since_ms = now_ms;
+    p->asked_ms = now_ms;
+    p->is_asked = true;
     leases_recall_contents(m->leases, session, 0);
-    sessions_want(m, session, own->since_ms);
+    sessions_want(m, session, p->since_ms);
     leasing_go_on(m);
 }
 
 static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t inode)
 {
-    uint64_t owner = own_session(m, inode);
-    return owner != session && own_is_of(m, owner, inode);
+    uint64_t owner = private_session(m, inode);
+    return owner != session && private_is_of(m, owner, inode);
 }
 
 /* All are asked at once, and then one is waited for. */
@@ -104,10 +105,10 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
                  struct waiter as)
 {
     as.inode = 0;
-    for (unsigned i = 0; m->own.count != 0 && i < count; i++) {
+    for (unsigned i = 0; m->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
-        ask_back(m, own_session(m, inodes[i]));
+        ask_back(m, private_session(m, inodes[i]));
         as.inode = inodes[i];
     }
     if (as.inode == 0)
@@ -115,7 +116,7 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     struct waiter *w = xmalloc(sizeof *w);
     *w = as;
     w->until_ms = loop_now_ms() + ASK_AGAIN_MS;
-    list_append(&m->own_waiters, &w->node);
+    list_append(&m->private_waiters, &w->node);
     return true;
 }
 
@@ -126,8 +127,8 @@ static bool is_guess(const struct rpc_request *request)
            decode_meta_readdir(request->body, request->version, &ask) == 0 && ask.is_guess;
 }
 
-bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, struct slice told,
-                           meta_request_fn *ask)
+bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, struct slice told,
+                            meta_request_fn *ask)
 {
     uint64_t session = request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
     const uint64_t *inodes = (const uint64_t *)(const void *)told.data;
@@ -143,19 +144,19 @@ bool own_holds_up_question(struct metaserver *m, struct rpc_request *request, st
 }
 
 /* The answer to a create tells of the file that its name may already mean. */
-bool own_holds_up_change(struct metaserver *m, struct leasing_change *c)
+bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
 {
     struct waiter as = {.change = c};
     return wait(m, c->change.session, c->change.inodes, c->change.count, as) ||
            wait(m, c->change.session, c->found, LEASES_NAMES, as);
 }
 
-void own_go_on(struct metaserver *m)
+void private_go_on(struct metaserver *m)
 {
-    LIST_EACH(node, &m->own_waiters)
+    LIST_EACH(node, &m->private_waiters)
     {
         struct waiter *w = CONTAINER_OF(node, struct waiter, node);
-        if (loop_now_ms() < w->until_ms && own_is_of(m, own_session(m, w->inode), w->inode))
+        if (loop_now_ms() < w->until_ms && private_is_of(m, private_session(m, w->inode), w->inode))
             continue;
         list_remove(node);
         if (w->request)
@@ -166,11 +167,11 @@ void own_go_on(struct metaserver *m)
     }
 }
 
-void own_stop(struct metaserver *m)
+void private_stop(struct metaserver *m)
 {
-    map_release(&m->own);
-    while (!list_empty(&m->own_waiters)) {
-        struct waiter *w = CONTAINER_OF(m->own_waiters.next, struct waiter, node);
+    map_release(&m->privates);
+    while (!list_empty(&m->private_waiters)) {
+        struct waiter *w = CONTAINER_OF(m->private_waiters.next, struct waiter, node);
         list_remove(&w->node);
         if (w->request && m->driver)
             meta_refuse(m, w->request);

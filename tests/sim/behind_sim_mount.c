@@ -1,5 +1,5 @@
 /* Mounts: a client each, and one program above it. */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <sys/stat.h>
 

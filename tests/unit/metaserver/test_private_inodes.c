@@ -1,10 +1,11 @@
 /* What a mount has as its own, and others want to see (docs/internals/coherence.md, "What is
- * answered first"). The leader is that of sim-own, in simulated time; the mounts are written here.
+ * answered first"). The leader is that of sim-behind, in simulated time; the mounts are written
+ * here.
  */
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 /* ---- calls ---- */
@@ -136,7 +137,7 @@ static void say(struct mount *m, struct answer *answer)
 {
     struct bytes body = {0};
     ENCODE(session_alive, &body, .session = m->s.id, .leased = m->leased,
-           .recalls_done = m->recalls_done, .reclaim = !m->is_slow, .own_from = m->from);
+           .recalls_done = m->recalls_done, .reclaim = !m->is_slow, .private_from = m->from);
     m->said = m->from;
     ask_async(MSG_session_alive, &body, answer);
 }
@@ -550,7 +551,7 @@ static CU_TestInfo tests[] = {{"asked at once", asked_at_once},
 
 int main(int argc, char **argv)
 {
-    CU_SuiteInfo suites[] = {{"metaserver/own", begin, end, before_each, after_each, tests},
+    CU_SuiteInfo suites[] = {{"metaserver/private", begin, end, before_each, after_each, tests},
                              CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

@@ -21,8 +21,8 @@ static void create_one(unsigned deadline_ms)
     unsigned waits = 0;
     data_teardown();
     data_setup_with(0, deadline_ms);
-    df.client->own = (struct client_own){.from = 2, .next = 100, .end = 1000};
-    while (!df.client->own.has_room && ++waits < WAITS_MAX)
+    df.client->behind = (struct client_write_behind){.from = 2, .next = 100, .end = 1000};
+    while (!df.client->behind.has_room && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     data_create("a");
 }
@@ -183,7 +183,7 @@ static void a_close_waits_for_many_pieces(void)
     T(who_syncs_hears_of_lost_contents) \
     T(later_writes_have_a_deadline)
 
-CU_TestInfo tests_data_own[] = {
+CU_TestInfo tests_data_write_behind[] = {
 #define T(name) {#name, name},
     TESTS(T)
 #undef T

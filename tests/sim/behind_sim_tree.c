@@ -1,5 +1,5 @@
 /* The oracle: a plain tree, and what each call does to it. */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

@@ -1,6 +1,6 @@
 /* The loop of all clients and of their leader, and the clocks of this process: time goes on when
  * everybody waits. */
-#include "tests/sim/own_sim.h"
+#include "tests/sim/behind_sim.h"
 
 #include <sys/random.h>
 #include <time.h>

@@ -1,5 +1,5 @@
 /* Changes of what only this mount knows. */
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -26,34 +26,35 @@ enum {
 
 /* ---- numbers ---- */
 
-bool own_has(const struct client *c, uint64_t inode)
+bool inode_is_private(const struct client *c, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
-    return number >= c->own.from && number < c->own.next;
+    return number >= c->behind.from && number < c->behind.next;
 }
 
 static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
     struct msg_meta_numbers_r r;
-    c->own.is_asked = false;
+    c->behind.is_asked = false;
     if (status != 0 || reply->code != MSG_meta_numbers_r ||
         decode_meta_numbers_r(reply->body, reply->version, &r) != 0 ||
         op->call.session != c->session.id)
         return; /* the next answer to a keep-alive asks again */
-    c->own.from = c->own.next = c->own.said = r.first;
-    c->own.end = r.first + r.count;
-    c->own.generation = r.generation;
+    c->behind.from = c->behind.next = c->behind.said = r.first;
+    c->behind.end = r.first + r.count;
+    c->behind.generation = r.generation;
 }
 
-void own_heard(struct client *c, bool has_room)
+void write_behind_heard(struct client *c, bool has_room)
 {
-    struct client_own *own = &c->own;
-    own->has_room = has_room;
-    bool is_used_up = own->said == own->end; /* by the kernel, too; or there was none yet */
-    if (!is_used_up || own->is_asked || !client_is_mount(c) || c->waits || client_is_read_only(c))
+    struct client_write_behind *behind = &c->behind;
+    behind->has_room = has_room;
+    bool is_used_up = behind->said == behind->end; /* by the kernel, too; or there was none yet */
+    if (!is_used_up || behind->is_asked || !client_is_mount(c) || c->waits ||
+        client_is_read_only(c))
         return;
-    own->is_asked = true;
+    behind->is_asked = true;
     struct meta_op *op = meta_op_new(c, finish_numbers, NULL);
     encode_meta_numbers(&op->call.body, &(struct msg_meta_numbers){.caller = {0}});
     meta_op_start(op, META_CHANGE, MSG_meta_numbers);
@@ -62,26 +63,26 @@ void own_heard(struct client *c, bool has_room)
 /* False: the last one is given away. Then others come, when all that was made is told. */
 static bool provide_number(struct client *c)
 {
-    struct client_own *own = &c->own;
-    if (own->next == own->end && own->from != own->next)
-        own_recalled(c);
-    return own->next != own->end;
+    struct client_write_behind *behind = &c->behind;
+    if (behind->next == behind->end && behind->from != behind->next)
+        write_behind_recalled(c);
+    return behind->next != behind->end;
 }
 
 /* The directory that a client is bound to is the root here, and has another number. */
 static uint64_t take_number(struct client *c, uint64_t parent)
 {
     uint64_t dir = parent == ROOT_INODE ? c->session.root : parent;
-    return (uint64_t)export_of(dir) << EXPORT_SHIFT | c->own.next++;
+    return (uint64_t)export_of(dir) << EXPORT_SHIFT | c->behind.next++;
 }
 
 /* While somebody lists a directory in which we make one file after the other, each new one would
  * hold him up again. And where a file lies follows from its number: only the leader knows those
  * that lead past a full disk. */
-uint64_t own_number(struct client *c, uint64_t parent)
+uint64_t write_behind_number(struct client *c, uint64_t parent)
 {
-    bool must_be_calm = own_is_awaited(c) || loop_now_ms() < c->own.calm_ms;
-    bool may_choose = c->own.has_room && !must_be_calm;
+    bool must_be_calm = write_behind_is_awaited(c) || loop_now_ms() < c->behind.calm_ms;
+    bool may_choose = c->behind.has_room && !must_be_calm;
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
 
@@ -89,7 +90,7 @@ uint64_t own_number(struct client *c, uint64_t parent)
 
 static bool may_answer(const struct client *c)
 {
-    return c->own.next != 0 && c->own.has_room && !c->own.is_recalled && !c->closing &&
+    return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
            client_lease_ms() < c->cache.until_ms && queue_has_room(c);
 }
 
@@ -104,7 +105,7 @@ static const struct wire_attr *dir_of(struct client *c, const struct client_call
                                       uint64_t parent)
 {
     const struct wire_attr *dir =
-        may_answer(c) && own_has(c, parent) ? client_known_attr(c, parent) : NULL;
+        may_answer(c) && inode_is_private(c, parent) ? client_known_attr(c, parent) : NULL;
     bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && dir->extras == 0;
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
@@ -175,7 +176,7 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
         .mtime_ns = now_ns,
         .ctime_ns = now_ns,
         .version = dir->version,
-        .chunk_generation = S_ISREG(mode) ? c->own.generation : 0,
+        .chunk_generation = S_ISREG(mode) ? c->behind.generation : 0,
         .copies = dir->copies,
     };
     know(c, &attr);
@@ -186,8 +187,8 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
 
 /* ---- new names ---- */
 
-bool own_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
-               struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
+bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
+                        struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
@@ -207,8 +208,9 @@ bool own_mkdir(struct client *c, const struct client_caller *who, uint64_t paren
     return true;
 }
 
-bool own_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
-                 struct slice name, struct slice link_target, client_attr_fn *done, void *arg)
+bool write_behind_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
+                          struct slice name, struct slice link_target, client_attr_fn *done,
+                          void *arg)
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
@@ -227,8 +229,9 @@ bool own_symlink(struct client *c, const struct client_caller *who, uint64_t par
     return true;
 }
 
-bool own_create(struct client *c, const struct client_caller *who, uint64_t parent,
-                struct slice name, uint32_t mode, uint32_t flags, client_open_fn *done, void *arg)
+bool write_behind_create(struct client *c, const struct client_caller *who, uint64_t parent,
+                         struct slice name, uint32_t mode, uint32_t flags, client_open_fn *done,
+                         void *arg)
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
@@ -259,25 +262,25 @@ bool own_create(struct client *c, const struct client_caller *who, uint64_t pare
 
 /* ---- names that go and move ---- */
 
-static const struct wire_attr *find_own(struct client *c, uint64_t parent, struct slice name)
+static const struct wire_attr *find_private(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode;
     bool is_known =
         attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_KNOWN;
-    return is_known && own_has(c, inode) ? client_known_attr(c, inode) : NULL;
+    return is_known && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
 }
 
 /* The same, if it goes with this name: it has no other one, and is not in use here. Large ones go
  * by themselves, for the leader carries out many changes at a stretch. */
 static const struct wire_attr *find_victim(struct client *c, uint64_t parent, struct slice name)
 {
-    const struct wire_attr *attr = find_own(c, parent, name);
+    const struct wire_attr *attr = find_private(c, parent, name);
     bool goes = attr && (S_ISDIR(attr->mode) || attr->nlink == 1) && !file_find(c, attr->inode);
     return goes && attr->size <= VICTIM_BYTES ? attr : NULL;
 }
 
-bool own_remove(struct client *c, const struct client_caller *who, uint64_t parent,
-                struct slice name, bool is_dir, client_attr_fn *done, void *arg)
+bool write_behind_remove(struct client *c, const struct client_caller *who, uint64_t parent,
+                         struct slice name, bool is_dir, client_attr_fn *done, void *arg)
 {
     const struct wire_attr *known = dir_of(c, who, parent) ? find_victim(c, parent, name) : NULL;
     struct bytes body = {0};
@@ -307,13 +310,13 @@ bool own_remove(struct client *c, const struct client_caller *who, uint64_t pare
 }
 
 /* Of files (L9), and within one export. */
-bool own_rename(struct client *c, const struct client_caller *who, uint64_t parent,
-                struct slice name, uint64_t new_parent, struct slice new_name, client_attr_fn *done,
-                void *arg)
+bool write_behind_rename(struct client *c, const struct client_caller *who, uint64_t parent,
+                         struct slice name, uint64_t new_parent, struct slice new_name,
+                         client_attr_fn *done, void *arg)
 {
     bool may = export_of(parent) == export_of(new_parent) && dir_of(c, who, parent) &&
                dir_of(c, who, new_parent);
-    const struct wire_attr *known = may ? find_own(c, parent, name) : NULL;
+    const struct wire_attr *known = may ? find_private(c, parent, name) : NULL;
     const struct wire_attr *old = known ? find_victim(c, new_parent, new_name) : NULL;
     struct bytes body = {0};
     if (!known || S_ISDIR(known->mode) || (!old && !is_free(c, new_parent, new_name)) ||
@@ -373,11 +376,11 @@ static bool needs_commit(struct client *c, const struct client_file *f,
     return fd && !list_empty(&fd->flushes) && !f->place && fd->queued_count != fd->write_count;
 }
 
-bool own_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
-                 const struct client_setattr *set, client_attr_fn *done, void *arg)
+bool write_behind_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                          const struct client_setattr *set, client_attr_fn *done, void *arg)
 {
     const struct wire_attr *known =
-        may_answer(c) && own_has(c, inode) ? client_known_attr(c, inode) : NULL;
+        may_answer(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
     struct client_file *f = file_find(c, inode);
     struct bytes body = {0};
     if (!known || known->nlink == 0 || needs_commit(c, f, set) || is_somebody_else(c, who) ||
@@ -432,13 +435,13 @@ static bool acl_is_mode(struct slice acl, uint32_t *ret_mode)
 
 static void on_acl_set(void *arg, int status, const struct wire_attr *attr)
 {
-    (void)arg, (void)status, (void)attr; /* own_setattr has answered with success */
+    (void)arg, (void)status, (void)attr; /* write_behind_setattr has answered with success */
 }
 
-bool own_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
-                 struct slice name, struct slice value, uint32_t flags)
+bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
+                          struct slice name, struct slice value, uint32_t flags)
 {
-    const struct wire_attr *known = own_has(c, inode) ? client_known_attr(c, inode) : NULL;
+    const struct wire_attr *known = inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
     bool is_access = slice_equal(name, slice_str(XATTR_ACL));
     struct client_setattr set = {.valid = 0}; /* to remove an ACL that is not there moves ctime */
     if (!known || S_ISLNK(known->mode) ||
@@ -450,7 +453,7 @@ bool own_set_acl(struct client *c, const struct client_caller *who, uint64_t ino
         set.valid = SETATTR_MODE;
         set.mode |= known->mode & (S_ISUID | S_ISVTX | (flags ? 0 : S_ISGID));
     }
-    return own_setattr(c, who, inode, &set, on_acl_set, NULL);
+    return write_behind_setattr(c, who, inode, &set, on_acl_set, NULL);
 }
 
 /* ---- close ---- */
@@ -478,12 +481,12 @@ static void promise(struct client_file *f)
 
 /* Not of a file without a name: it may be gone at the leader before its last commit, which would be
  * refused then. */
-bool own_close(struct client_handle *h)
+bool write_behind_close(struct client_handle *h)
 {
     struct client_file *f = h->file;
     struct client *c = f->c;
-    if (!may_answer(c) || !own_has(c, f->inode) || f->attr.nlink == 0 || !f->dirty || f->place ||
-        f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
+    if (!may_answer(c) || !inode_is_private(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
+        f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
         return false;
     queue_place(c, &f->place);
@@ -499,51 +502,51 @@ bool own_close(struct client_handle *h)
 static void on_told(void *arg, int status)
 {
     struct client *c = arg;
-    struct client_own *own = &c->own;
+    struct client_write_behind *behind = &c->behind;
     uint64_t now_ms = loop_now_ms();
-    if (status != 0 || c->closing || !own->is_recalled)
+    if (status != 0 || c->closing || !behind->is_recalled)
         return;
-    bool is_again = own->gone_ms != 0 && now_ms < own->gone_ms + CALM_MS;
+    bool is_again = behind->gone_ms != 0 && now_ms < behind->gone_ms + CALM_MS;
     uint64_t gone_ms =
-        now_ms + (own->is_unleased ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
-    own->gone_ms = gone_ms > own->gone_ms ? gone_ms : own->gone_ms;
-    own->calm_ms = is_again ? own->gone_ms + CALM_MS : 0;
-    own->from = own->next;
-    own->is_recalled = own->is_unleased = false;
+        now_ms + (behind->is_unleased ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
+    behind->gone_ms = gone_ms > behind->gone_ms ? gone_ms : behind->gone_ms;
+    behind->calm_ms = is_again ? behind->gone_ms + CALM_MS : 0;
+    behind->from = behind->next;
+    behind->is_recalled = behind->is_unleased = false;
 }
 
-void own_recalled(struct client *c)
+void write_behind_recalled(struct client *c)
 {
-    if (c->own.is_recalled)
+    if (c->behind.is_recalled)
         return;
-    c->own.is_recalled = true;
+    c->behind.is_recalled = true;
     queue_wait(c, 0, on_told, c);
 }
 
-uint64_t own_say_from(struct client *c)
+uint64_t write_behind_say_from(struct client *c)
 {
-    if (loop_now_ms() >= c->own.gone_ms)
-        c->own.said = c->own.from;
-    return c->own.said;
+    if (loop_now_ms() >= c->behind.gone_ms)
+        c->behind.said = c->behind.from;
+    return c->behind.said;
 }
 
-bool own_is_awaited(const struct client *c)
+bool write_behind_is_awaited(const struct client *c)
 {
-    return c->own.is_recalled || c->own.said != c->own.from;
+    return c->behind.is_recalled || c->behind.said != c->behind.from;
 }
 
 /* Numbers that were asked for may come in the next session. */
-void own_lost(struct client *c)
+void write_behind_lost(struct client *c)
 {
-    c->own = (struct client_own){.is_asked = c->own.is_asked};
+    c->behind = (struct client_write_behind){.is_asked = c->behind.is_asked};
 }
 
 /* Also of what was given up meanwhile: the leader leases what it has read before our changes came.
  */
-bool own_is_newer(const struct meta_op *op, uint64_t inode)
+bool write_behind_is_newer(const struct meta_op *op, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
-    bool was_own = number >= op->own_from && number < op->own_next;
+    bool was_private = number >= op->private_from && number < op->private_next;
     bool has_changed = op->call.after != op->c->queue.added; /* something own, since it was asked */
-    return (was_own || own_has(op->c, inode)) && has_changed;
+    return (was_private || inode_is_private(op->c, inode)) && has_changed;
 }

@@ -3,7 +3,7 @@
 
 #include <sys/stat.h>
 
-#include "common/client/own.h"
+#include "common/client/write_behind.h"
 #include "common/client/queue.h"
 
 enum { WAITS_MAX = 5000 };
@@ -18,7 +18,7 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
 static uint64_t begin(const char *name)
 {
     client_on_inval(fx.client, on_inval, fx.client);
-    for (unsigned i = 0; i < WAITS_MAX && fx.client->own.end == 0; i++)
+    for (unsigned i = 0; i < WAITS_MAX && fx.client->behind.end == 0; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, name), 0);
     CU_ASSERT(fx.attr.inode >= FAKE_INODES / 2);
@@ -97,7 +97,7 @@ static void others_wait_for_the_queue(void)
     fx.meta->fail_count = 5;
     CU_ASSERT_EQUAL(fx_mkdir(d, "last"), 0);
     fake_meta_recall(fx.meta, 0); /* somebody else looks at what is our own */
-    for (unsigned i = 0; i < WAITS_MAX && fx.meta->own_from <= d; i++)
+    for (unsigned i = 0; i < WAITS_MAX && fx.meta->private_from <= d; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx.meta->changes_seen, 101);
     CU_ASSERT_EQUAL(fx_mkdir(d, "asked"), 0);
@@ -163,7 +163,7 @@ static void a_late_answer_stays_old(void)
     for (unsigned i = 0; i < WAITS_MAX && !fx.meta->late; i++)
         fx_sleep_ms(1);
     fake_meta_recall(fx.meta, 0);
-    for (unsigned i = 0; i < WAITS_MAX && fx.meta->own_from <= d; i++)
+    for (unsigned i = 0; i < WAITS_MAX && fx.meta->private_from <= d; i++)
         fx_sleep_ms(1);
     fake_meta_answer(fx.meta);
     CU_ASSERT_EQUAL(fx_wait(), 0);
@@ -278,10 +278,10 @@ static void the_leader_decides(void)
 static void a_number_says_its_export(void)
 {
     uint64_t d = begin("d"), closed = (uint64_t)3 << EXPORT_SHIFT | d;
-    CU_ASSERT_EQUAL(export_of(own_number(fx.client, d)), 0);
-    CU_ASSERT_EQUAL(export_of(own_number(fx.client, closed)), 3);
+    CU_ASSERT_EQUAL(export_of(write_behind_number(fx.client, d)), 0);
+    CU_ASSERT_EQUAL(export_of(write_behind_number(fx.client, closed)), 3);
     fx.client->session.root = closed; /* the client is bound to it */
-    CU_ASSERT_EQUAL(export_of(own_number(fx.client, ROOT_INODE)), 3);
+    CU_ASSERT_EQUAL(export_of(write_behind_number(fx.client, ROOT_INODE)), 3);
     fx.client->session.root = 0;
 }
 
@@ -290,7 +290,7 @@ static void the_leader_knows_full_disks(void)
 {
     uint64_t d = begin("d");
     fx.meta->is_crowded = true;
-    for (unsigned i = 0; i < WAITS_MAX && fx.client->own.has_room; i++)
+    for (unsigned i = 0; i < WAITS_MAX && fx.client->behind.has_room; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx_create(d, "f"), 0);
     CU_ASSERT(fx.opened.attr.inode < FAKE_INODES / 2);
@@ -414,15 +414,15 @@ static void a_dir_knows_itself(void)
  * come when that is over and was said: with them the leader takes the old ones for everybody's. */
 static void numbers_are_given_up_before_others_come(void)
 {
-    uint64_t d = begin("d"), end = fx.client->own.end;
-    fx.client->own.next = end - 1;
+    uint64_t d = begin("d"), end = fx.client->behind.end;
+    fx.client->behind.next = end - 1;
     CU_ASSERT_EQUAL(fx_mkdir(d, "last"), 0);
     CU_ASSERT_EQUAL(client_valid_ms(fx.client, d, fx.attr.inode), ATTR_SHOWN_MS);
     CU_ASSERT_EQUAL(fx_mkdir(d, "next"), 0);
     for (unsigned i = 0; i < WAITS_MAX && fx.meta->blocks < 2; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx.meta->blocks, 2);
-    CU_ASSERT(fx.meta->own_from >= end);
+    CU_ASSERT(fx.meta->private_from >= end);
 }
 
 /* What was made, closed and removed at once is no orphan; and what is large is removed by itself,
@@ -447,7 +447,7 @@ static void removes_what_is_closed(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_unlink], 1);
 }
 
-CU_TestInfo tests_own[] = {
+CU_TestInfo tests_write_behind[] = {
     {"the leader hears behind", the_leader_hears_behind},
     {"others wait for the queue", others_wait_for_the_queue},
     {"changes gather", changes_gather},
