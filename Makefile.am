@@ -16,7 +16,7 @@ BASE_LIBS = common/base/libbase.a $(INIH_LIBS) $(ISAL_LIBS) $(CRYPTO_LIBS) $(ZLI
 WIRE_LIBS = common/wire/libwire.a $(BASE_LIBS)
 RING_LIBS = common/ring/libring.a $(WIRE_LIBS)
 NET_LIBS = common/net/libnet.a $(WIRE_LIBS) $(EVENT_LIBS)
-CLIENT_LIBS = common/client/libclient.a common/net/libnet.a common/ring/libring.a $(WIRE_LIBS) $(EVENT_LIBS)
+CLIENT_LIBS = client/libclient.a common/net/libnet.a common/ring/libring.a $(WIRE_LIBS) $(EVENT_LIBS)
 RAFT_LIBS = metaserver/raft/libraft.a $(WIRE_LIBS)
 FS_LIBS = metaserver/fs/libfs.a common/ring/libring.a $(WIRE_LIBS) $(LMDB_LIBS)
 CLUSTER_LIBS = metaserver/cluster/libcluster.a $(FS_LIBS)
@@ -28,7 +28,7 @@ include common/base/local.mk
 include common/wire/local.mk
 include common/ring/local.mk
 include common/net/local.mk
-include common/client/local.mk
+include client/local.mk
 include metaserver/raft/local.mk
 include metaserver/fs/local.mk
 include metaserver/cluster/local.mk
@@ -57,7 +57,7 @@ include tests/unit/common/base/local.mk
 include tests/unit/common/wire/local.mk
 include tests/unit/common/ring/local.mk
 include tests/unit/common/net/local.mk
-include tests/unit/common/client/local.mk
+include tests/unit/client/local.mk
 include tests/unit/metaserver/raft/local.mk
 include tests/unit/metaserver/fs/local.mk
 include tests/unit/metaserver/cluster/local.mk

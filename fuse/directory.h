@@ -7,7 +7,7 @@
 #define CAIRN_FUSE_DIRECTORY_H
 
 #include "common/base/bytes.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 
 enum { DIRECTORY_BATCH_BYTES = 128 << 10, DIRECTORY_BATCH_MS = 1000, DIRECTORY_DOTS = 2 };
 

@@ -14,7 +14,7 @@
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "fuse/estale.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include "common/base/bytes.h"
 #include "common/base/conf.h"
 #include "common/base/dir.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "fuse/unmount.h"
 
 #include "common/base/banned.h"

@@ -2,7 +2,7 @@
 #ifndef CAIRN_TOOLS_CONNECT_H
 #define CAIRN_TOOLS_CONNECT_H
 
-#include "common/client/blocking.h"
+#include "client/api/blocking.h"
 #include "common/wire/codec.h"
 #include "tools/command.h"
 

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_HOST_H
 #define CAIRN_TOOLS_HOST_H
 
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "tools/dev_cluster.h"
 
 enum {

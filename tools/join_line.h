@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_JOIN_LINE_H
 #define CAIRN_TOOLS_JOIN_LINE_H
 
-#include "common/client/client.h"
+#include "client/api/client.h"
 
 enum { JOIN_LINE_SIZE = 2048 };
 

@@ -2,7 +2,7 @@
 #ifndef CAIRN_TOOLS_MEMBER_H
 #define CAIRN_TOOLS_MEMBER_H
 
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "common/wire/codec.h"
 #include "tools/command.h"
 

@@ -21,7 +21,7 @@
 
 #include "common/base/check.h"
 #include "common/base/prng.h"
-#include "common/client/blocking.h"
+#include "client/api/blocking.h"
 #include "tests/history/history.h"
 
 enum { CLIENTS_MAX = 64 };

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "common/net/loop.h"
 
 enum { DEPTH = 256, DIR_NAMES = 10000, SAMPLES_MAX = 1 << 20 };

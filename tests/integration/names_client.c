@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
-#include "common/client/blocking.h"
+#include "client/api/blocking.h"
 #include "common/wire/codec.h"
 
 enum { PATH_SIZE = 4096, LINE_SIZE = 16384, LISTED_MAX = 10000 };

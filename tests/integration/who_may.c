@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "common/net/loop.h"
 #include "common/net/rpc_client.h"
 #include "common/net/tls.h"

@@ -3,7 +3,7 @@
 
 #include <sys/stat.h>
 
-#include "common/client/client.h"
+#include "client/api/client.h"
 
 enum { CLOSE_MS = 60000 };
 

@@ -1,5 +1,5 @@
 /* The world of sim-deleg: mounts that share one file, each with a kernel that has pages and locks
- * them as Linux does, a client with common/client/deleg.h, and a leader with
+ * them as Linux does, a client with client/pure/deleg.h, and a leader with
  * metaserver/leases/claims.h. Chunks are a plain array.
  *
  * The file is counted in units, two to a page. A unit has the number of the write that it comes
@@ -13,7 +13,7 @@
 
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/client/deleg.h"
+#include "client/pure/deleg.h"
 #include "metaserver/leases/claims.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* sim-leases: the real table of the leader (metaserver/leases) and the real memory of the clients
- * (common/client/attr_cache.h), with all between them simulated: connections that are late and
+ * (client/pure/attr_cache.h), with all between them simulated: connections that are late and
  * break, calls that are sent again, clients and leaders that stand still, leaders that do not know
  * that another one leads.
  *
@@ -15,7 +15,7 @@
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/prng.h"
-#include "common/client/attr_cache.h"
+#include "client/pure/attr_cache.h"
 #include "metaserver/leases/leases.h"
 
 enum {

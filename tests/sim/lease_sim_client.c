@@ -1,4 +1,4 @@
-/* A client: what common/client does around its memory, in little. */
+/* A client: what client/ does around its memory, in little. */
 #include "tests/sim/lease_sim.h"
 
 #include <sys/stat.h>

@@ -65,7 +65,7 @@ check_PROGRAMS += %D%/sim-leases
     %D%/lease_sim.c %D%/lease_sim.h \
     %D%/lease_sim_client.c \
     %D%/lease_sim_leader.c \
-    common/client/attr_cache.c
+    client/pure/attr_cache.c
 %C%_sim_leases_LDADD = metaserver/leases/libleases.a $(WIRE_LIBS)
 # Mounts that share a file.
 check_PROGRAMS += %D%/sim-deleg
@@ -74,7 +74,7 @@ check_PROGRAMS += %D%/sim-deleg
     %D%/deleg_sim_client.c \
     %D%/deleg_sim_kernel.c \
     %D%/deleg_sim_leader.c \
-    common/client/deleg.c
+    client/pure/deleg.c
 %C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)
 # Whole clients and their leader: what a mount answers before the leader knows.
 check_PROGRAMS += %D%/sim-behind
@@ -85,5 +85,5 @@ check_PROGRAMS += %D%/sim-behind
     %D%/behind_sim_mount.c \
     %D%/behind_sim_net.c \
     %D%/behind_sim_tree.c
-%C%_sim_behind_LDADD = common/client/libclient.a metaserver/node/libnode.a metaserver/leases/libleases.a \
+%C%_sim_behind_LDADD = client/libclient.a metaserver/node/libnode.a metaserver/leases/libleases.a \
     common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

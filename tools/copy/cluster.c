@@ -1,4 +1,4 @@
-/* The side of a cluster: the calls of common/client/client.h, as a task waits for them. Directories
+/* The side of a cluster: the calls of client/api/client.h, as a task waits for them. Directories
  * and files are known by their inode, so neither the length nor the depth of a path matters. */
 #include <stdio.h>
 #include <stdlib.h>

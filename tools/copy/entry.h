@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/client/client.h"
+#include "client/api/client.h"
 
 struct entry {
     uint32_t mode; /* with S_IFMT; 0 = nothing is there */

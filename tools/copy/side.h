@@ -10,7 +10,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
-#include "common/client/client.h"
+#include "client/api/client.h"
 #include "tools/copy/entry.h"
 #include "tools/copy/task.h"
 #include "tools/copy/xattrs.h"

@@ -22,8 +22,8 @@
 #undef BLOCK_SIZE
 
 #include "fuse/mount.h"
-#include "tests/unit/common/client/fake_data.h"
-#include "tests/unit/common/client/fake_meta.h"
+#include "tests/unit/client/fake_data.h"
+#include "tests/unit/client/fake_meta.h"
 #include "tests/unit/fuse/test_fuse.h"
 
 static struct {

@@ -1,0 +1,502 @@
+/* One operation on one chunk, driven until it is answered or its deadline is over. */
+#include "client/chunk/chunk_io.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/file/data.h"
+#include "common/ring/ring.h"
+#include "common/ring/shard_table.h"
+
+#include "common/base/banned.h"
+
+enum {
+    PAUSE_FIRST_MS = 50,
+    PAUSE_MAX_MS = 500,
+    AVOID_MS = 2000,     /* a replica that failed is asked last for so long */
+    LOOK_MS = 500,       /* a request is late after that: its server may be down in a newer table */
+    READ_LATE_MS = 5000, /* the server lives, but its disk may hang: another replica is asked */
+};
+
+/* A wait for a newer table cannot be taken back: it outlives an operation that was cancelled. */
+struct table_wait {
+    struct chunk_io *io; /* NULL when cancelled */
+};
+
+static void attempt(struct chunk_io *io);
+
+static uint32_t shard_of(const struct chunk_io *io)
+{
+    return ring_shard_of_chunk(io->id.inode, io->id.index, client_shard_table(io->c)->shard_count);
+}
+
+static uint64_t load_bytes(const struct chunk_io *io)
+{
+    bool has_data =
+        io->kind == CHUNK_IO_WRITE || (io->kind == CHUNK_IO_READ && !(io->flags & CHUNK_READ_CRCS));
+    return has_data ? io->length : 0;
+}
+
+/* What the user of a file can be told: "again" means nothing to him. */
+static int final_status(int status)
+{
+    enum err_retry retry = err_retry(status);
+    if (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK || status == -ERR_TIMEOUT)
+        return status;
+    return retry == RETRY_NEVER ? status : -ERR_UNAVAILABLE;
+}
+
+static void end(struct chunk_io *io, int status)
+{
+    io->state = CHUNK_IO_ENDED;
+    bytes_release(&io->crcs);
+    io->done(io, status);
+}
+
+static void on_table(void *arg, int status)
+{
+    struct table_wait *wait = arg;
+    struct chunk_io *io = wait->io;
+    free(wait);
+    if (!io)
+        return;
+    io->wait = NULL;
+    if (status == -ERR_CANCELLED)
+        end(io, status);
+    else
+        attempt(io);
+}
+
+/* Until a newer table is here, or for a pause. */
+static void pause_io(struct chunk_io *io, int status)
+{
+    struct client *c = io->c;
+    uint64_t now_ms = loop_now_ms();
+    io->last_status = status;
+    if (now_ms >= io->deadline_ms && io->state != CHUNK_IO_IDLE) { /* never from chunk_io_start */
+        end(io, final_status(status));
+        return;
+    }
+    uint64_t pause_ms = io->pause_ms / 2 + prng_below(&c->prng, io->pause_ms);
+    io->pause_ms = io->pause_ms * 2 < PAUSE_MAX_MS ? io->pause_ms * 2 : PAUSE_MAX_MS;
+    io->state = CHUNK_IO_WAITING;
+    if (c->closing)
+        return; /* the table is gone; its file is abandoned next */
+    struct table_wait *wait = calloc(1, sizeof *wait);
+    CHECK(wait);
+    wait->io = io;
+    io->wait = wait;
+    uint64_t until_ms = now_ms + pause_ms;
+    client_newer_table(c, io->table_version,
+                       until_ms < io->deadline_ms ? until_ms : io->deadline_ms, on_table, wait);
+}
+
+/* ---- answers ---- */
+
+static int take_crcs(struct chunk_io *io, struct slice crcs)
+{
+    if (crcs.size % sizeof(uint32_t) != 0 || crcs.size / sizeof(uint32_t) > io->length / BLOCK_SIZE)
+        return -ERR_PROTOCOL;
+    if (crcs.size == 0)
+        return 0;
+    io->data = buf_create(crcs.size);
+    io->data_size = (uint32_t)crcs.size;
+    memcpy(io->data->data, crcs.data, crcs.size);
+    return 0;
+}
+
+static int take_read(struct chunk_io *io, struct rpc_reply *reply)
+{
+    struct msg_chunk_read_r r;
+    if (reply->code != MSG_chunk_read_r)
+        return -ERR_PROTOCOL;
+    int status = decode_chunk_read_r(reply->body, reply->version, &r);
+    if (status != 0 || reply->payload_size > io->length)
+        return -ERR_PROTOCOL;
+    if (r.chunk_length < io->known_length &&
+        r.chunk_length < io->offset + io->length - io->unwanted)
+        return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
+    io->version = (struct chunk_version){r.version_epoch, r.version_seq};
+    io->chunk_length = r.chunk_length;
+    if (io->flags & CHUNK_READ_CRCS)
+        return take_crcs(io, r.crcs);
+    uint32_t bad_block = 0, first_block = io->offset / BLOCK_SIZE;
+    if (reply->payload)
+        status = chunk_crc_check(&io->id, first_block, reply->payload->data, reply->payload_size,
+                                 r.crcs, &bad_block);
+    if (status == -ERR_CORRUPT) {
+        io->c->counters.crc_errors++;
+        struct bytes body = {0};
+        struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
+        const struct shard_table *table = client_shard_table(io->c);
+        uint32_t shard = shard_of(io);
+        struct chain_view chain = shard_table_chain(table, io->copies, shard);
+        encode_chunk_suspect(
+            &body, &(struct msg_chunk_suspect){
+                       .id = io->id,
+                       .shard = {.copies = io->copies, .shard = shard, .epoch = chain.epoch},
+                       .block = bad_block,
+                       .session = io->session});
+        /* The replica's scrub would find it too: this only hastens the repair. */
+        (void)rpc_peer_send(peer->rpc, &(struct rpc_call_options){.code = MSG_chunk_suspect,
+                                                                  .body = bytes_slice(&body)});
+        bytes_release(&body);
+    }
+    if (status != 0)
+        return status;
+    io->data = reply->payload;
+    io->data_size = reply->payload ? reply->payload_size : 0;
+    reply->payload = NULL;
+    io->c->counters.bytes_read += io->data_size;
+    return 0;
+}
+
+static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
+{
+    struct msg_chunk_write_r r;
+    if (reply->code != MSG_chunk_write_r ||
+        decode_chunk_write_r(reply->body, reply->version, &r) != 0)
+        return -ERR_PROTOCOL;
+    if (io->kind == CHUNK_IO_WRITE)
+        io->c->counters.bytes_written += io->length;
+    io->version_epoch = r.version_epoch;
+    io->blocks = r.blocks;
+    io->reserved = r.reserved != 0;
+    return 0;
+}
+
+/* The head has flushed what it has. It answers in the epoch that it was asked in, so the table of
+ * then tells whether it must have all. */
+static bool is_forgotten(const struct chunk_io *io)
+{
+    return io->since_epoch != 0 && io->since_epoch < io->forgot_epoch;
+}
+
+static void remember(uint32_t *ids, unsigned *count, uint32_t id)
+{
+    for (unsigned i = 0; i < *count; i++)
+        if (ids[i] == id)
+            return;
+    if (*count < COPIES_MAX)
+        ids[(*count)++] = id;
+}
+
+static void failed_read(struct chunk_io *io, int status, bool is_remote)
+{
+    struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
+    if (status == -ERR_CORRUPT)
+        remember(io->bad, &io->bad_count, io->target);
+    else if (status == -ERR_LOST_CHUNK)
+        remember(io->lost, &io->lost_count, io->target);
+    else if (peer)
+        peer->avoid_until_ms = loop_now_ms() + AVOID_MS;
+    bool is_final = is_remote && err_retry(status) == RETRY_NEVER && status != -ERR_IO;
+    if (is_final)
+        end(io, status);
+    else if (err_retry(status) == RETRY_LATER && status != -ERR_TIMEOUT)
+        pause_io(io, status);
+    else {
+        io->last_status = status;
+        attempt(io);
+    }
+}
+
+static void on_reply(void *arg, struct rpc_reply *reply)
+{
+    struct chunk_io *io = arg;
+    struct client *c = io->c;
+    list_remove(&io->node);
+    struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
+    int status = reply->status;
+    io->rpc_id = 0;
+    if (peer)
+        peer->flying_bytes -= load_bytes(io);
+    if (reply->table_version != 0)
+        client_heard_table(c, reply->table_version);
+    bool answered = status == 0;
+    if (answered)
+        status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
+    if (reply->is_remote && status == -ERR_NO_SESSION) {
+        /* The leader says whether it has ended, and session_lost then fails the write. If it failed
+         * now, a program that begins anew would do so in the same dead session. */
+        session_want_reclaim(c);
+        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE)
+            pause_io(io, -ERR_UNAVAILABLE);
+        else
+            end(io, -ERR_IO);
+    } else if (status == 0) {
+        if (peer)
+            peer->avoid_until_ms = 0;
+        end(io, is_forgotten(io) ? -ERR_FORGOTTEN : 0);
+    } else if (io->kind == CHUNK_IO_READ) {
+        failed_read(io, status, reply->is_remote && !answered);
+    } else if (reply->is_remote &&
+               (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK)) {
+        end(io, status);
+    } else {
+        pause_io(io, status);
+    }
+}
+
+/* ---- requests ---- */
+
+static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes *body,
+                   struct rpc_call_options *options)
+{
+    switch (io->kind) {
+    case CHUNK_IO_WRITE:
+        options->code = MSG_chunk_write;
+        options->payload = io->slices;
+        options->payload_count = io->slice_count;
+        encode_chunk_write(body, &(struct msg_chunk_write){.id = io->id,
+                                                           .shard = shard,
+                                                           .session = io->session,
+                                                           .op = io->op,
+                                                           .offset = io->offset,
+                                                           .length = io->length,
+                                                           .flags = io->flags,
+                                                           .crcs = bytes_slice(&io->crcs),
+                                                           .known_length = io->known_length});
+        return;
+    case CHUNK_IO_READ:
+        options->code = MSG_chunk_read;
+        encode_chunk_read(body, &(struct msg_chunk_read){.id = io->id,
+                                                         .shard = shard,
+                                                         .offset = io->offset,
+                                                         .length = io->length,
+                                                         .flags = (uint8_t)io->flags,
+                                                         .session = io->session});
+        return;
+    case CHUNK_IO_CHANGE:
+        options->code = MSG_chunk_change;
+        encode_chunk_change(body, &(struct msg_chunk_change){.id = io->id,
+                                                             .shard = shard,
+                                                             .session = io->session,
+                                                             .op = io->op,
+                                                             .kind = (uint8_t)io->change,
+                                                             .offset = io->offset,
+                                                             .length = io->length,
+                                                             .if_epoch = io->version.epoch,
+                                                             .if_seq = io->version.seq});
+        return;
+    }
+    UNREACHABLE("chunk io %d", io->kind);
+}
+
+static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shardref shard)
+{
+    struct bytes body = {0};
+    struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
+    const struct client_file *f = file_find(io->c, io->id.inode);
+    /* Anew for each try: more may have been acknowledged, and lost, since the last one. */
+    io->known_length = f ? file_chunk_length(f, io->id.index, io->id.generation) : 0;
+    encode(io, shard, &body, &options);
+    options.body = bytes_slice(&body);
+    if (io->tries++ > 0)
+        io->c->counters.data_repeats++;
+    io->state = CHUNK_IO_CALLING;
+    io->target = peer->target;
+    peer->flying_bytes += load_bytes(io);
+    io->rpc_id = rpc_call(peer->rpc, &options, on_reply, io);
+    io->called_ms = loop_now_ms();
+    list_append(&io->c->data->peers.calling, &io->node);
+    if (!loop_timer_is_running(&io->c->data->peers.timer))
+        loop_timer_start_ms(&io->c->data->peers.timer, LOOK_MS);
+    bytes_release(&body);
+}
+
+/* All who may be read were asked and none has good data. */
+static bool nowhere(const struct chunk_io *io, const struct chain_view *chain)
+{
+    unsigned useless = 0;
+    for (unsigned i = 0; i < chain->reader_count; i++) {
+        bool found = false;
+        for (unsigned k = 0; k < io->bad_count; k++)
+            found = found || io->bad[k] == chain->reader[i];
+        for (unsigned k = 0; k < io->lost_count; k++)
+            found = found || io->lost[k] == chain->reader[i];
+        useless += found;
+    }
+    return useless == chain->reader_count;
+}
+
+/* The file has moved, and nobody has so many copies any more: what was opened before looks for a
+ * chunk that is not there. A table that we do not know yet may have been formed since. */
+static bool has_moved_away(const struct chunk_io *io)
+{
+    const struct client_table *t = &io->c->table;
+    return io->kind == CHUNK_IO_READ && t->heard <= t->version &&
+           shard_table_is_gone(t->table, io->copies);
+}
+
+static void attempt(struct chunk_io *io)
+{
+    struct client *c = io->c;
+    io->table_version = c->table.version;
+    /* A read goes by whatever session there is; a write that began in one must not outlive it. */
+    if (io->kind == CHUNK_IO_READ || io->session == 0)
+        io->session = c->session.id;
+    if (io->session == 0) {
+        if (c->session.over && io->state != CHUNK_IO_IDLE) /* there will be none */
+            end(io, -ERR_UNAVAILABLE);
+        else
+            pause_io(io, -ERR_UNAVAILABLE);
+        return;
+    }
+    if (c->closing || loop_now_ms() >= io->deadline_ms) {
+        pause_io(io, io->last_status);
+        return;
+    }
+    const struct shard_table *table = client_shard_table(c);
+    struct wire_shardref shard = {.copies = io->copies};
+    struct chain_view chain = {0};
+    if (table->version != 0) {
+        shard.shard = shard_of(io);
+        chain = shard_table_chain(table, io->copies, shard.shard);
+        shard.epoch = chain.epoch;
+        io->forgot_epoch = chain.forgot_epoch;
+    }
+    if (io->state == CHUNK_IO_WAITING && has_moved_away(io)) { /* never from chunk_io_start */
+        end(io, -ERR_LOST_CHUNK);
+        return;
+    }
+    if (chain.insync_count == 0) {
+        pause_io(io, -ERR_UNAVAILABLE);
+        return;
+    }
+    if (io->kind == CHUNK_IO_READ && nowhere(io, &chain)) {
+        end(io, io->bad_count ? -ERR_CORRUPT : -ERR_LOST_CHUNK);
+        return;
+    }
+    uint32_t target = chain.member[0];
+    if (io->kind == CHUNK_IO_READ)
+        target = chunk_peer_choose(c, chain.reader, chain.reader_count, io);
+    struct chunk_peer *peer = chunk_peer_get(c, target);
+    bool is_avoided = peer && peer->avoid_until_ms > loop_now_ms();
+    if (!peer || (is_avoided && io->kind == CHUNK_IO_READ && io->state == CHUNK_IO_CALLING))
+        pause_io(io, io->last_status);
+    else
+        call(io, peer, shard);
+}
+
+void chunk_io_start(struct chunk_io *io)
+{
+    struct client *c = io->c;
+    CHECK(io->state == CHUNK_IO_IDLE && io->length <= CHUNK_SIZE &&
+          io->offset <= CHUNK_SIZE - io->length);
+    io->session = c->session.id;
+    io->op = ++c->data->next_op;
+    if (io->deadline_ms == 0)
+        io->deadline_ms = client_deadline(c);
+    io->pause_ms = PAUSE_FIRST_MS;
+    list_init(&io->node);
+    io->last_status = -ERR_UNAVAILABLE;
+    if (io->kind == CHUNK_IO_WRITE)
+        chunk_crc_of_slices(&io->id, io->offset, io->slices, io->slice_count, &io->crcs);
+    if (io->reserve_end > io->reserve_first) {
+        struct block_map map = {0};
+        block_map_set(&map, io->reserve_first, io->reserve_end, true);
+        bytes_append(&io->crcs, &map, sizeof map);
+    }
+    attempt(io);
+}
+
+static void take_back(struct chunk_io *io)
+{
+    struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
+    (void)rpc_cancel(peer->rpc, io->rpc_id);
+    peer->flying_bytes -= load_bytes(io);
+    io->rpc_id = 0;
+    list_remove(&io->node);
+}
+
+/* The one that is asked is still the one to ask. */
+static bool may_answer(const struct chunk_io *io, uint64_t unused)
+{
+    (void)unused;
+    const struct shard_table *table = client_shard_table(io->c);
+    struct chain_view chain = shard_table_chain(table, io->copies, shard_of(io));
+    const struct target *target = shard_table_target(table, io->target);
+    if (!target || target->state != TARGET_UP)
+        return false;
+    if (io->kind != CHUNK_IO_READ)
+        return chain.insync_count > 0 && chain.member[0] == io->target;
+    for (unsigned i = 0; i < chain.reader_count; i++)
+        if (chain.reader[i] == io->target)
+            return true;
+    return false;
+}
+
+typedef bool may_stay_fn(const struct chunk_io *io, uint64_t than);
+
+/* Sends again, elsewhere, what need not stay where it is. An end may cancel others. */
+static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
+{
+    struct list *calling = &c->data->peers.calling, round;
+    list_init(&round);
+    while (!list_empty(calling)) {
+        struct list *node = calling->next;
+        list_remove(node);
+        list_append(&round, node);
+    }
+    while (!list_empty(&round)) {
+        struct chunk_io *io = CONTAINER_OF(round.next, struct chunk_io, node);
+        list_remove(&io->node);
+        list_append(calling, &io->node);
+        if (may_stay(io, than))
+            continue;
+        take_back(io);
+        io->last_status = -ERR_UNAVAILABLE;
+        if (io->kind == CHUNK_IO_READ)
+            chunk_peer_find(c, io->target)->avoid_until_ms = loop_now_ms() + AVOID_MS;
+        attempt(io);
+    }
+}
+
+static bool is_in_time(const struct chunk_io *io, uint64_t since_ms)
+{
+    return io->kind != CHUNK_IO_READ || io->called_ms >= since_ms;
+}
+
+static bool is_elsewhere(const struct chunk_io *io, uint64_t target)
+{
+    return io->kind != CHUNK_IO_READ || io->target != target;
+}
+
+void chunk_io_silent(struct client *c, uint32_t target)
+{
+    look_through(c, is_elsewhere, target);
+}
+
+/* What arrives late at the former server is of an older epoch, and is refused there. */
+void chunk_io_table_changed(struct client *c)
+{
+    look_through(c, may_answer, 0);
+}
+
+/* Nobody else may tell us of a newer table: who waits for a dead server asks nobody. And one of the
+ * servers may be slow: that is for the leader to find out. */
+void chunk_io_look(void *arg)
+{
+    struct client *c = arg;
+    const struct list *calling = &c->data->peers.calling;
+    if (list_empty(calling) || c->closing)
+        return;
+    uint64_t now_ms = loop_now_ms();
+    loop_timer_start_ms(&c->data->peers.timer, LOOK_MS);
+    const struct chunk_io *oldest = CONTAINER_OF(calling->next, struct chunk_io, node);
+    if (now_ms >= oldest->called_ms + LOOK_MS)
+        client_tell_late(c, oldest->copies, shard_of(oldest));
+    look_through(c, is_in_time, now_ms - READ_LATE_MS);
+}
+
+void chunk_io_cancel(struct chunk_io *io)
+{
+    if (io->state == CHUNK_IO_CALLING && io->rpc_id != 0)
+        take_back(io);
+    if (io->wait)
+        io->wait->io = NULL;
+    io->wait = NULL;
+    io->state = CHUNK_IO_ENDED;
+    bytes_release(&io->crcs);
+}

@@ -1,0 +1,129 @@
+/* One operation on one chunk: a write or change at the head of its chain, or a read from any
+ * in-sync member, tried again until it has an answer or its deadline is over.
+ *
+ * A repeated write carries the same (session, op), so it takes effect once. Which server is asked
+ * again after which error is the retry class of the error table:
+ *   REFRESH, LATER  wait for a newer shard table, or a pause of 50 ms growing to 500 ms
+ *   ELSEWHERE       reads: another in-sync member at once; writes: as REFRESH, the chain gets a new
+ *                   head
+ *   NEVER           final
+ * There is no time limit for a try (B7): a write ends by its answer, the end of its connection, a
+ * newer table or its deadline. A read goes to another member when its server is silent, or late.
+ * On the client's loop thread. */
+#ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
+#define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
+
+#include "common/base/bytes.h"
+#include "common/base/chunk.h"
+#include "client/core/state.h"
+
+enum { CHUNK_IO_BYTES_MAX = 1 << 20 /* of one write or read */ };
+
+enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE };
+enum chunk_io_state { CHUNK_IO_IDLE, CHUNK_IO_CALLING, CHUNK_IO_WAITING, CHUNK_IO_ENDED };
+
+struct chunk_io;
+struct table_wait;
+/* Never from inside chunk_io_start. May free the memory of the operation. */
+typedef void chunk_io_fn(struct chunk_io *io, int status);
+
+/* Embedded in the caller's struct, zeroed; the fields of the first group are the caller's. */
+struct chunk_io {
+    struct client *c;
+    enum chunk_io_kind kind;
+    enum chunk_change_kind change; /* of CHANGE */
+    struct chunk_id id;
+    uint8_t copies;
+    uint32_t offset, length; /* READ: whole blocks */
+    uint32_t unwanted;       /* READ: bytes at the end of the last block that nobody will look at */
+    uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
+    struct net_slice slices[NET_SLICES_MAX];
+    uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = give back */
+    unsigned slice_count; /* WRITE: the bytes; references are the caller's until the end */
+    chunk_io_fn *done;
+    uint64_t deadline_ms; /* of the call that it is a part of; 0 = it is one of its own */
+    uint64_t since_epoch; /* of a sync: of the oldest write it is for. -ERR_FORGOTTEN when that may
+                             have been lost since (P1) */
+
+    /* READ, at the end: of the chunk. CHANGE: unless it is zero, the chunk must have it. */
+    struct chunk_version version;
+    uint32_t chunk_length;  /* READ, at the end */
+    uint64_t version_epoch; /* WRITE, CHANGE, at the end: in which it took effect */
+    bool reserved;          /* with CHUNK_WRITE_RESERVE: surely on all servers of the chunk */
+    uint32_t blocks;        /* and how many blocks of the chunk have data since; not of a sync */
+    /* READ, at the end: verified bytes [0, data_size) of `data`, the caller's reference now; less
+     * than asked = the rest was never written (a copy that has lost it is -ERR_LOST_CHUNK). NULL
+     * when there are none. With CHUNK_READ_CRCS the stored CRC of each block in their place, a
+     * little-endian u32. */
+    struct buf *data;
+    uint32_t data_size;
+
+    enum chunk_io_state state;
+    struct list node; /* in chunk_peers.calling */
+    uint64_t called_ms;
+    struct bytes crcs; /* WRITE */
+    uint64_t session, op;
+    uint64_t pause_ms;
+    uint64_t rpc_id;
+    uint64_t table_version; /* that the present try is made with */
+    uint64_t forgot_epoch;  /* of the chain in that table */
+    uint32_t target;        /* asked now */
+    uint32_t known_length;  /* file_chunk_length when it was */
+    struct table_wait *wait;
+    int last_status;
+    unsigned tries;
+    unsigned bad_count, lost_count; /* members that sent a bad block; that do not have the chunk */
+    uint32_t bad[COPIES_MAX], lost[COPIES_MAX];
+};
+
+/* Fills in the rest and begins. */
+void chunk_io_start(struct chunk_io *io);
+/* `done` will not come; the request may have been carried out. Harmless when ended or not begun. */
+void chunk_io_cancel(struct chunk_io *io);
+
+/* A newer table is here: what is under way to a server that is down there, or no longer the one to
+ * ask, is taken back and sent again at once. */
+void chunk_io_table_changed(struct client *c);
+/* The target gives no sign of life: reads go to others. */
+void chunk_io_silent(struct client *c, uint32_t target);
+/* Timer of chunk_peers; arg = the client. */
+void chunk_io_look(void *arg);
+
+/* ---- chunk_crc.c: checksums of requests and answers ---- */
+
+/* One little-endian u32 for each block that `slices`, lying at `offset` of the chunk, touch. */
+void chunk_crc_of_slices(const struct chunk_id *id, uint32_t offset, const struct net_slice *slices,
+                         unsigned slice_count, struct bytes *ret_crcs);
+/* Checks an answer of `size` bytes from block `first_block` on; blocks with crc 0 become zeros. 0,
+ * -ERR_PROTOCOL (too few crcs), or -ERR_CORRUPT with the first bad block. */
+int chunk_crc_check(const struct chunk_id *id, uint32_t first_block, uint8_t *data, uint32_t size,
+                    struct slice crcs, uint32_t *ret_block);
+
+/* ---- chunk_peer.c: connections to chunkservers, and which replica to read from ---- */
+
+struct chunk_peer {
+    struct client *c;
+    uint32_t target;
+    char *address;
+    struct rpc_peer *rpc;
+    uint64_t flying_bytes;   /* of requests under way: its load */
+    uint64_t avoid_until_ms; /* it failed a moment ago */
+};
+
+struct chunk_peers {
+    struct map map;          /* target id -> struct chunk_peer */
+    struct list calling;     /* struct chunk_io under way, the oldest first */
+    struct loop_timer timer; /* while there are any */
+};
+
+void chunk_peers_init(struct chunk_peers *peers, struct client *c);
+void chunk_peers_release(struct chunk_peers *peers);
+/* NULL when the table does not know the target. */
+struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target);
+/* NULL when there is no connection object for it. */
+struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target);
+/* A member to read from that is none of the excluded ones; 0 = none is left. The choice is stable
+ * per MiB of a file, for the servers' page caches, unless the load differs by several requests. */
+uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,
+                           const struct chunk_io *io);
+#endif

@@ -1,0 +1,156 @@
+/* Connections to chunkservers, and the choice of the replica to read from. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "client/chunk/chunk_io.h"
+#include "client/file/data.h"
+#include "common/ring/shard_table.h"
+
+#include "common/base/banned.h"
+
+/* A replica with so much more to do than another one loses the reads it would get by rule. */
+#define LOAD_SLACK_BYTES ((uint64_t)4 << 20)
+
+static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *why)
+{
+    (void)rpc, (void)why;
+    struct chunk_peer *peer = arg;
+    if (is_up)
+        peer->avoid_until_ms = 0;
+}
+
+static unsigned helpers(void *arg, struct rpc_peer *rpc,
+                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
+{
+    const struct chunk_peer *peer = arg;
+    const struct target *others[ROUTE_HELPERS_MAX];
+    unsigned count =
+        shard_table_others(client_shard_table(peer->c), peer->target, 0, others, ROUTE_HELPERS_MAX);
+    (void)rpc;
+    for (unsigned i = 0; i < count; i++)
+        (void)snprintf(ret_addresses[i], SOCK_TEXT_SIZE, "%s", others[i]->address);
+    return count;
+}
+
+static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event, const char *via)
+{
+    struct chunk_peer *peer = arg;
+    (void)rpc, (void)via;
+    client_tell_route(peer->c, event, peer->address);
+    if (event == RPC_ROUTE_SILENT)
+        chunk_io_silent(peer->c, peer->target);
+}
+
+static uint64_t table_version(void *arg)
+{
+    const struct chunk_peer *peer = arg;
+    return client_table_version(peer->c);
+}
+
+static void connect_peer(struct chunk_peer *peer, const char *address)
+{
+    peer->address = xstrdup(address);
+    peer->rpc = rpc_peer_create(peer->c->loop, &(struct rpc_peer_options){
+                                                   .address = peer->address,
+                                                   .identity = &peer->c->identity,
+                                                   .role = ROLE_CHUNK,
+                                                   .node = peer->target,
+                                                   .helpers = helpers,
+                                                   .route = on_route,
+                                                   .state = on_state,
+                                                   .table_version = table_version,
+                                                   .arg = peer,
+                                               });
+}
+
+void chunk_peers_init(struct chunk_peers *peers, struct client *c)
+{
+    map_init(&peers->map, prng_next(&c->prng));
+    list_init(&peers->calling);
+    loop_timer_init(&peers->timer, c->loop, chunk_io_look, c);
+}
+
+void chunk_peers_release(struct chunk_peers *peers)
+{
+    size_t cursor = 0;
+    loop_timer_stop(&peers->timer);
+    for (struct map_entry *e; (e = map_next(&peers->map, &cursor)) != NULL;) {
+        struct chunk_peer *peer = e->value;
+        rpc_peer_destroy(peer->rpc);
+        free(peer->address);
+        free(peer);
+    }
+    map_release(&peers->map);
+}
+
+struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target)
+{
+    return map_get(&c->data->peers.map, target);
+}
+
+struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
+{
+    const struct target *row = shard_table_target(client_shard_table(c), target);
+    struct chunk_peer *peer = chunk_peer_find(c, target);
+    if (!row)
+        return NULL;
+    if (peer && strcmp(peer->address, row->address) == 0)
+        return peer;
+    if (!peer) {
+        peer = xcalloc(1, sizeof *peer);
+        peer->c = c;
+        peer->target = target;
+        map_put(&c->data->peers.map, target, peer);
+        connect_peer(peer, row->address);
+        return peer;
+    }
+    /* It moved. What is under way on the old connection ends and is tried again. */
+    struct rpc_peer *old = peer->rpc;
+    char *old_address = peer->address;
+    connect_peer(peer, row->address);
+    rpc_peer_destroy(old);
+    free(old_address);
+    return peer;
+}
+
+static bool is_in(const uint32_t *ids, unsigned count, uint32_t id)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (ids[i] == id)
+            return true;
+    return false;
+}
+
+static uint64_t load_of(struct client *c, uint32_t target, uint64_t now_ms)
+{
+    const struct chunk_peer *peer = chunk_peer_find(c, target);
+    if (!peer)
+        return 0;
+    return peer->flying_bytes + (peer->avoid_until_ms > now_ms ? UINT64_C(1) << 40 : 0);
+}
+
+uint32_t chunk_peer_choose(struct client *c, const uint32_t *members, unsigned count,
+                           const struct chunk_io *io)
+{
+    uint64_t now_ms = loop_now_ms(), least = UINT64_MAX, preferred_load = UINT64_MAX;
+    uint32_t best = 0, preferred = 0;
+    uint64_t range = (io->id.inode * 31 + io->id.index) * 67 + (io->offset >> 20);
+    unsigned first = count ? (unsigned)(range * UINT64_C(0x9e3779b97f4a7c15) >> 33) % count : 0;
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t target = members[(first + i) % count];
+        if (is_in(io->bad, io->bad_count, target) || is_in(io->lost, io->lost_count, target))
+            continue;
+        uint64_t load = load_of(c, target, now_ms);
+        if (preferred == 0) {
+            preferred = target;
+            preferred_load = load;
+        }
+        if (load < least) {
+            least = load;
+            best = target;
+        }
+    }
+    return preferred_load <= least || preferred_load - least < LOAD_SLACK_BYTES ? preferred : best;
+}

@@ -1,0 +1,496 @@
+/* A client from create to close. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/deleg_driver.h"
+#include "client/core/meta_op.h"
+#include "client/ops/open_ahead.h"
+#include "client/core/queue.h"
+#include "client/core/table.h"
+
+#include "common/net/tls.h"
+
+#include "common/base/banned.h"
+
+enum { WHY_SIZE = 2048, GOODBYE_MS = 2000 };
+
+#define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
+#define READ_AHEAD_BYTES   ((uint64_t)64 << 20)
+#define LATE_NS_MAX        ((int64_t)10 * 1000000000) /* longer than an answer takes */
+#define LIST_FILE          CLIENT_DIR_DEFAULT "/metaservers"
+
+/* ---- create ---- */
+
+/* Exists from client_create to its callback. */
+struct client_start {
+    struct client *c;
+    struct loop_timer timer;
+    client_ready_fn *done;
+    void *arg;
+    int status; /* it was refused, and why */
+    char why[256];
+};
+
+static void on_leader_changed(void *arg, const char *address)
+{
+    session_leader_changed(arg, address != NULL);
+}
+
+static void on_leader_route(void *arg, struct rpc_peer *peer, enum rpc_route_event event,
+                            const char *via)
+{
+    const struct client *c = arg;
+    (void)via;
+    if (event == RPC_ROUTE_SILENT)
+        client_tell(c, &(struct client_news){.event = CLIENT_LEADER_SILENT,
+                                             .address = rpc_peer_address(peer)});
+    else
+        client_tell_route(c, event, rpc_peer_address(peer));
+}
+
+static void on_unkept(void *arg, const char *why)
+{
+    client_tell(arg, &(struct client_news){.event = CLIENT_LIST_UNKEPT, .text = why});
+}
+
+/* On a server it is a link: there the chunkserver keeps it. */
+static bool keeps_list(const struct client *c)
+{
+    struct stat st;
+    return strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0 && lstat(LIST_FILE, &st) == 0 &&
+           S_ISREG(st.st_mode);
+}
+
+static char *default_name(void)
+{
+    char host[64] = "", name[96];
+    (void)gethostname(host, sizeof host - 1);
+    snprintf(name, sizeof name, "%s.%ld", host, (long)getpid());
+    return xstrdup(name);
+}
+
+static void make_leader(struct client *c)
+{
+    const char *addresses[CLIENT_ADDRESSES_MAX];
+    for (unsigned i = 0; i < c->cluster.count; i++)
+        addresses[i] = c->cluster.address[i];
+    c->identity = (struct rpc_identity){
+        .role = c->no_session ? ROLE_ADMIN : ROLE_CLIENT,
+        .instance = random_u64(),
+        .tls = tls_create(&c->cluster.key),
+        .client = c->cluster.key.client,
+    };
+    if (c->cluster.key_file[0])
+        tls_keep_in(c->identity.tls, c->loop, c->cluster.key_file);
+    if (!c->no_session && key_is_server(&c->cluster.key))
+        c->identity.client = uuid_make();
+    c->leader = rpc_leader_create(c->loop, &(struct rpc_leader_options){
+                                               .addresses = addresses,
+                                               .address_count = c->cluster.count,
+                                               .source = c->source,
+                                               .identity = &c->identity,
+                                               .table_version = client_table_version,
+                                               .changed = on_leader_changed,
+                                               .route = on_leader_route,
+                                               .unkept = on_unkept,
+                                               .arg = c,
+                                               .follow = true,
+                                               .list_file = keeps_list(c) ? LIST_FILE : NULL,
+                                               .seed = prng_next(&c->prng),
+                                           });
+}
+
+static struct client *make(struct loop *loop, const struct client_options *options,
+                           const struct client_cluster *cluster)
+{
+    struct client *c = xcalloc(1, sizeof *c);
+    c->magic = CLIENT_MAGIC;
+    c->loop = loop;
+    c->cluster = *cluster;
+    c->cluster_text = xstrdup(options->cluster);
+    c->name = options->name ? xstrdup(options->name) : default_name();
+    c->source = options->source ? xstrdup(options->source) : NULL;
+    c->mount = xstrdup(options->mount ? options->mount : "");
+    c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
+    c->no_cache = options->no_cache;
+    c->waits = options->waits;
+    c->no_session = options->no_session;
+    c->write_buffer_bytes =
+        options->write_buffer_bytes ? options->write_buffer_bytes : WRITE_BUFFER_BYTES;
+    c->read_ahead_bytes = options->read_ahead_bytes ? options->read_ahead_bytes : READ_AHEAD_BYTES;
+    c->copies = 1;
+    prng_init(&c->prng, random_u64());
+    attr_cache_init(&c->cache, ATTR_CACHE_ENTRIES, prng_next(&c->prng));
+    map_init(&c->files, prng_next(&c->prng));
+    map_init(&c->untold, prng_next(&c->prng));
+    meta_calls_init(c);
+    list_init(&c->opens_waiting);
+    list_init(&c->changes);
+    list_init(&c->lock_calls);
+    read_times_init(c);
+    delegs_init(c);
+    open_ahead_init(c);
+    queue_init(c);
+    table_init(c);
+    make_leader(c);
+    client_data_create(c);
+    return c;
+}
+
+static void start_end(struct client_start *start, int status, const char *why)
+{
+    struct client *c = start->c;
+    loop_timer_stop(&start->timer);
+    c->start = NULL;
+    start->done(start->arg, status, status == 0 ? c : NULL, why);
+    free(start); /* `why` may lie in it */
+}
+
+static void destroy(struct client *c);
+
+void client_fail_start(struct client *c, int status, const char *why)
+{
+    struct client_start *start = c->start;
+    start->status = status;
+    (void)snprintf(start->why, sizeof start->why, "%s", why);
+    loop_timer_start_ms(&start->timer, 0); /* out of the call's own frames */
+}
+
+static void on_start_timeout(void *arg)
+{
+    struct client_start *start = arg;
+    struct client *c = start->c;
+    char why[WHY_SIZE] = "", known[WHY_SIZE - 200] = "";
+    bool found = rpc_leader_address(c->leader) != NULL;
+    if (start->status != 0) {
+        start_end(start, start->status, start->why);
+        destroy(c);
+        return;
+    }
+    rpc_leader_describe(c->leader, known, sizeof known);
+    snprintf(why, sizeof why, "%s: %s",
+             found ? "the metadata leader gives no session" : "no metadata server answered", known);
+    start_end(start, found ? -ERR_TIMEOUT : -ERR_UNREACHABLE, why);
+    destroy(c);
+}
+
+void client_progress(struct client *c)
+{
+    if (!c->start || (c->session.state != SESSION_UP && !c->no_session) || !c->table.answered)
+        return;
+    start_end(c->start, 0, "");
+}
+
+void client_create(struct loop *loop, const struct client_options *options, client_ready_fn *done,
+                   void *arg)
+{
+    struct client_cluster cluster;
+    struct err_text why = {""};
+    int status = client_cluster_parse(options->cluster, &cluster, &why);
+    if (status != 0) {
+        done(arg, status, NULL, why.text);
+        return;
+    }
+    struct client *c = make(loop, options, &cluster);
+    struct client_start *start = xcalloc(1, sizeof *start);
+    *start = (struct client_start){.c = c, .done = done, .arg = arg};
+    c->start = start;
+    loop_timer_init(&start->timer, loop, on_start_timeout, start);
+    loop_timer_start_ms(&start->timer,
+                        options->connect_ms ? options->connect_ms : CLIENT_CONNECT_MS);
+    if (!c->no_session)
+        session_start(c);
+    client_heard_table(c, 1); /* any version is newer than none */
+}
+
+/* ---- close ---- */
+
+struct client_end {
+    struct client *c;
+    unsigned waiting; /* flushes under way, and one for the loop that starts them */
+    int status;
+    bool said_goodbye;
+    struct loop_timer timer;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void release_file(struct client_file *f, void *arg)
+{
+    (void)arg;
+    if (f->dirty)
+        file_data_abandon(f, -ERR_CANCELLED);
+    LIST_EACH(node, &f->handles)
+    client_release(CONTAINER_OF(node, struct client_handle, node));
+}
+
+static void destroy(struct client *c)
+{
+    c->closing = true;
+    if (!c->no_session)
+        session_stop(c);
+    queue_release(c);
+    /* A callback may start another call; each ends at once, so this comes to an end. */
+    while (!meta_calls_cancel_all(c))
+        ;
+    client_changes_cancel(c);
+    client_locks_cancel(c);
+    open_ahead_release(c);
+    table_release(c);
+    files_each(c, release_file, NULL);
+    client_data_destroy(c);
+    CHECK(c->files.count == 0);
+    rpc_leader_destroy(c->leader);
+    tls_destroy(c->identity.tls);
+    read_times_release(c);
+    delegs_release(c);
+    attr_cache_release(&c->cache);
+    map_release(&c->files);
+    map_release(&c->untold);
+    free(c->cluster_text);
+    free(c->name);
+    free(c->source);
+    free(c->mount);
+    c->magic = 0;
+    free(c);
+}
+
+static void end(struct client_end *closing)
+{
+    loop_timer_stop(&closing->timer);
+    destroy(closing->c);
+    closing->done(closing->arg, closing->status);
+    free(closing);
+}
+
+static void on_goodbye(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    (void)status, (void)code, (void)body, (void)detail;
+    struct client_end *closing = arg;
+    /* Out of the call's own frames, and not at all when the timer was first. */
+    if (closing->c->magic == CLIENT_MAGIC && !closing->c->closing)
+        loop_timer_start_ms(&closing->timer, 0);
+}
+
+static void say_goodbye(struct client_end *closing)
+{
+    struct client *c = closing->c;
+    size_t cursor = 0;
+    const struct map_entry *untold = map_next(&c->untold, &cursor);
+    closing->said_goodbye = true;
+    if (closing->status == 0 && untold)
+        closing->status = (int)(intptr_t)untold->value;
+    if (closing->status == 0 && c->queue.losses != c->queue.losses_told)
+        closing->status = -ERR_IO;
+    loop_timer_start_ms(&closing->timer, c->session.state == SESSION_UP ? GOODBYE_MS : 0);
+    if (c->session.state != SESSION_UP)
+        return;
+    c->session.is_leaving = true;
+    struct bytes body = {0};
+    encode_session_close(&body, &(struct msg_session_close){.session = c->session.id});
+    client_leader_call(c, MSG_session_close, bytes_slice(&body), on_goodbye, closing);
+    bytes_release(&body);
+}
+
+static void on_end_timer(void *arg)
+{
+    struct client_end *closing = arg;
+    if (!closing->said_goodbye) {
+        closing->status = -ERR_TIMEOUT; /* of the flushes */
+        closing->said_goodbye = true;
+    }
+    end(closing);
+}
+
+static void on_last_flush(void *arg, int status)
+{
+    struct client_end *closing = arg;
+    if (closing->status == 0)
+        closing->status = status;
+    if (--closing->waiting == 0 && !closing->said_goodbye)
+        say_goodbye(closing);
+}
+
+static void flush_last(struct client_file *f, void *arg)
+{
+    struct client_end *closing = arg;
+    const struct client *c = f->c;
+    if (!f->dirty && !file_data_is_busy(f)) /* busy: a write may wait */
+        return;
+    closing->waiting++;
+    if (c->session.over) { /* there is nowhere to write it to */
+        file_data_abandon(f, c->session.over);
+        on_last_flush(closing, c->session.over);
+    } else {
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_last_flush, closing);
+    }
+}
+
+void client_close(struct client *c, client_done_fn *done, void *arg)
+{
+    CHECK_OBJ(c, CLIENT_MAGIC);
+    struct client_end *closing = xcalloc(1, sizeof *closing);
+    *closing = (struct client_end){.c = c, .waiting = 1, .done = done, .arg = arg};
+    loop_timer_init(&closing->timer, c->loop, on_end_timer, closing);
+    loop_timer_start_ms(&closing->timer, c->deadline_ms);
+    read_times_tell(c);
+    files_each(c, flush_last, closing);
+    queue_wait(c, 0, on_last_flush, closing);
+}
+
+/* ---- small answers ---- */
+
+const char *client_cluster_text(const struct client *c)
+{
+    return c->cluster_text;
+}
+
+struct loop *client_loop(struct client *c)
+{
+    return c->loop;
+}
+
+uint64_t client_session(const struct client *c)
+{
+    return c->session.id;
+}
+
+uint8_t client_copies(const struct client *c)
+{
+    return c->copies;
+}
+
+void client_on_inval(struct client *c, client_inval_fn *inval, void *arg)
+{
+    c->inval = inval;
+    c->inval_arg = arg;
+}
+
+void client_on_discard(struct client *c, client_discard_fn *discard, void *arg)
+{
+    c->discard = discard;
+    c->discard_arg = arg;
+}
+
+bool client_is_squashed(const struct client *c)
+{
+    return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
+}
+
+bool client_is_read_only(const struct client *c)
+{
+    return (c->session.rights & CLIENT_READ_ONLY) != 0;
+}
+
+void client_on_over(struct client *c, client_over_fn *over, void *arg)
+{
+    c->over = over;
+    c->over_arg = arg;
+}
+
+void client_on_news(struct client *c, client_news_fn *fn, void *arg)
+{
+    c->news = fn;
+    c->news_arg = arg;
+}
+
+void client_tell(const struct client *c, const struct client_news *news)
+{
+    if (c->news && !c->closing)
+        c->news(c->news_arg, news);
+}
+
+void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address)
+{
+    bool is_relayed = event == RPC_ROUTE_RELAYED;
+    if (event != RPC_ROUTE_SILENT)
+        client_tell(c, &(struct client_news){.event = is_relayed ? CLIENT_RELAYED : CLIENT_DIRECT,
+                                             .address = address});
+}
+
+void client_counters(const struct client *c, struct client_counters *ret_counters)
+{
+    *ret_counters = c->counters;
+}
+
+unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode)
+{
+    return delegs_may_show(c, inode) && attr_cache_show(&c->cache, parent, inode, client_lease_ms())
+               ? ATTR_SHOWN_MS
+               : 0;
+}
+
+unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
+{
+    uint64_t now_inode = 0;
+    bool is_known =
+        attr_cache_name(&c->cache, parent, name, client_lease_ms(), &now_inode) == NAME_KNOWN &&
+        now_inode == inode;
+    return is_known ? client_valid_ms(c, parent, inode) : 0;
+}
+
+void client_newest_attr(struct client *c, struct wire_attr *attr)
+{
+    const struct client_file *f = file_find(c, attr->inode);
+    const struct wire_attr *last = attr_cache_last(&c->cache, attr->inode);
+    /* Own changes that the leader has not heard of have raised no version. */
+    if (f && f->attr.version >= attr->version)
+        *attr = f->attr;
+    if (last && last->version >= attr->version)
+        *attr = *last;
+    file_overlay(c, attr);
+}
+
+uint64_t client_name_changes(const struct client *c, uint64_t parent)
+{
+    return attr_cache_name_changes(&c->cache, parent);
+}
+
+/* ---- the time ---- */
+
+static int64_t clock_ns(clockid_t clock)
+{
+    struct timespec now;
+    clock_gettime(clock, &now);
+    return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
+}
+
+static int64_t monotonic_ns(void)
+{
+    return clock_ns(CLOCK_MONOTONIC);
+}
+
+uint64_t client_lease_ms(void)
+{
+    return (uint64_t)clock_ns(CLOCK_BOOTTIME) / 1000000;
+}
+
+const struct wire_attr *client_known_attr(struct client *c, uint64_t inode)
+{
+    return attr_cache_get(&c->cache, inode, client_lease_ms());
+}
+
+void client_heard_time(struct client *c, int64_t leader_ns)
+{
+    c->clock_ns = leader_ns - monotonic_ns();
+}
+
+void client_heard_change(struct client *c, int64_t ctime_ns)
+{
+    /* Further ahead it comes from a clock that was wrong once. */
+    if (ctime_ns > c->newest_ns && ctime_ns < monotonic_ns() + c->clock_ns + LATE_NS_MAX)
+        c->newest_ns = ctime_ns;
+}
+
+int64_t client_time_ns(struct client *c)
+{
+    int64_t now = monotonic_ns() + c->clock_ns;
+    if (now > c->newest_ns)
+        c->newest_ns = now;
+    return c->newest_ns;
+}

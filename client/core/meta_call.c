@@ -1,0 +1,379 @@
+/* Drives the operations of op.c over rpc_leader. */
+#include "client/core/meta_call.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "client/ops/write_behind.h"
+#include "client/core/queue.h"
+#include "common/wire/codec.h"
+
+#include "common/base/banned.h"
+
+/* Places in an encoded wire_caller (prim.c: put_caller). */
+enum { AT_SESSION = 0, AT_SEQUENCE = 8, AT_LOWEST = 16 };
+
+/* In meta_call.after: what it waited for is lost. */
+#define AFTER_LOSS UINT64_MAX
+
+static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *reply);
+static void finish(struct meta_call *call, struct rpc_reply *reply);
+
+static bool session_is_up(const struct client *c)
+{
+    return c->session.state == SESSION_UP;
+}
+
+/* Own changes, and the size of a file, are about the state of their session: none of them goes into
+ * the next one. */
+static bool is_void(const struct meta_call *call)
+{
+    return (call->code == MSG_meta_many || call->code == MSG_meta_commit) && call->asked_in != 0 &&
+           call->asked_in != call->c->session.id;
+}
+
+static struct op_event event_of(const struct meta_call *call, enum op_event_kind kind)
+{
+    return (struct op_event){
+        .kind = kind != OP_EV_REPLY && is_void(call) ? OP_EV_CANCEL : kind,
+        .status = is_void(call) ? -ERR_IO : -ERR_CANCELLED, /* of a CANCEL */
+        .now_ms = loop_now_ms(),
+        .session_up = call->kind == META_PLAIN || session_is_up(call->c),
+    };
+}
+
+/* Calls of an older session are no longer waited for by anybody's window. */
+static uint64_t lowest_unanswered(const struct client *c)
+{
+    LIST_EACH(node, &c->calls.started[META_CHANGE])
+    {
+        const struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        if (call->session == c->session.id && call->sequence != 0)
+            return call->sequence;
+    }
+    return c->calls.next_sequence;
+}
+
+static void number(struct meta_call *call)
+{
+    struct client *c = call->c;
+    if (call->kind == META_PLAIN)
+        return;
+    CHECK(session_is_up(c) && call->body.size >= AT_LOWEST + 8);
+    bool is_new = call->session != c->session.id;
+    if (is_new && call->kind == META_CHANGE) {
+        call->sequence = c->calls.next_sequence++;
+        list_remove(&call->node);
+        list_append(&c->calls.started[META_CHANGE], &call->node);
+    }
+    call->session = c->session.id;
+    store_u64(call->body.data + AT_SESSION, call->session);
+    store_u64(call->body.data + AT_SEQUENCE, call->sequence);
+    store_u64(call->body.data + AT_LOWEST, lowest_unanswered(c));
+}
+
+/* ---- the root of a client that is bound to one directory ---- */
+
+static bool put_root(void *arg, uint64_t *inode)
+{
+    const struct client *c = arg;
+    if (*inode == ROOT_INODE)
+        *inode = c->session.root;
+    return true;
+}
+
+/* Everything here calls it ROOT_INODE, as the kernel does. */
+static void translate(struct meta_call *call)
+{
+    struct bytes body = {0};
+    if (call->c->session.root == 0)
+        return;
+    int status = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, put_root,
+                                call->c, &body);
+    if (status == 0) {
+        bytes_release(&call->body);
+        call->body = body;
+    }
+}
+
+/* The attributes of the root come back as an answer about it alone. They begin with its number. */
+static void translate_back(const struct client *c, const struct rpc_reply *reply)
+{
+    if (c->session.root != 0 && reply->status == 0 && reply->code == MSG_meta_entry_r &&
+        reply->body.size >= sizeof(uint64_t) && load_u64(reply->body.data) == c->session.root)
+        store_u64((uint8_t *)(uintptr_t)reply->body.data, ROOT_INODE);
+}
+
+/* ---- answers ---- */
+
+static void on_rpc(void *arg, struct rpc_reply *reply)
+{
+    struct meta_call *call = arg;
+    struct client *c = call->c;
+    call->rpc_id = 0;
+    translate_back(c, reply);
+    client_heard_table(c, reply->table_version);
+    struct op_event ev = event_of(call, OP_EV_REPLY);
+    ev.status = reply->status;
+    /* What a plain request says about sessions is its caller's business. */
+    ev.is_remote =
+        reply->is_remote && !(call->kind == META_PLAIN && reply->status == -ERR_NO_SESSION);
+    ev.sent_once = call->leader_known && call->leader_changes == c->session.leader_changes;
+    step(call, &ev, reply);
+}
+
+static void send(struct meta_call *call)
+{
+    struct client *c = call->c;
+    number(call);
+    c->counters.metadata_calls++;
+    if (call->op.sends > 1)
+        c->counters.metadata_repeats++;
+    call->leader_changes = c->session.leader_changes;
+    call->leader_known = rpc_leader_address(c->leader) != NULL;
+    struct rpc_call_options options = {
+        .code = call->code,
+        .body = bytes_slice(&call->body),
+        .deadline_ms = call->op.deadline_ms,
+    };
+    call->rpc_id = rpc_leader_call(c->leader, &options, on_rpc, call);
+}
+
+static void on_timer(void *arg)
+{
+    struct meta_call *call = arg;
+    if (!call->started) { /* the queue did not become empty in time, or lost something */
+        call->op.status = call->after == AFTER_LOSS ? -ERR_IO : -ERR_TIMEOUT;
+        finish(call, NULL);
+        return;
+    }
+    struct op_event ev = event_of(call, OP_EV_TIMER);
+    step(call, &ev, NULL);
+}
+
+static bool start_next(struct client *c, enum meta_call_kind kind);
+
+static void finish(struct meta_call *call, struct rpc_reply *reply)
+{
+    struct client *c = call->c;
+    enum meta_call_kind kind = call->kind;
+    loop_timer_stop(&call->timer);
+    if (call->rpc_id != 0)
+        rpc_leader_cancel(c->leader, call->rpc_id);
+    list_remove(&call->node);
+    if (call->started)
+        c->calls.count[call->kind]--;
+    bytes_release(&call->body);
+    call->fn(call, c->session.over ? c->session.over : call->op.status, reply);
+    (void)start_next(c, kind);
+}
+
+static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *reply)
+{
+    unsigned todo = op_step(&call->op, ev);
+    if (todo & OP_WAIT)
+        loop_timer_start_at_ms(&call->timer, call->op.wake_at_ms);
+    if (todo & OP_SEND) {
+        loop_timer_stop(&call->timer);
+        send(call);
+    }
+    if (todo & OP_TELL_LOST) {
+        session_lost(call->c, call->session);
+        if (!(todo & OP_FINISH) && session_is_up(call->c)) { /* replaced while this was under way */
+            struct op_event up = event_of(call, OP_EV_SESSION_UP);
+            step(call, &up, NULL);
+        }
+    }
+    if (todo & OP_FINISH)
+        finish(call, reply);
+}
+
+static void begin(struct meta_call *call)
+{
+    struct client *c = call->c;
+    c->calls.count[call->kind]++;
+    call->started = true;
+    translate(call);
+    list_append(&c->calls.started[call->kind], &call->node);
+    struct op_event ev = event_of(call, OP_EV_START);
+    step(call, &ev, NULL);
+}
+
+/* ---- behind what was answered before it was told (queue.h) ---- */
+
+/* `rm -r` lists each directory while the removals of the one before are on their way. What has
+ * changed of the files in such a directory is put right when the list is here
+ * (write_behind_is_newer). */
+static bool is_told(void *arg, uint64_t *inode)
+{
+    const struct client *c = arg;
+    return !inode_is_private(c, *inode) ||
+           attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment);
+}
+
+/* Changes always wait: else a power cut could leave this one and not those before. A question does
+ * when it names what the leader may not know yet. So many changes are in its answer. */
+static uint64_t after_of(const struct meta_call *call)
+{
+    struct client *c = call->c;
+    bool is_behind = c->queue.added != c->queue.answered && call->code != MSG_meta_many &&
+                     call->kind != META_PLAIN;
+    if (is_behind && call->kind != META_CHANGE)
+        is_behind = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, is_told, c,
+                                   NULL) == -ERR_REFUSED;
+    return is_behind ? c->queue.added : c->queue.answered;
+}
+
+static bool has_room(const struct client *c, enum meta_call_kind kind)
+{
+    static const unsigned most[CALL_KINDS] = {[META_READ] = CLIENT_READS_MAX,
+                                              [META_DELEG] = CLIENT_DELEGS_MAX,
+                                              [META_CHANGE] = CLIENT_CHANGES_MAX,
+                                              [META_WAIT] = CLIENT_WAITS_MAX,
+                                              [META_PLAIN] = CLIENT_PLAIN_MAX};
+    return c->calls.count[kind] < most[kind];
+}
+
+static bool start_next(struct client *c, enum meta_call_kind kind)
+{
+    if (c->closing || !has_room(c, kind))
+        return false;
+    LIST_EACH(node, &c->calls.queued[kind])
+    {
+        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        if (call->after > c->queue.answered)
+            continue;
+        list_remove(node);
+        begin(call);
+        return true;
+    }
+    return false;
+}
+
+void meta_calls_go_on(struct client *c)
+{
+    for (unsigned kind = 0; kind < CALL_KINDS; kind++)
+        while (start_next(c, kind))
+            ;
+}
+
+/* A lock, and the size of a file, are right without what stood before them. */
+void meta_calls_stop_behind(struct client *c)
+{
+    LIST_EACH(node, &c->calls.queued[META_CHANGE])
+    {
+        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        bool is_alone = call->code == MSG_meta_lock || call->code == MSG_meta_commit;
+        if (is_alone || call->after <= c->queue.answered)
+            continue;
+        call->after = AFTER_LOSS;
+        loop_timer_start_ms(&call->timer, 0); /* out of the caller's own frames */
+    }
+}
+
+void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_kind kind,
+                     uint16_t code, meta_call_fn *fn)
+{
+    CHECK_OBJ(c, CLIENT_MAGIC);
+    call->c = c;
+    call->kind = kind;
+    call->code = code;
+    call->fn = fn;
+    call->rpc_id = call->session = call->sequence = 0;
+    call->asked_in = c->session.id;
+    call->started = false;
+    list_init(&call->node);
+    loop_timer_init(&call->timer, c->loop, on_timer, call);
+    /* Without a session to come there is nothing to wait for. */
+    if (c->session.over != 0)
+        call->deadline_ms = loop_now_ms();
+    else if (call->deadline_ms == 0)
+        call->deadline_ms = client_deadline(c);
+    op_init(&call->op, kind == META_CHANGE, call->deadline_ms);
+    call->after = after_of(call);
+    bool is_behind = call->after > c->queue.answered;
+    if (code == MSG_meta_many || (has_room(c, kind) && !is_behind)) {
+        begin(call); /* L24: changes that wait for others must not hold up what others wait for */
+        return;
+    }
+    list_append(&c->calls.queued[kind], &call->node);
+    if (is_behind) {
+        loop_timer_start_at_ms(&call->timer, call->deadline_ms);
+        queue_hurry(c);
+    }
+}
+
+uint64_t client_deadline(const struct client *c)
+{
+    return loop_now_ms() + c->deadline_ms;
+}
+
+struct client_caller caller_keep(const struct client_caller *who)
+{
+    struct client_caller kept = *who;
+    size_t size = who->group_count * sizeof *who->groups;
+    kept.groups = NULL;
+    if (size != 0) {
+        uint32_t *groups = xmalloc(size);
+        memcpy(groups, who->groups, size);
+        kept.groups = groups;
+    }
+    return kept;
+}
+
+void caller_release(struct client_caller *kept)
+{
+    free((void *)(uintptr_t)kept->groups);
+}
+
+/* Moves the calls into a list of their own first: their callbacks start new ones. */
+static void each_call(struct list *from, enum op_event_kind kind)
+{
+    struct list all;
+    list_take_all(&all, from);
+    while (!list_empty(&all)) {
+        struct list *node = all.next;
+        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        list_remove(node);
+        list_append(from, node);
+        struct op_event ev = event_of(call, kind);
+        step(call, &ev, NULL);
+    }
+}
+
+void meta_calls_init(struct client *c)
+{
+    c->calls.next_sequence = 1;
+    for (unsigned kind = 0; kind < CALL_KINDS; kind++) {
+        list_init(&c->calls.started[kind]);
+        list_init(&c->calls.queued[kind]);
+    }
+}
+
+void meta_calls_session_up(struct client *c)
+{
+    each_call(&c->calls.started[META_CHANGE], OP_EV_SESSION_UP);
+    each_call(&c->calls.started[META_READ], OP_EV_SESSION_UP);
+    each_call(&c->calls.started[META_WAIT], OP_EV_SESSION_UP);
+    each_call(&c->calls.started[META_DELEG], OP_EV_SESSION_UP);
+    each_call(&c->calls.started[META_PLAIN], OP_EV_SESSION_UP);
+}
+
+void meta_call_cancel(struct meta_call *call)
+{
+    struct op_event ev = event_of(call, OP_EV_CANCEL);
+    step(call, &ev, NULL);
+}
+
+bool meta_calls_cancel_all(struct client *c)
+{
+    bool is_empty = true;
+    for (unsigned kind = 0; kind < CALL_KINDS; kind++) {
+        each_call(&c->calls.queued[kind], OP_EV_CANCEL);
+        each_call(&c->calls.started[kind], OP_EV_CANCEL);
+    }
+    for (unsigned kind = 0; kind < CALL_KINDS; kind++)
+        is_empty &= list_empty(&c->calls.queued[kind]) && list_empty(&c->calls.started[kind]);
+    return is_empty;
+}

@@ -1,0 +1,497 @@
+/* Turns with files: claims, invalidations, and writing out. */
+#include "common/base/xalloc.h"
+#include "client/file/file_deleg_private.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "client/file/chunk_map.h"
+#include "client/file/data.h"
+#include "client/core/meta_op.h"
+
+#include "common/base/banned.h"
+
+enum {
+    FILES_MAX = ATTR_CACHE_ENTRIES, /* the one used longest ago is given back */
+    AGAIN_MS = 50,                  /* something could not be written out yet */
+};
+
+struct file_deleg *deleg_find(const struct client *c, uint64_t inode)
+{
+    return map_get(&c->delegs.files, inode);
+}
+
+static void on_timer(void *arg)
+{
+    deleg_pump(arg);
+}
+
+struct file_deleg *deleg_get(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = deleg_find(c, inode);
+    if (t) {
+        list_remove(&t->node);
+        list_prepend(&c->delegs.used, &t->node);
+        return t;
+    }
+    t = xcalloc(1, sizeof *t);
+    t->c = c;
+    t->inode = inode;
+    list_init(&t->queued);
+    loop_timer_init(&t->timer, c->loop, on_timer, t);
+    (void)map_put(&c->delegs.files, inode, t);
+    list_prepend(&c->delegs.used, &t->node);
+    if (c->delegs.files.count > FILES_MAX) {
+        struct file_deleg *oldest = CONTAINER_OF(c->delegs.used.previous, struct file_deleg, node);
+        list_remove(&oldest->node); /* the next file that comes takes the place of another one */
+        list_prepend(&c->delegs.used, &oldest->node);
+        deleg_asked_back(&oldest->deleg);
+        loop_timer_start_ms(&oldest->timer, 0);
+    }
+    return t;
+}
+
+void deleg_destroy(struct file_deleg *t)
+{
+    loop_timer_stop(&t->timer);
+    list_remove(&t->node);
+    list_remove(&t->queued);
+    (void)map_remove(&t->c->delegs.files, t->inode);
+    free(t->kept);
+    free(t);
+}
+
+/* ---- calls ---- */
+
+static struct deleg_call deleg_call_of(const struct data_call *call)
+{
+    struct deleg_call t = {
+        .needs = DELEG_MODE_WRITE, .offset = call->offset, .end = call->offset + call->size};
+    switch (call->kind) {
+    case CALL_READ:
+        t.kind = call->is_direct ? DELEG_READ_DIRECT : DELEG_READ;
+        t.needs = DELEG_MODE_READ;
+        break;
+    case CALL_SIZE:
+        t.kind = DELEG_SIZE;
+        t.needs = DELEG_MODE_READ;
+        break;
+    case CALL_WRITE:
+        t.kind = call->is_writeback ? DELEG_WRITEBACK
+                 : call->is_direct  ? DELEG_CHANGE
+                                    : DELEG_WRITE;
+        break;
+    default:
+        t.kind = DELEG_CHANGE;
+    }
+    return t;
+}
+
+static bool needs_none(const struct data_call *call)
+{
+    return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
+}
+
+bool delegs_are_sure(const struct client *c)
+{
+    return client_lease_ms() < c->cache.until_ms;
+}
+
+bool delegs_may_run(const struct data_call *call)
+{
+    const struct client *c = call->f->c;
+    if (needs_none(call))
+        return true;
+    const struct file_deleg *t = deleg_find(c, call->f->inode);
+    struct deleg_call asked = deleg_call_of(call);
+    bool is_writeback = asked.kind == DELEG_WRITEBACK; /* it is ours until the session ends */
+    if ((call->gap_zeroed || call->has_renewed) && t && t->deleg.hold == DELEG_MODE_WRITE)
+        return true; /* it has begun */
+    return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
+           deleg_may_run(&t->deleg, &asked);
+}
+
+bool delegs_overtakes(const struct data_call *call)
+{
+    return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);
+}
+
+bool delegs_fills_pages(const struct data_call *call)
+{
+    return !needs_none(call) && call->kind == CALL_READ && !call->is_direct;
+}
+
+static uint64_t page_size(void)
+{
+    return (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* The kernel takes the file for longer than it is. It asks for no page behind the end. */
+static bool shows_cut(const struct data_call *call)
+{
+    uint64_t size = file_size(call->f), end = call->offset + call->size;
+    return delegs_fills_pages(call) && end > size &&
+           (size < call->invalidated_size || end - size >= page_size());
+}
+
+/* A read of several pages is always asked anew, so it may be refused in case of doubt. One of a
+ * single page may be the kernel's last try. */
+bool delegs_is_asked_anew(const struct data_call *call)
+{
+    bool is_doubtful = call->has_waited && call->size > page_size();
+    return (call->invalidated_size != 0 || is_doubtful) && shows_cut(call);
+}
+
+void delegs_ran(const struct data_call *call)
+{
+    struct file_deleg *t = needs_none(call) ? NULL : deleg_find(call->f->c, call->f->inode);
+    struct deleg_call asked = deleg_call_of(call);
+    if (!t)
+        return;
+    if (call->kind == CALL_WRITE && asked.end > t->told_size)
+        t->told_size = asked.end;
+    if (shows_cut(call))
+        deleg_shortened(&t->deleg, loop_now_ms());
+    deleg_ran(&t->deleg, &asked, loop_now_ms());
+}
+
+static uint8_t needs(const struct client_file *f)
+{
+    uint8_t most = DELEG_MODE_NONE;
+    if (!f || !f->data)
+        return DELEG_MODE_NONE;
+    LIST_EACH(node, &f->data->waiting)
+    {
+        const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+        uint8_t hold = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
+        most = hold > most ? hold : most;
+    }
+    return most == DELEG_MODE_READ && file_has_writer(f) ? DELEG_MODE_WRITE : most;
+}
+
+/* ---- the leader ---- */
+
+static void granted(struct file_deleg *t, uint8_t hold)
+{
+    bool is_wanted = t->is_wanted;
+    t->was_silent = t->was_lost = t->is_wanted = t->is_told = false;
+    t->hold_loading = DELEG_MODE_NONE;
+    deleg_granted(&t->deleg, hold, loop_now_ms());
+    if (is_wanted)
+        deleg_asked_back(&t->deleg);
+    deleg_pump(t);
+}
+
+/* The leader may believe that it is ours: then it asks for it when somebody wants it. */
+static void refused(struct file_deleg *t, int status)
+{
+    const struct client_file *f = file_find(t->c, t->inode);
+    if (f && f->data)
+        gate_fail(f->data, status);
+    granted(t, DELEG_MODE_NONE);
+}
+
+static void on_map_loaded(void *arg, int status)
+{
+    struct file_deleg *t = arg;
+    if (t->c->closing)
+        return;
+    if (status == 0)
+        granted(t, t->hold_loading);
+    else
+        refused(t, status);
+}
+
+static void ask(struct file_deleg *t, uint8_t hold, enum meta_call_kind kind,
+                meta_finish_fn *finish)
+{
+    struct meta_op *op = meta_op_new(t->c, finish, t);
+    op->flags = file_find(t->c, t->inode) != NULL;
+    encode_meta_claim(
+        &op->call.body,
+        &(struct msg_meta_claim){.inode = t->inode, .hold = hold, .is_open = op->flags != 0});
+    meta_op_start(op, kind, MSG_meta_claim);
+}
+
+static bool has_room(const struct client *c)
+{
+    return c->calls.count[META_DELEG] < CLIENT_DELEGS_MAX;
+}
+
+static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply);
+
+static void claim_queued(struct client *c)
+{
+    while (!list_empty(&c->delegs.queued) && has_room(c)) {
+        struct file_deleg *t = CONTAINER_OF(c->delegs.queued.next, struct file_deleg, queued);
+        list_remove(&t->queued);
+        ask(t, t->deleg.mode_claimed, META_DELEG, finish_claim);
+    }
+}
+
+static void finish_giving_back(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct file_deleg *t = op->arg;
+    (void)status, (void)reply; /* the claim says it, too */
+    if (op->c->closing)
+        return;
+    list_append(&op->c->delegs.queued, &t->queued);
+    claim_queued(op->c);
+}
+
+static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct file_deleg *t = op->arg;
+    struct client_file *f = file_find(c, t->inode);
+    struct msg_meta_open_r r;
+    if (c->closing && status != 0)
+        return;
+    /* It was opened anew since, perhaps, or the leader has not heard of it. */
+    t->is_counted = op->flags != 0 || status == -ERR_TIMEOUT;
+    claim_queued(c);
+    if (status == 0 && reply->code != MSG_meta_open_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_open_r(reply->body, reply->version, &r);
+    if (status != 0) {
+        refused(t, status);
+        return;
+    }
+    uint8_t hold = reply->hold;
+    t->is_unclean = r.is_unclean != 0;
+    t->is_shared = t->is_shared || hold != DELEG_MODE_NONE || f;
+    /* Nobody will ask for it. */
+    t->is_wanted = t->is_wanted || (!f && hold != DELEG_MODE_NONE && r.attr.nlink == 0);
+    if (f)
+        file_absorb(c, &r.attr, op->leased_at);
+    if (hold == DELEG_MODE_NONE || !f) {
+        granted(t, hold);
+        return;
+    }
+    t->hold_loading = hold;
+    if (r.chunk_total <= r.chunks.count)
+        on_map_loaded(t, chunk_map_install(f, &r.chunks, &r.attr));
+    else
+        chunk_map_load(f, client_deadline(c), on_map_loaded, t);
+}
+
+/* Somebody whom we wait for may wait for this very file: he must hear that it is not ours though
+ * the claim itself has no room yet. */
+static void queue(struct file_deleg *t)
+{
+    list_remove(&t->queued);
+    ask(t, DELEG_MODE_NONE, META_READ, finish_giving_back);
+}
+
+static void claim(struct file_deleg *t)
+{
+    struct client *c = t->c;
+    struct client_file *f = file_find(c, t->inode);
+    uint8_t hold = t->deleg.mode_claimed;
+    free(t->kept);
+    t->kept = NULL;
+    if (f) {
+        file_data_forget_read(f);
+        file_data_forget_made(f); /* what could not be committed is lost, and was told */
+    }
+    if (hold == DELEG_MODE_NONE && c->session.gives_back) {
+        t->is_counted = f != NULL;
+        granted(t, DELEG_MODE_NONE); /* the next keep-alive says it of all files at once */
+    } else if (hold == DELEG_MODE_NONE)
+        ask(t, hold, META_READ, finish_claim);
+    else if (has_room(c))
+        ask(t, hold, META_DELEG, finish_claim);
+    else
+        queue(t);
+}
+
+/* ---- giving back ---- */
+
+static void on_written(void *arg, int status)
+{
+    struct file_deleg *t = arg;
+    (void)status; /* kept with file_fail */
+    t->is_writing = false;
+    loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
+}
+
+static void note_invalidated_size(const struct file_data *fd)
+{
+    LIST_EACH(node, &fd->waiting)
+    CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
+}
+
+static void write_out(struct file_deleg *t)
+{
+    struct client_file *f = file_find(t->c, t->inode);
+    struct file_data *fd = f ? f->data : NULL;
+    if (t->is_writing || (fd && fd->gate_closed))
+        return; /* its end comes back here */
+    if (!fd || !f->dirty) {
+        if (fd)
+            note_invalidated_size(fd);
+        deleg_written(&t->deleg);
+        return;
+    }
+    t->is_writing = true;
+    flush_start(fd, FLUSH_CLOSE, client_deadline(t->c), on_written, t);
+}
+
+static int compare(const void *a, const void *b)
+{
+    const struct deleg_range *x = a, *y = b;
+    return x->from < y->from ? -1 : x->from > y->from;
+}
+
+static void inval(struct file_deleg *t)
+{
+    const struct client_file *f = file_find(t->c, t->inode);
+    size_t most = 0;
+    unsigned count = 0;
+    if (f && f->data)
+        LIST_EACH(node, &f->data->waiting)
+    most++;
+    struct deleg_range *locked = calloc(2 * most + DELEG_RANGES, sizeof *locked);
+    struct deleg_range *ranges = locked + most;
+    CHECK(locked);
+    if (f && f->data)
+        LIST_EACH(node, &f->data->waiting)
+        {
+            const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+            if (delegs_fills_pages(call))
+                locked[count++] = (struct deleg_range){call->offset, call->offset + call->size};
+        }
+    qsort(locked, count, sizeof *locked, compare);
+    count = deleg_ranges(&t->deleg, locked, count, ranges);
+    t->c->inval(t->c->inval_arg, t->inode, ranges, count);
+    free(locked);
+}
+
+void client_invalidated(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = deleg_find(c, inode);
+    if (!t)
+        return;
+    deleg_invalidated(&t->deleg);
+    deleg_pump(t);
+}
+
+/* ---- going on ---- */
+
+static void carry_out(struct file_deleg *t, enum deleg_duty duty)
+{
+    struct client_file *f = file_find(t->c, t->inode);
+    if (duty == DELEG_CLAIM)
+        claim(t);
+    else if (duty == DELEG_INVAL)
+        inval(t);
+    else if (duty == DELEG_RUN && f && f->data)
+        gate_run(f->data, t->deleg.hold);
+    else if (duty == DELEG_WRITE_OUT)
+        write_out(t);
+}
+
+void deleg_pump(struct file_deleg *t)
+{
+    struct client *c = t->c;
+    if (t->is_busy || c->closing)
+        return;
+    t->is_busy = true;
+    for (enum deleg_duty duty = DELEG_RUN; duty != DELEG_NOTHING;) {
+        struct client_file *f = file_find(c, t->inode);
+        if (f && f->data)
+            gate_check(f->data);
+        if (t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended)
+            write_out(t);
+        duty = deleg_next(&t->deleg, needs(file_find(c, t->inode)), loop_now_ms());
+        carry_out(t, duty);
+    }
+    t->is_busy = false;
+    uint64_t wake_ms = deleg_wake_ms(&t->deleg), now_ms = loop_now_ms();
+    if (wake_ms != 0)
+        loop_timer_start_ms(&t->timer, wake_ms > now_ms ? wake_ms - now_ms : 0);
+    if (t->deleg.phase != DELEG_STEADY || t->deleg.hold != DELEG_MODE_NONE)
+        return;
+    bool is_open = file_find(c, t->inode) != NULL;
+    if (is_open != t->is_counted) {
+        deleg_asked_back(&t->deleg);
+        deleg_pump(t);
+    } else if (!is_open) {
+        deleg_destroy(t);
+    }
+}
+
+void delegs_check(struct client *c, uint64_t inode)
+{
+    if (client_is_mount(c) && !c->closing)
+        deleg_pump(deleg_get(c, inode));
+}
+
+/* ---- the session ---- */
+
+static void ask_back(struct file_deleg *t)
+{
+    t->is_wanted = t->is_wanted || t->hold_loading != DELEG_MODE_NONE;
+    deleg_asked_back(&t->deleg);
+}
+
+void delegs_recalled(struct client *c, uint64_t inode)
+{
+    if (!client_is_mount(c) || c->closing)
+        return;
+    struct file_deleg *t = deleg_get(c, inode); /* made anew: to say that we have nothing */
+    if (!list_empty(&t->queued))                /* an open has brought it meanwhile */
+        queue(t);
+    ask_back(t);
+    deleg_pump(t);
+}
+
+void delegs_recall_all(struct client *c, bool was_silent)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&c->delegs.files, &cursor)) != NULL;) {
+        struct file_deleg *t = e->value;
+        t->was_silent = t->was_silent || was_silent;
+        t->was_lost = t->was_lost || c->session.id == 0;
+        ask_back(t);
+        t->hold_loading = DELEG_MODE_NONE; /* void */
+        loop_timer_start_ms(&t->timer, 0);
+    }
+}
+
+bool delegs_hold_nothing(const struct client *c)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&c->delegs.files, &cursor)) != NULL;)
+        if (((const struct file_deleg *)e->value)->deleg.hold != DELEG_MODE_NONE)
+            return false;
+    return true;
+}
+
+void delegs_look_for_silence(struct client *c)
+{
+    if (!delegs_are_sure(c))
+        delegs_recall_all(c, true);
+}
+
+static void on_silence(void *arg)
+{
+    delegs_look_for_silence(arg);
+}
+
+void delegs_init(struct client *c)
+{
+    map_init(&c->delegs.files, prng_next(&c->prng));
+    list_init(&c->delegs.used);
+    list_init(&c->delegs.queued);
+    loop_timer_init(&c->delegs.silence, c->loop, on_silence, c);
+}
+
+void delegs_release(struct client *c)
+{
+    loop_timer_stop(&c->delegs.silence);
+    while (!list_empty(&c->delegs.used))
+        deleg_destroy(CONTAINER_OF(c->delegs.used.next, struct file_deleg, node));
+    map_release(&c->delegs.files);
+}

@@ -1,0 +1,312 @@
+/* The table of files in use and their handles. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/core/queue.h"
+
+#include "common/base/banned.h"
+
+enum { UNTOLD_MAX = 65536 }; /* files; of more only the log tells */
+
+struct client_file *file_find(struct client *c, uint64_t inode)
+{
+    return map_get(&c->files, inode);
+}
+
+struct client_file *file_hold(struct client_file *f)
+{
+    CHECK_OBJ(f, CLIENT_FILE_MAGIC);
+    f->references++;
+    return f;
+}
+
+struct client_file *file_get(struct client *c, uint64_t inode)
+{
+    struct client_file *f = file_find(c, inode);
+    if (f)
+        return file_hold(f);
+    f = xcalloc(1, sizeof *f);
+    f->magic = CLIENT_FILE_MAGIC;
+    f->c = c;
+    f->inode = inode;
+    f->references = 1;
+    list_init(&f->handles);
+    list_init(&f->lockers);
+    map_init(&f->chunks, prng_next(&c->prng));
+    CHECK(map_put(&c->files, inode, f) == NULL);
+    return f;
+}
+
+void file_drop(struct client_file *f)
+{
+    CHECK_OBJ(f, CLIENT_FILE_MAGIC);
+    CHECK(f->references > 0);
+    if (--f->references > 0)
+        return;
+    struct client *c = f->c;
+    CHECK(!f->dirty && list_empty(&f->handles));
+    file_data_release(f);
+    CHECK(map_remove(&c->files, f->inode) == f);
+    file_closed(f);
+    if (f->attr.nlink == 0 && f->attr.inode != 0)
+        attr_cache_drop(&c->cache, f->inode); /* the last opener of an orphan lets go */
+    map_release(&f->chunks);
+    f->magic = 0;
+    free(f);
+}
+
+void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg)
+{
+    size_t count = 0, cursor = 0;
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
+    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+        files[count++] = file_hold(e->value);
+    for (size_t i = 0; i < count; i++) {
+        visit(files[i], arg);
+        file_drop(files[i]);
+    }
+    free(files);
+}
+
+/* ---- attributes ---- */
+
+void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at)
+{
+    struct client_file *f = file_find(c, attr->inode);
+    client_heard_change(c, attr->ctime_ns);
+    attr_cache_put(&c->cache, attr, leased_at);
+    if (f && attr->version >= f->attr.version)
+        f->attr = *attr;
+}
+
+static uint64_t blocks_of(uint64_t size)
+{
+    return (size + BLOCK_SIZE - 1) / BLOCK_SIZE;
+}
+
+void file_overlay(struct client *c, struct wire_attr *attr)
+{
+    const struct client_file *f = file_find(c, attr->inode);
+    read_times_overlay(c, attr);
+    if (!f || !f->dirty)
+        return;
+    if (f->dirty_end > attr->size)
+        attr->size = f->dirty_end;
+    attr->mtime_ns = f->dirty_mtime_ns; /* also when it had been set to the future */
+    if (f->dirty_mtime_ns > attr->ctime_ns)
+        attr->ctime_ns = f->dirty_mtime_ns;
+    /* Rather too much than too little: 0 would mean to some programs that there is no data. */
+    uint64_t blocks = attr->blocks + f->blocks_written - f->blocks_told;
+    uint64_t most = attr->blocks > blocks_of(attr->size) ? attr->blocks : blocks_of(attr->size);
+    attr->blocks = blocks < most ? blocks : most;
+}
+
+void file_discard_pages(struct client_file *f)
+{
+    struct client *c = f->c;
+    attr_cache_drop(&c->cache, f->inode);
+    file_data_forget_read(f);
+    if (c->discard)
+        c->discard(c->discard_arg, f->inode);
+}
+
+/* ---- dirty state and errors ---- */
+
+void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t offset, uint64_t end)
+{
+    if (!f->dirty)
+        f->dirty_generation = f->chunks_generation;
+    f->dirty = true;
+    f->is_promised = false; /* who writes now hears of what fails */
+    if (end > f->dirty_end)
+        f->dirty_end = end;
+    f->blocks_written += blocks_of(end) - offset / BLOCK_SIZE;
+    f->dirty_mtime_ns = client_time_ns(f->c);
+    f->writer_uid = h->uid;
+    f->writer_gid = h->gid;
+}
+
+void file_cleaned(struct client_file *f)
+{
+    f->dirty = f->is_promised = f->dirty_has_grown = false;
+    f->dirty_end = 0;
+    f->dirty_mtime_ns = 0;
+    f->blocks_told = f->blocks_written;
+}
+
+void file_tell_dropped(const struct client_file *f, int status)
+{
+    client_tell(f->c, &(struct client_news){.event = CLIENT_DATA_DROPPED,
+                                            .address = "",
+                                            .inode = f->inode,
+                                            .status = status});
+}
+
+void file_lost(struct client *c, uint64_t inode, int status)
+{
+    struct client_file *f = file_find(c, inode);
+    CHECK(status < 0);
+    if (f) {
+        f->error = status;
+        f->error_count++;
+    }
+    if (c->untold.count < UNTOLD_MAX)
+        map_put(&c->untold, inode, (void *)(intptr_t)status);
+}
+
+void file_fail(struct client_file *f, int status)
+{
+    file_lost(f->c, f->inode, status);
+    if (f->is_promised && f->attr.nlink > 0) /* else nobody misses it */
+        queue_lost(f->c);
+}
+
+/* A close is not a program's last word: fork, exec and dup cause closes whose result nobody sees.
+ * A tool has no such closes. */
+int file_take_error(struct client_handle *h, bool is_sync)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct client_file *f = h->file;
+    bool is_news = h->errors_told != f->error_count;
+    if (!is_sync && !(is_news && f->c->no_cache && (h->flags & OPEN_WRITE)))
+        return is_news ? f->error : 0;
+    int untold = (int)(intptr_t)map_remove(&f->c->untold, f->inode);
+    if (untold != 0)
+        f->error = untold;
+    h->errors_told = f->error_count;
+    return is_news || untold != 0 ? f->error : 0;
+}
+
+/* ---- all files ---- */
+
+struct write_out {
+    unsigned pending;
+    int status;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void on_written_out(void *arg, int status)
+{
+    struct write_out *w = arg;
+    if (w->status == 0)
+        w->status = status;
+    if (--w->pending > 0)
+        return;
+    w->done(w->arg, w->status);
+    free(w);
+}
+
+/* The queue alone is not enough: names go ahead of data that is slow. */
+void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
+{
+    size_t count = 0, cursor = 0;
+    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
+    struct write_out *w = xmalloc(sizeof *w);
+    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
+        struct client_file *f = e->value;
+        if (f->dirty && (with_open || f->is_promised || !file_has_writer(f)))
+            files[count++] = file_hold(f); /* callbacks close files */
+    }
+    *w = (struct write_out){.pending = (unsigned)count + 1, .done = done, .arg = arg};
+    for (size_t i = 0; i < count; i++) {
+        file_data_flush(files[i], FLUSH_CLOSE, client_deadline(c), on_written_out, w);
+        file_drop(files[i]);
+    }
+    free(files);
+    client_sync(c, on_written_out, w);
+}
+
+/* ---- handles ---- */
+
+struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
+                                         uint32_t flags)
+{
+    struct client_handle *h = xcalloc(1, sizeof *h);
+    h->magic = CLIENT_HANDLE_MAGIC;
+    h->file = file_hold(f);
+    h->flags = flags;
+    h->uid = who->uid;
+    h->gid = who->gid;
+    h->errors_told = f->error_count;
+    list_append(&f->handles, &h->node);
+    return h;
+}
+
+static void handle_free(struct client_handle *h)
+{
+    struct client_file *f = h->file;
+    h->magic = 0;
+    free(h);
+    file_drop(f);
+}
+
+int file_handle_check(const struct client_handle *h, uint32_t flags)
+{
+    return h->is_lost ? -ERR_IO : (h->flags & flags) == 0 ? -ERR_BAD_HANDLE : 0;
+}
+
+bool file_may_write(const struct client_file *f)
+{
+    return file_has_writer(f) || f->dirty || file_data_is_busy(f);
+}
+
+bool file_has_writer(const struct client_file *f)
+{
+    LIST_EACH(node, &f->handles)
+    if (CONTAINER_OF(node, struct client_handle, node)->flags & OPEN_WRITE)
+        return true;
+    return f->writes_pending > 0;
+}
+
+void file_handle_hold(struct client_handle *h)
+{
+    h->uses++;
+}
+
+void file_handle_drop(struct client_handle *h)
+{
+    CHECK(h->uses > 0);
+    if (--h->uses == 0 && h->released)
+        handle_free(h);
+}
+
+void flush_nobody_waits(void *arg, int status)
+{
+    (void)arg, (void)status;
+}
+
+void client_release(struct client_handle *h)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct client_file *f = h->file;
+    CHECK(!h->released);
+    h->released = true;
+    list_remove(&h->node);
+    locks_release(h);
+    if (f->dirty && list_empty(&f->handles))
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
+    if (h->uses == 0)
+        handle_free(h);
+}
+
+bool client_is_open(struct client *c, uint64_t inode)
+{
+    const struct client_file *f = file_find(c, inode);
+    return f && !list_empty(&f->handles);
+}
+
+uint64_t client_handle_inode(const struct client_handle *h)
+{
+    return h->file->inode;
+}
+
+uint32_t client_handle_flags(const struct client_handle *h)
+{
+    return h->flags;
+}
+
+bool client_handle_dirty(const struct client_handle *h)
+{
+    return h->file->dirty;
+}

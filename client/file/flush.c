@@ -1,0 +1,386 @@
+/* Flush, fsync and commit: data acknowledged, then stable, then size and chunks committed.
+ *
+ * A flush goes through the stages DATA, SYNC, COMMIT. Those in DATA share it; beyond it one flush
+ * at a time works and the next finds what it did done. Writes that are asked for while a flush is
+ * in DATA wait, so that it ends and knows which size it commits. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/data.h"
+#include "client/core/queue.h"
+
+#include "common/base/banned.h"
+
+enum flush_stage { FLUSH_DATA, FLUSH_QUEUED, FLUSH_SYNC, FLUSH_COMMIT };
+
+enum {
+    SYNCS_MAX = 16, /* chunk syncs under way per file */
+    LATE_MS = 50,   /* what the data itself says about its end comes first */
+    LAST_MS = 1000, /* data that failed has used up the time: what did arrive is committed */
+};
+
+struct flush {
+    struct list node; /* fd->flushes */
+    struct file_data *fd;
+    struct client_file *f; /* held */
+    enum flush_stage stage;
+    enum flush_kind kind;
+    bool abandoned;
+    bool stays_dirty; /* it has left the commit to the next one */
+    int late; /* a stage did not end in time: nothing is lost, the next flush begins it anew (B14)
+               */
+    uint64_t deadline_ms;    /* of the whole call */
+    struct loop_timer timer; /* until its own requests keep that deadline */
+    uint64_t errors_before;  /* f->error_count */
+    uint64_t write_count, blocks_written, size;
+    int64_t mtime_ns;
+    struct list syncs;
+    unsigned sync_count;
+    size_t cursor; /* over fd->chunks, in slots of `todo` */
+    uint32_t *todo;
+    unsigned todo_count, todo_next;
+    struct client_slot *slots;
+    unsigned slot_count;
+    client_done_fn *done;
+    void *arg;
+};
+
+struct chunk_sync {
+    struct list node; /* flush->syncs */
+    struct flush *flush;
+    struct chunk_io io;
+};
+
+static void advance(struct file_data *fd);
+
+static void flush_free(struct flush *flush)
+{
+    struct client_file *f = flush->f;
+    loop_timer_stop(&flush->timer);
+    free(flush->todo);
+    free(flush->slots);
+    free(flush);
+    file_drop(f);
+}
+
+static void flush_end(struct flush *flush, int status)
+{
+    list_remove(&flush->node);
+    flush->done(flush->arg, status);
+    flush_free(flush);
+}
+
+/* ---- commit ---- */
+
+struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count)
+{
+    size_t cursor = 0;
+    unsigned count = 0;
+    struct client_slot *slots = xcalloc(fd->chunks.count + 1, sizeof *slots);
+    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+        struct chunk_state *state = e->value;
+        bool is_named = state->made && (wanted & SLOTS_MADE);
+        if (!is_named && !(state->blocks_new && (wanted & SLOTS_TOUCHED)))
+            continue;
+        uint32_t length = file_chunk_length(fd->f, state->index, state->generation);
+        slots[count++] =
+            (struct client_slot){state->index, state->generation, state->blocks, length, !is_named};
+        state->blocks_new = false;
+    }
+    *ret_count = count;
+    return slots;
+}
+
+static void finish(struct flush *flush)
+{
+    struct file_data *fd = flush->fd;
+    struct client_file *f = file_hold(flush->f);
+    bool failed = f->error_count != flush->errors_before;
+    uint64_t abandons = fd->abandons;
+    if (!flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
+        fd->piece_count == 0 && f->dirty)
+        file_data_clean(fd);
+    flush_end(flush, failed ? f->error : flush->late);
+    if (f->data == fd && fd->abandons == abandons)
+        advance(fd);
+    file_drop(f);
+}
+
+static bool is_late(int status)
+{
+    return status != 0 && err_retry(status) == RETRY_LATER;
+}
+
+static void on_committed(void *arg, int status)
+{
+    struct flush *flush = arg;
+    struct file_data *fd = flush->fd;
+    if (flush->abandoned) {
+        flush_free(flush);
+        return;
+    }
+    if (is_late(status)) {
+        flush->late = status;
+    } else if (status != 0) {
+        file_tell_dropped(flush->f, status);
+        file_fail(flush->f, status);
+    }
+    if (status == -ERR_STALE_HANDLE)
+        file_data_forget_made(flush->f);
+    for (unsigned i = 0; i < flush->slot_count; i++) {
+        /* After any other error the next commit tells of the chunk again: what is written to it
+         * from now on must not be lost with what was (P1). */
+        struct chunk_state *state = chunk_state_get(fd, flush->slots[i].index);
+        if (status == 0 && state->generation == flush->slots[i].generation)
+            state->made = false;
+        else if (status != 0 && status != -ERR_STALE_HANDLE)
+            state->blocks_new = true;
+        /* The leader takes no length beyond the size. */
+        if ((uint64_t)state->index * CHUNK_SIZE + flush->slots[i].length > flush->f->attr.size)
+            state->blocks_new = true;
+    }
+    if (!is_late(status))
+        fd->committed_count = flush->write_count;
+    if (status == 0)
+        flush->f->blocks_told = flush->blocks_written;
+    finish(flush);
+}
+
+static bool has_made(const struct file_data *fd)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
+        if (((const struct chunk_state *)e->value)->made)
+            return true;
+    return false;
+}
+
+/* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
+ * read them. Times and st_blocks follow with the next commit. */
+static bool needs_no_commit(const struct flush *flush)
+{
+    const struct client_file *f = flush->f;
+    return flush->kind == FLUSH_FDATASYNC && f->dirty && !f->dirty_has_grown &&
+           flush->size <= f->attr.size && f->attr.blocks > 0 && !flush->late &&
+           f->error_count == flush->errors_before && !has_made(flush->fd);
+}
+
+static void commit(struct flush *flush)
+{
+    struct file_data *fd = flush->fd;
+    flush->stays_dirty = needs_no_commit(flush);
+    if (flush->stays_dirty) {
+        finish(flush);
+        return;
+    }
+    bool has_news = flush->write_count != fd->committed_count;
+    uint64_t last_ms = loop_now_ms() + LAST_MS;
+    flush->stage = FLUSH_COMMIT;
+    flush->slots =
+        flush_slots(fd, SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u), &flush->slot_count);
+    if (!has_news && flush->slot_count == 0) {
+        finish(flush);
+        return;
+    }
+    if (flush->f->place)
+        fd->queued_count = flush->write_count;
+    file_commit(flush->f, flush->size, flush->mtime_ns, flush->slots, flush->slot_count,
+                flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms, on_committed, flush);
+}
+
+/* ---- sync ---- */
+
+static void sync_more(struct flush *flush);
+
+static void on_synced(struct chunk_io *io, int status)
+{
+    struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
+    struct flush *flush = sync->flush;
+    /* One that was deleted is cut off, or copied to other servers and stable there. */
+    if (status != 0 && status != -ERR_STALE_HANDLE) {
+        if (status != -ERR_FORGOTTEN) /* then no other sync brings it back */
+            chunk_state_unsynced(chunk_state_get(flush->fd, io->id.index), io->copies,
+                                 io->since_epoch);
+        if (is_late(status))
+            flush->late = status;
+        else
+            file_fail(flush->f, status);
+    }
+    list_remove(&sync->node);
+    flush->sync_count--;
+    free(sync);
+    sync_more(flush);
+}
+
+static void sync_chunk(struct flush *flush, uint32_t index)
+{
+    struct client_file *f = flush->f;
+    struct chunk_state *state = chunk_state_get(flush->fd, index);
+    uint32_t generation;
+    state->unsynced = false;
+    if (!file_chunk(f, index, &generation))
+        return;
+    struct chunk_sync *sync = xcalloc(1, sizeof *sync);
+    sync->flush = flush;
+    sync->io = (struct chunk_io){
+        .c = f->c,
+        .kind = CHUNK_IO_CHANGE,
+        .change = CHANGE_SYNC,
+        .id = {.inode = f->inode, .index = index, .generation = generation},
+        .copies = f->chunks_copies,
+        /* What was copied into another table since was synced there. */
+        .since_epoch = state->unsynced_copies == f->chunks_copies ? state->unsynced_epoch : 0,
+        .deadline_ms = flush->deadline_ms,
+        .done = on_synced,
+    };
+    list_append(&flush->syncs, &sync->node);
+    flush->sync_count++;
+    chunk_io_start(&sync->io);
+}
+
+static void sync_more(struct flush *flush)
+{
+    while (flush->todo_next < flush->todo_count && flush->sync_count < SYNCS_MAX)
+        sync_chunk(flush, flush->todo[flush->todo_next++]);
+    if (flush->sync_count == 0)
+        commit(flush);
+}
+
+static void sync_all(struct flush *flush)
+{
+    struct file_data *fd = flush->fd;
+    size_t cursor = 0;
+    flush->stage = FLUSH_SYNC;
+    unsynced_of_others(fd);
+    flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
+    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+        const struct chunk_state *state = e->value;
+        if (state->unsynced)
+            flush->todo[flush->todo_count++] = state->index;
+    }
+    sync_more(flush);
+}
+
+/* ---- stages ---- */
+
+static void advance(struct file_data *fd)
+{
+    if (list_empty(&fd->flushes))
+        return;
+    struct flush *first = CONTAINER_OF(fd->flushes.next, struct flush, node);
+    if (first->stage != FLUSH_QUEUED)
+        return;
+    loop_timer_stop(&first->timer);
+    if (first->kind != FLUSH_CLOSE)
+        sync_all(first);
+    else
+        commit(first);
+}
+
+void flush_check(struct file_data *fd)
+{
+    if (fd->piece_count != 0 || fd->flushes_of_data == 0)
+        return;
+    fd->flushes_of_data = 0;
+    /* Nothing behind a write that failed is said to be there. What is written from now on is. */
+    if (fd->fail_floor < fd->f->dirty_end)
+        fd->f->dirty_end = fd->fail_floor;
+    fd->fail_floor = UINT64_MAX;
+    LIST_EACH(node, &fd->flushes)
+    {
+        struct flush *flush = CONTAINER_OF(node, struct flush, node);
+        if (flush->stage != FLUSH_DATA)
+            continue;
+        flush->stage = FLUSH_QUEUED;
+        flush->deadline_ms = flush_deadline(fd, flush->deadline_ms);
+        loop_timer_start_at_ms(&flush->timer, flush->deadline_ms + LATE_MS);
+        flush->write_count = fd->write_count;
+        flush->blocks_written = fd->f->blocks_written;
+        flush->size = fd->f->dirty_end;
+        flush->mtime_ns = fd->f->dirty ? fd->f->dirty_mtime_ns : INT64_MIN;
+    }
+    struct client_file *f = file_hold(fd->f);
+    advance(fd);
+    if (f->data)
+        gate_check(f->data);
+    file_drop(f);
+}
+
+uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms)
+{
+    uint64_t moved_ms = fd->moved_ms + fd->f->c->deadline_ms;
+    return moved_ms > deadline_ms ? moved_ms : deadline_ms;
+}
+
+static void on_late(void *arg)
+{
+    struct flush *flush = arg;
+    struct file_data *fd = flush->fd;
+    bool is_data = flush->stage == FLUSH_DATA;
+    uint64_t deadline_ms = flush_deadline(fd, flush->deadline_ms);
+    if (is_data && deadline_ms > flush->deadline_ms) {
+        flush->deadline_ms = deadline_ms;
+        loop_timer_start_at_ms(&flush->timer, deadline_ms + LATE_MS);
+        return;
+    }
+    struct client_file *f = file_hold(flush->f);
+    if (is_data)
+        fd->flushes_of_data--;
+    if (is_data && flush->kind != FLUSH_CLOSE)
+        fd->fail_floor = UINT64_MAX; /* it is told now */
+    flush_end(flush, -ERR_TIMEOUT);
+    if (f->data)
+        gate_check(f->data);
+    file_drop(f);
+}
+
+void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
+                 client_done_fn *done, void *arg)
+{
+    struct client_file *f = fd->f;
+    struct flush *flush = xcalloc(1, sizeof *flush);
+    *flush = (struct flush){
+        .fd = fd,
+        .f = file_hold(f),
+        .kind = kind,
+        .deadline_ms = deadline_ms,
+        .errors_before = f->error_count,
+        .done = done,
+        .arg = arg,
+    };
+    list_init(&flush->syncs);
+    loop_timer_init(&flush->timer, f->c->loop, on_late, flush);
+    loop_timer_start_at_ms(&flush->timer, deadline_ms + LATE_MS);
+    if (!list_empty(&fd->flushes) && done != flush_nobody_waits)
+        queue_hurry(f->c); /* the commit of the one before may be there */
+    list_append(&fd->flushes, &flush->node);
+    fd->flushes_of_data++;
+    if (fd->piece_count != 0) {
+        fd->push = true;
+        fd->sync_next = kind != FLUSH_CLOSE && write_buf_is_one_run(fd);
+        write_send(fd);
+    }
+    flush_check(fd);
+}
+
+void flush_abandon(struct file_data *fd, int status)
+{
+    fd->flushes_of_data = 0;
+    while (!list_empty(&fd->flushes)) {
+        struct flush *flush = CONTAINER_OF(fd->flushes.next, struct flush, node);
+        while (!list_empty(&flush->syncs)) {
+            struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
+            chunk_io_cancel(&sync->io);
+            chunk_state_unsynced(chunk_state_get(fd, sync->io.id.index), sync->io.copies,
+                                 sync->io.since_epoch);
+            list_remove(&sync->node);
+            free(sync);
+        }
+        list_remove(&flush->node);
+        flush->done(flush->arg, status);
+        if (flush->stage == FLUSH_COMMIT)
+            flush->abandoned = true; /* freed when the commit is answered */
+        else
+            flush_free(flush);
+    }
+}

@@ -1,0 +1,331 @@
+/* One read: buffered pieces over holes over what chunkservers hold. The pieces are captured when it
+ * begins, so it sees every earlier write whatever happens to them meanwhile. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+
+#include "common/base/banned.h"
+
+enum { EMPTY_WAIT_MS = 10 }; /* on a busy machine a thread waits for a processor for some ms */
+
+struct segment {
+    struct list node;   /* read->segments, in order */
+    struct list waiter; /* fetch->waiters */
+    struct read *read;
+    uint64_t offset;
+    uint32_t size;
+    struct fetch *fetch; /* NULL: buf, or zeros when that is NULL too */
+    struct buf *buf;
+    size_t at;
+};
+
+struct read {
+    struct list node;      /* fd->reads */
+    struct client_file *f; /* held */
+    uint64_t offset, end;
+    struct list segments;
+    unsigned pending; /* segments that wait, and one while it is being set up */
+    int status;
+    bool refreshed, refreshing, abandoned;
+    bool is_for_pages; /* of the kernel */
+    bool is_short;     /* the file ends before all that was asked for */
+    struct loop_timer timer;
+    bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
+    uint64_t tried_version; /* f->chunks_version before the last refresh */
+    uint64_t deadline_ms;
+    client_read_fn *done;
+    void *arg;
+};
+
+static void drop_segments(struct read *r)
+{
+    LIST_EACH(node, &r->segments)
+    {
+        struct segment *s = CONTAINER_OF(node, struct segment, node);
+        list_remove(&s->waiter);
+        list_remove(&s->node);
+        if (s->fetch)
+            fetch_unref(s->fetch);
+        buf_unref(s->buf);
+        free(s);
+    }
+}
+
+static void free_read(struct read *r)
+{
+    struct client_file *f = r->f;
+    list_remove(&r->node);
+    loop_timer_stop(&r->timer);
+    drop_segments(r);
+    free(r);
+    file_drop(f);
+}
+
+/* ---- the answer ---- */
+
+struct pieces {
+    struct slice *slices;
+    unsigned count, capacity;
+};
+
+static void add_slice(struct pieces *p, const uint8_t *data, size_t size)
+{
+    if (size == 0)
+        return;
+    if (p->count > 0) {
+        struct slice *last = &p->slices[p->count - 1];
+        if (last->data + last->size == data) {
+            last->size += size;
+            return;
+        }
+    }
+    if (p->count == p->capacity) {
+        p->capacity = p->capacity ? p->capacity * 2 : 16;
+        struct slice *more = xrealloc(p->slices, p->capacity * sizeof *more);
+        p->slices = more;
+    }
+    p->slices[p->count++] = slice_of(data, size);
+}
+
+static void add_zeros(struct client_data *data, struct pieces *p, uint64_t size)
+{
+    while (size > 0) {
+        size_t part = size < ZERO_SIZE ? (size_t)size : ZERO_SIZE;
+        add_slice(p, data->zeros->data, part);
+        size -= part;
+    }
+}
+
+static void add_segment(struct pieces *p, const struct segment *s)
+{
+    struct client_data *data = s->read->f->c->data;
+    if (s->fetch) {
+        const struct chunk_io *io = &s->fetch->io;
+        uint64_t at = s->offset - s->fetch->offset;
+        uint64_t have = at < io->data_size ? io->data_size - at : 0;
+        uint64_t take = have < s->size ? have : s->size;
+        if (take > 0)
+            add_slice(p, io->data->data + at, (size_t)take);
+        add_zeros(data, p, s->size - take);
+        fetch_served(s->fetch, s->size);
+    } else if (s->buf) {
+        add_slice(p, s->buf->data + s->at, s->size);
+    } else {
+        add_zeros(data, p, s->size);
+    }
+}
+
+/* More pieces than an answer may have are copied together. */
+static void answer(struct read *r)
+{
+    struct pieces p = {0};
+    size_t size = (size_t)(r->end - r->offset);
+    LIST_EACH(node, &r->segments)
+    add_segment(&p, CONTAINER_OF(node, struct segment, node));
+    if (p.count <= CLIENT_READ_PIECES_MAX) {
+        r->done(r->arg, 0, p.slices, p.count, size);
+    } else {
+        struct buf *flat = buf_create(size);
+        size_t at = 0;
+        for (unsigned i = 0; i < p.count; i++) {
+            memcpy(flat->data + at, p.slices[i].data, p.slices[i].size);
+            at += p.slices[i].size;
+        }
+        struct slice whole = slice_of(flat->data, size);
+        r->done(r->arg, 0, &whole, 1, size);
+        buf_unref(flat);
+    }
+    free(p.slices);
+}
+
+/* The kernel takes the size from one short answer only, of all reads that are under way. That must
+ * be the one nearest to the begin of the file. So an empty answer waits for those, for others that
+ * may be on their way to us, and until the kernel has got their answers. */
+static bool goes_before(const struct read *r, const struct read *other)
+{
+    return r->is_for_pages && r->is_short && r->offset < other->offset;
+}
+
+static void end_read(struct read *r)
+{
+    list_remove(&r->node);
+    if (r->is_short)
+        LIST_EACH(node, &r->f->data->reads)
+        {
+            struct read *other = CONTAINER_OF(node, struct read, node);
+            if (goes_before(r, other) && loop_timer_is_running(&other->timer))
+                loop_timer_start_ms(&other->timer, EMPTY_WAIT_MS);
+        }
+    if (r->status == 0)
+        answer(r);
+    else
+        r->done(r->arg, r->status, NULL, 0, 0);
+    free_read(r);
+}
+
+static void on_empty_timer(void *arg)
+{
+    struct read *r = arg;
+    LIST_EACH(node, &r->f->data->reads)
+    {
+        if (goes_before(CONTAINER_OF(node, struct read, node), r)) {
+            loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
+            return;
+        }
+    }
+    end_read(r);
+}
+
+static void begin(struct read *r);
+
+static void on_refreshed(void *arg, int status)
+{
+    struct read *r = arg;
+    r->refreshing = false;
+    if (r->abandoned) {
+        free_read(r);
+    } else if (status != 0) {
+        r->done(r->arg, status, NULL, 0, 0);
+        free_read(r);
+    } else {
+        begin(r);
+    }
+}
+
+static void finish(struct read *r)
+{
+    bool is_again = r->refreshed && r->f->chunks_version == r->tried_version;
+    if ((r->status == -ERR_LOST_CHUNK && !is_again) ||
+        (r->status == 0 && r->is_map_old && !r->refreshed)) {
+        /* The chunks may have moved to another table, perhaps once more since. If not, it stays an
+         * error: never zeros. */
+        r->refreshed = r->refreshing = true;
+        r->tried_version = r->f->chunks_version;
+        drop_segments(r);
+        file_refresh(r->f, r->deadline_ms, on_refreshed, r);
+        return;
+    }
+    if (r->is_for_pages && r->end == r->offset)
+        loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
+    else
+        end_read(r);
+}
+
+struct segment *segment_of_waiter(struct list *node)
+{
+    return CONTAINER_OF(node, struct segment, waiter);
+}
+
+void read_segment_ready(struct segment *s, int status)
+{
+    struct read *r = s->read;
+    list_remove(&s->waiter);
+    if (status != 0)
+        r->status = status;
+    if (--r->pending == 0)
+        finish(r);
+}
+
+/* ---- the request ---- */
+
+static struct segment *segment_new(struct read *r, uint64_t offset, uint64_t size)
+{
+    struct segment *s = xcalloc(1, sizeof *s);
+    s->read = r;
+    s->offset = offset;
+    s->size = (uint32_t)size;
+    list_init(&s->waiter);
+    list_append(&r->segments, &s->node);
+    return s;
+}
+
+/* [offset, end) is not buffered here and lies in one window. */
+static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t generous_end)
+{
+    uint32_t generation;
+    if (!file_chunk(r->f, (uint32_t)(offset / CHUNK_SIZE), &generation)) {
+        r->is_map_old = r->is_map_old || file_map_is_old(r->f);
+        (void)segment_new(r, offset, end - offset);
+        return;
+    }
+    while (offset < end) {
+        struct fetch *fetch =
+            read_ahead_fetch(r->f->data, offset, end, generous_end, generation, r->deadline_ms);
+        uint64_t stop = fetch->offset + fetch->size < end ? fetch->offset + fetch->size : end;
+        struct segment *s = segment_new(r, offset, stop - offset);
+        s->fetch = fetch;
+        if (!fetch->ready) {
+            list_append(&fetch->waiters, &s->waiter);
+            r->pending++;
+        }
+        offset = stop;
+    }
+}
+
+static void begin(struct read *r)
+{
+    struct client_file *f = r->f;
+    struct file_data *fd = file_data_get(f);
+    uint64_t size = file_size(f), until = 0, at = r->offset;
+    if (r->end > size) {
+        r->end = size > r->offset ? size : r->offset;
+        r->is_short = true;
+    }
+    r->status = 0;
+    r->is_map_old = false;
+    r->pending = 1;
+    if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
+        read_ahead_drop(fd, r->offset, r->end);
+    else if (r->end > r->offset)
+        (void)read_ahead_note(fd, r->offset, r->end, &until);
+    while (at < r->end) {
+        struct stretch stretch;
+        write_buf_look(fd, at, r->end, &stretch);
+        uint64_t stop = at + stretch.size;
+        if (stretch.buf) {
+            struct segment *s = segment_new(r, at, stretch.size);
+            s->buf = buf_ref(stretch.buf);
+            s->at = stretch.at;
+        } else {
+            add_stored(r, at, stop, until);
+        }
+        at = stop;
+    }
+    if (until > r->end)
+        read_ahead_run(fd, r->end, until);
+    if (--r->pending == 0)
+        finish(r);
+}
+
+void read_start(const struct data_call *call)
+{
+    struct read *r = xcalloc(1, sizeof *r);
+    *r = (struct read){.f = file_hold(call->f),
+                       .offset = call->offset,
+                       .end = call->offset + call->size,
+                       .is_for_pages = delegs_fills_pages(call),
+                       .deadline_ms = call->deadline_ms,
+                       .done = call->read_done,
+                       .arg = call->arg};
+    if (r->end < r->offset)
+        r->end = UINT64_MAX;
+    list_init(&r->segments);
+    loop_timer_init(&r->timer, r->f->c->loop, on_empty_timer, r);
+    list_append(&file_data_get(r->f)->reads, &r->node);
+    begin(r);
+}
+
+void read_abandon(struct file_data *fd, int status)
+{
+    while (!list_empty(&fd->reads)) {
+        struct read *r = CONTAINER_OF(fd->reads.next, struct read, node);
+        list_remove(&r->node);
+        r->done(r->arg, status, NULL, 0, 0);
+        r->abandoned = true;
+        if (!r->refreshing)
+            free_read(r);
+    }
+}

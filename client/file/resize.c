@@ -1,0 +1,573 @@
+/* Truncate and fallocate: earlier writes are flushed, ranges become zeros on the chunkservers or
+ * get their place there, then the leader is told. The gate is closed meanwhile (D9). */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+
+#include "common/base/banned.h"
+
+enum {
+    CHANGES_MAX = 16, /* chunk operations under way */
+    TRIM_MS = 2000,   /* the truncate is done: servers that are away do not hold it up for long */
+};
+
+struct chunk_change {
+    struct list node; /* resize->changes */
+    struct resize *resize;
+    bool is_again;
+    struct chunk_io io;
+};
+
+struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
+                          const struct client_caller *who)
+{
+    struct resize *r = xcalloc(1, sizeof *r);
+    r->fd = fd;
+    r->kind = kind;
+    r->who = caller_keep(who);
+    list_init(&r->node);
+    list_init(&r->changes);
+    return r;
+}
+
+static void resize_free(struct resize *r)
+{
+    caller_release(&r->who);
+    free(r);
+}
+
+static void tell(struct resize *r, int status, const struct wire_attr *attr)
+{
+    if (r->done)
+        r->done(r->arg, status, attr);
+    else
+        r->done_plain(r->arg, status);
+}
+
+void resize_refuse(struct resize *r, int status)
+{
+    tell(r, status, NULL);
+    resize_free(r);
+}
+
+static void finish(struct resize *r, int status, const struct wire_attr *attr)
+{
+    struct file_data *fd = r->fd;
+    struct client_file *f = r->f;
+    uint64_t abandons = fd->abandons;
+    list_remove(&r->node);
+    read_ahead_drop(fd, 0, UINT64_MAX);
+    tell(r, status, attr);
+    resize_free(r);
+    if (f->data == fd && fd->abandons == abandons)
+        gate_open(fd);
+    file_drop(f);
+}
+
+/* ---- the leader's part ---- */
+
+static bool is_abandoned(struct resize *r)
+{
+    r->at_leader = false;
+    if (!r->abandoned)
+        return false;
+    file_drop(r->f);
+    resize_free(r);
+    return true;
+}
+
+static bool trim_begin(struct resize *r, const struct wire_attr *attr);
+
+static void on_size_set(void *arg, int status, const struct wire_attr *attr)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    if (status == 0) {
+        uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
+        size_t cursor = 0;
+        for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;) {
+            struct chunk_state *state = e->value;
+            if (state->index >= cut)
+                state->unsynced = state->made = false;
+        }
+    }
+    if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
+        delegs_set_unclean(r->f->c, r->f->inode, false);
+    if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
+        (void)map_remove(&r->f->c->untold, r->f->inode);
+    if (status != 0 || !trim_begin(r, attr))
+        finish(r, status, attr);
+}
+
+static void on_renewed(void *arg, int status, const struct wire_attr *attr)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    if (status == 0)
+        delegs_set_unclean(r->f->c, r->f->inode, false);
+    finish(r, status, attr);
+}
+
+static void on_committed(void *arg, int status)
+{
+    struct resize *r = arg;
+    size_t cursor = 0;
+    if (is_abandoned(r))
+        return;
+    /* All was flushed before, and nothing was written since: the commit has named every new one. */
+    if (status == 0 && r->reserve_end != 0)
+        for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;)
+            ((struct chunk_state *)e->value)->made = false;
+    finish(r, status, NULL);
+}
+
+static void tell_leader(struct resize *r)
+{
+    struct client_file *f = r->f;
+    if (r->status != 0) {
+        finish(r, r->status, NULL);
+    } else if (r->kind == RESIZE_TRUNCATE) {
+        r->at_leader = true;
+        r->attr = f->attr;
+        file_set_size(f, &r->who, r->size, r->by_handle, r->deadline_ms, on_size_set, r);
+    } else if (r->kind == RESIZE_RENEW) {
+        r->at_leader = true;
+        file_renew(f, &r->who, r->by_handle, r->deadline_ms, on_renewed, r);
+    } else if (r->commits) {
+        r->at_leader = true;
+        f->writer_uid = r->who.uid;
+        f->writer_gid = r->who.gid;
+        unsigned count;
+        struct client_slot *slots =
+            flush_slots(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u), &count);
+        file_commit(f, r->size, client_time_ns(f->c), slots, count, r->deadline_ms, on_committed,
+                    r);
+        free(slots);
+    } else {
+        finish(r, 0, NULL);
+    }
+}
+
+/* ---- places on the disks ---- */
+
+static struct chunk_change *change_new(struct resize *r, uint32_t index, uint32_t generation,
+                                       chunk_io_fn *done)
+{
+    struct chunk_change *change = xcalloc(1, sizeof *change);
+    change->resize = r;
+    change->io = (struct chunk_io){
+        .c = r->f->c,
+        .id = {.inode = r->f->inode, .index = index, .generation = generation},
+        .copies = r->f->chunks_copies,
+        .deadline_ms = r->deadline_ms,
+        .done = done,
+    };
+    list_append(&r->changes, &change->node);
+    r->change_count++;
+    return change;
+}
+
+static void change_free(struct chunk_change *change)
+{
+    list_remove(&change->node);
+    change->resize->change_count--;
+    free(change);
+}
+
+static void on_released(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    (void)status; /* the servers find it, as a chunk that no file has */
+    change_free(change);
+    if (r->change_count == 0)
+        tell_leader(r);
+}
+
+/* The chunks that were made for a reservation that has failed are none of the file's, and give back
+ * their places. What older ones got stays theirs. */
+static void release(struct resize *r)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;) {
+        struct chunk_state *state = e->value;
+        if (!state->reserved_new)
+            continue;
+        state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
+        file_chunk_unmade(r->f, state->index);
+        struct chunk_change *change = change_new(r, state->index, state->generation, on_released);
+        change->io.kind = CHUNK_IO_WRITE;
+        change->io.flags = CHUNK_WRITE_RESERVE;
+        chunk_io_start(&change->io);
+    }
+    if (r->change_count == 0)
+        tell_leader(r);
+}
+
+static void reserve_more(struct resize *r);
+
+static void on_reserved(struct chunk_io *io, int status);
+
+static uint64_t clamp(uint64_t offset, uint64_t from, uint64_t end)
+{
+    return offset < from ? from : offset > end ? end : offset;
+}
+
+static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
+{
+    uint64_t start = (uint64_t)index * CHUNK_SIZE;
+    uint32_t generation = r->f->attr.chunk_generation;
+    bool exists = file_chunk(r->f, index, &generation);
+    struct chunk_change *change = change_new(r, index, generation, on_reserved);
+    change->is_again = is_again;
+    change->io.kind = CHUNK_IO_WRITE;
+    change->io.flags = CHUNK_WRITE_RESERVE | (exists ? 0u : CHUNK_WRITE_CREATE);
+    uint64_t from = clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
+    uint64_t end = clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
+    change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
+    change->io.reserve_end = (uint32_t)((end + BLOCK_SIZE - 1) / BLOCK_SIZE);
+    chunk_io_start(&change->io);
+}
+
+static void on_reserved(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+    bool is_unsure = status == 0 && !io->reserved;
+    if (status == 0) {
+        chunk_state_unsynced(state, io->copies, io->version_epoch);
+        state->generation = io->id.generation;
+        state->blocks = io->blocks;
+        state->blocks_new = true;
+    }
+    if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
+        state->made = state->reserved_new = true;
+        file_chunk_made(r->f, state->index, state->generation);
+    }
+    bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
+    change_free(change);
+    if (ask_again && r->status == 0)
+        reserve_chunk(r, state->index, true);
+    else if (r->status == 0)
+        r->status = is_unsure ? -ERR_NO_SPACE : status;
+    reserve_more(r);
+}
+
+static void reserve_more(struct resize *r)
+{
+    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
+        reserve_chunk(r, r->next_chunk++, false);
+    if (r->change_count != 0)
+        return;
+    if (r->status != 0)
+        release(r);
+    else
+        tell_leader(r);
+}
+
+/* What is larger than all disks together is not begun: it would take their room for a while. */
+static void on_room(void *arg, int status, const struct client_statfs *statfs)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    if (status == 0 && r->reserve_end - r->reserve_from >
+                           statfs->bytes_total * r->f->c->copies / r->f->chunks_copies)
+        r->status = -ERR_NO_SPACE;
+    reserve_more(r);
+}
+
+static void reserve_begin(struct resize *r)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;)
+        ((struct chunk_state *)e->value)->reserved_new = false; /* of one that was broken off */
+    r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
+    r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
+    if (r->end_chunk - r->next_chunk <= CHANGES_MAX) {
+        reserve_more(r);
+        return;
+    }
+    r->at_leader = true;
+    client_statfs(r->f->c, on_room, r);
+}
+
+/* ---- the chunk with the new end gives its room back ---- */
+
+/* If it fails, bytes stay behind the end, where nobody reads them. */
+static void on_trimmed(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    if (status == 0 && io->kind == CHUNK_IO_CHANGE) {
+        struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+        state->generation = io->id.generation;
+        state->blocks = io->blocks;
+        state->blocks_new = true;
+    }
+    change_free(change);
+    finish(r, 0, &r->attr);
+}
+
+/* D9: only of the version that was read, for the request may arrive after later writes. At the end
+ * of a block, which is not written anew. And never to a greater length, which would hide a loss
+ * (D8). */
+static void on_version_known(struct chunk_io *io, int status)
+{
+    struct chunk_change *asked = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = asked->resize;
+    uint32_t end = (uint32_t)(r->size % CHUNK_SIZE + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    bool has_bytes = io->chunk_length > end;
+    buf_unref(io->data);
+    if (status != 0 || io->version.epoch == 0) {
+        on_trimmed(io, status);
+        return;
+    }
+    struct chunk_change *trim = change_new(r, io->id.index, io->id.generation, on_trimmed);
+    trim->io.kind = CHUNK_IO_CHANGE;
+    trim->io.change = has_bytes ? CHANGE_TRUNCATE : CHANGE_ZERO; /* else there are reservations */
+    trim->io.offset = has_bytes ? 0 : end;
+    trim->io.length = has_bytes ? end : CHUNK_SIZE - end;
+    trim->io.version = io->version;
+    change_free(asked);
+    chunk_io_start(&trim->io);
+}
+
+/* The leader has the new size: `attr`. False: there is nothing to do. A tool leaves it, for it has
+ * no turn with the file. */
+static bool trim_begin(struct resize *r, const struct wire_attr *attr)
+{
+    uint32_t generation, index = (uint32_t)(r->size / CHUNK_SIZE);
+    uint64_t end = (r->size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    bool has_shrunk =
+        r->attr.size > end || (r->attr.size >= r->size && r->attr.blocks > attr->blocks);
+    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 ||
+        !file_chunk(r->f, index, &generation))
+        return false;
+    r->attr = *attr;
+    r->deadline_ms = loop_now_ms() + TRIM_MS;
+    struct chunk_change *ask = change_new(r, index, generation, on_version_known);
+    ask->io.kind = CHUNK_IO_READ;
+    ask->io.flags = CHUNK_READ_CRCS;
+    ask->io.length = BLOCK_SIZE;
+    chunk_io_start(&ask->io);
+    return true;
+}
+
+/* ---- zeros ---- */
+
+static void zero_more(struct resize *r);
+
+static void on_zeroed(struct chunk_io *io, int status)
+{
+    struct chunk_change *zero = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = zero->resize;
+    if ((status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE) && !r->refreshed)
+        r->is_map_old = true;
+    else if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
+        r->status = status;
+    if (status == 0) {
+        struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+        chunk_state_unsynced(state, io->copies, io->version_epoch);
+        state->generation = io->id.generation;
+        state->blocks = io->blocks;
+        state->blocks_new = true;
+    }
+    change_free(zero);
+    zero_more(r);
+}
+
+/* What was asked for, and of a chunk that was cut the gap, which ends where that ends. */
+static void zero_chunk(struct resize *r, uint32_t index, uint32_t generation)
+{
+    uint64_t start = (uint64_t)index * CHUNK_SIZE;
+    uint64_t from = clamp(r->zero_from, start, start + CHUNK_SIZE);
+    uint64_t end = clamp(r->zero_end, start, start + CHUNK_SIZE);
+    if (r->gap_from != UINT64_MAX && file_chunk_was_cut(r->f, index)) {
+        uint64_t gap = clamp(r->gap_from, start, start + CHUNK_SIZE);
+        from = end <= from || gap < from ? gap : from;
+        end = clamp(r->size, start, start + CHUNK_SIZE);
+    }
+    if (end <= from)
+        return;
+    struct chunk_change *zero = change_new(r, index, generation, on_zeroed);
+    zero->io.kind = CHUNK_IO_CHANGE;
+    zero->io.change = CHANGE_ZERO;
+    zero->io.offset = (uint32_t)(from - start);
+    zero->io.length = (uint32_t)(end - from);
+    chunk_io_start(&zero->io);
+}
+
+/* Once more from the start, with the chunks as they are now: zeros do no harm twice. */
+static void on_map_again(void *arg, int status)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    if (r->status == 0)
+        r->status = status;
+    r->next_chunk = r->first_chunk;
+    zero_more(r);
+}
+
+static void zero_more(struct resize *r)
+{
+    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX) {
+        uint32_t generation, index = r->next_chunk++;
+        if (file_chunk(r->f, index, &generation))
+            zero_chunk(r, index, generation);
+    }
+    if (r->change_count != 0)
+        return;
+    if (r->is_map_old && r->status == 0) {
+        r->is_map_old = false;
+        r->refreshed = r->at_leader = true;
+        file_refresh(r->f, r->deadline_ms, on_map_again, r);
+    } else if (r->status == 0 && r->reserve_end != 0) {
+        reserve_begin(r);
+    } else {
+        tell_leader(r);
+    }
+}
+
+bool resize_meets_old_bytes(const struct client_file *f, uint64_t size)
+{
+    uint64_t old = file_size(f);
+    if (size <= old)
+        return false;
+    for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < size; index++)
+        if (file_chunk_was_cut(f, (uint32_t)index))
+            return true;
+    return false;
+}
+
+static void on_map_loaded(void *arg, int status);
+
+/* What a truncate left behind the end of a growing file becomes zeros first. */
+static void zero_begin(struct resize *r)
+{
+    uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
+    r->gap_from = UINT64_MAX;
+    if (!r->f->chunks_loaded) { /* truncate by name: it need not be open */
+        r->at_leader = true;
+        file_refresh(r->f, r->deadline_ms, on_map_loaded, r);
+        return;
+    }
+    if (r->kind != RESIZE_ZERO && resize_meets_old_bytes(r->f, r->size)) {
+        r->gap_from = old;
+        from = end <= from || old < from ? old : from;
+        end = r->size;
+    }
+    if (end > from) {
+        r->first_chunk = r->next_chunk = (uint32_t)(from / CHUNK_SIZE);
+        r->end_chunk = (uint32_t)((end - 1) / CHUNK_SIZE) + 1;
+    }
+    zero_more(r);
+}
+
+static void on_map_loaded(void *arg, int status)
+{
+    struct resize *r = arg;
+    if (is_abandoned(r))
+        return;
+    r->status = status;
+    if (status == 0)
+        zero_begin(r);
+    else
+        tell_leader(r);
+}
+
+static void on_flushed(void *arg, int status)
+{
+    struct resize *r = arg;
+    if (r->fd->abandons != r->abandons)
+        return; /* resize_abandon comes next */
+    r->deadline_ms = flush_deadline(r->fd, r->deadline_ms);
+    if (r->fd->piece_count != 0) { /* writes are under way still, and must not meet ours (B14) */
+        r->status = status;
+        tell_leader(r);
+    } else {
+        zero_begin(r); /* an error is kept with the file */
+    }
+}
+
+void resize_start(struct resize *r, uint64_t deadline_ms)
+{
+    r->deadline_ms = deadline_ms;
+    r->f = file_hold(r->fd->f);
+    r->abandons = r->fd->abandons;
+    list_append(&r->fd->resizes, &r->node);
+    read_ahead_drop(r->fd, 0, UINT64_MAX);
+    flush_start(r->fd, FLUSH_CLOSE, deadline_ms, on_flushed, r);
+}
+
+void resize_abandon(struct file_data *fd, int status)
+{
+    while (!list_empty(&fd->resizes)) {
+        struct resize *r = CONTAINER_OF(fd->resizes.next, struct resize, node);
+        list_remove(&r->node);
+        while (!list_empty(&r->changes)) {
+            struct chunk_change *zero = CONTAINER_OF(r->changes.next, struct chunk_change, node);
+            chunk_io_cancel(&zero->io);
+            list_remove(&zero->node);
+            free(zero);
+        }
+        tell(r, status, NULL);
+        r->abandoned = true; /* freed when the leader answers, or now */
+        if (r->at_leader)
+            continue;
+        file_drop(r->f);
+        resize_free(r);
+    }
+}
+
+/* ---- before another call ---- */
+
+/* The call that comes next holds the file. */
+static void on_inserted(void *arg, int status)
+{
+    struct file_data *fd = arg;
+    fd->gap_status = status;
+}
+
+void resize_insert(const struct data_call *call, struct resize *take_resize)
+{
+    struct file_data *fd = take_resize->fd;
+    struct data_call *again = xmalloc(sizeof *again);
+    *again = *call;
+    file_hold(again->f);
+    list_prepend(&fd->waiting, &again->node);
+    take_resize->done_plain = on_inserted;
+    take_resize->arg = fd;
+    gate_close(fd);
+    resize_start(take_resize, call->deadline_ms);
+}
+
+/* A truncate that does not grow the file brings a new generation by itself. */
+bool resize_renews(struct file_data *fd, const struct data_call *call)
+{
+    const struct resize *r = call->kind == CALL_RESIZE ? call->resize : NULL;
+    bool is_truncate = r && r->kind == RESIZE_TRUNCATE;
+    struct client_file *f = fd->f;
+    if ((!r && call->kind != CALL_WRITE) || call->gap_zeroed)
+        return false;
+    if (call->has_renewed && fd->gap_status != 0) {
+        gate_refuse(call, fd->gap_status);
+        return true;
+    }
+    if (call->has_renewed || !delegs_is_unclean(f->c, f->inode) ||
+        delegs_was_lost(f->c, f->inode) || (is_truncate && r->size <= file_size(f)))
+        return false;
+    struct client_caller writer = {.uid = call->uid, .gid = call->gid};
+    struct resize *renewal = resize_new(fd, RESIZE_RENEW, r ? &r->who : &writer);
+    struct data_call again = *call;
+    renewal->by_handle = !is_truncate || r->by_handle;
+    again.has_renewed = true;
+    resize_insert(&again, renewal);
+    return true;
+}

@@ -1,0 +1,197 @@
+/* Where data and holes are. What is buffered here is flushed first; then the chunkservers know all:
+ * a block has a CRC when it was ever written. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/data.h"
+
+#include "common/base/banned.h"
+
+/* What is asked for at first and at most. Where data and holes follow each other closely a short
+ * answer is enough; elsewhere few questions shall do. */
+enum { SPAN_FIRST = 1 << 20, SPAN_GROWTH = 8 };
+
+struct seek {
+    struct list node;      /* fd->seeks */
+    struct client_file *f; /* held */
+    enum client_seek what;
+    uint64_t offset; /* there is none before it */
+    uint32_t span;
+    uint64_t abandons; /* of the file's data, at the start */
+    bool refreshed, refreshing, abandoned;
+    uint64_t tried_version; /* f->chunks_version before the last refresh */
+    uint64_t deadline_ms;
+    struct chunk_io io;
+    client_seek_fn *done;
+    void *arg;
+};
+
+static void seek_free(struct seek *seek)
+{
+    struct client_file *f = seek->f;
+    list_remove(&seek->node);
+    free(seek);
+    file_drop(f);
+}
+
+static void finish(struct seek *seek, int status, uint64_t offset)
+{
+    seek->done(seek->arg, status, offset);
+    seek_free(seek);
+}
+
+static void go_on(struct seek *seek);
+
+static void on_refreshed(void *arg, int status)
+{
+    struct seek *seek = arg;
+    seek->refreshing = false;
+    if (seek->abandoned)
+        seek_free(seek);
+    else if (status != 0)
+        finish(seek, status, 0);
+    else
+        go_on(seek);
+}
+
+/* The chunks may have moved to another table, or are not known yet. */
+static void refresh(struct seek *seek)
+{
+    seek->refreshed = seek->refreshing = true;
+    seek->tried_version = seek->f->chunks_version;
+    file_refresh(seek->f, seek->deadline_ms, on_refreshed, seek);
+}
+
+/* The first of the blocks asked for that is what is looked for; their number when there is none.
+ * Behind the chunk's end nothing was written. */
+static uint32_t find_block(const struct seek *seek)
+{
+    const struct chunk_io *io = &seek->io;
+    uint32_t count = io->length / BLOCK_SIZE, known = io->data_size / (uint32_t)sizeof(uint32_t);
+    bool wants_data = seek->what == CLIENT_SEEK_DATA;
+    for (uint32_t i = 0; i < known; i++) {
+        const uint8_t *crc = io->data->data + (size_t)i * sizeof(uint32_t);
+        if (((crc[0] | crc[1] | crc[2] | crc[3]) != 0) == wants_data)
+            return i;
+    }
+    return wants_data ? count : known;
+}
+
+static void on_crcs(struct chunk_io *io, int status)
+{
+    struct seek *seek = CONTAINER_OF(io, struct seek, io);
+    uint64_t from = (uint64_t)io->id.index * CHUNK_SIZE + io->offset;
+    bool is_again = seek->refreshed && seek->f->chunks_version == seek->tried_version;
+    if (status == -ERR_LOST_CHUNK && !is_again) {
+        refresh(seek);
+        return;
+    }
+    if (status != 0) {
+        finish(seek, status, 0);
+        return;
+    }
+    uint32_t block = find_block(seek);
+    uint64_t at = from + (uint64_t)block * BLOCK_SIZE;
+    buf_unref(io->data);
+    if (at > seek->offset)
+        seek->offset = at;
+    if (block < io->length / BLOCK_SIZE && seek->offset < file_size(seek->f))
+        finish(seek, 0, seek->offset);
+    else
+        go_on(seek);
+}
+
+static void ask_chunk(struct seek *seek, uint32_t index, uint32_t generation)
+{
+    struct client_file *f = seek->f;
+    uint32_t from = (uint32_t)(seek->offset % CHUNK_SIZE) / BLOCK_SIZE * BLOCK_SIZE;
+    uint32_t rest = CHUNK_SIZE - from;
+    seek->io = (struct chunk_io){
+        .c = f->c,
+        .kind = CHUNK_IO_READ,
+        .flags = CHUNK_READ_CRCS,
+        .id = {.inode = f->inode, .index = index, .generation = generation},
+        .copies = f->chunks_copies,
+        .offset = from,
+        .length = rest < seek->span ? rest : seek->span,
+        .deadline_ms = seek->deadline_ms,
+        .done = on_crcs,
+    };
+    if (seek->span < CHUNK_SIZE)
+        seek->span *= SPAN_GROWTH;
+    chunk_io_start(&seek->io);
+}
+
+static void go_on(struct seek *seek)
+{
+    struct client_file *f = seek->f;
+    uint64_t size = file_size(f);
+    bool wants_data = seek->what == CLIENT_SEEK_DATA;
+    uint32_t generation;
+    if (file_map_is_old(f) && !seek->refreshed) {
+        refresh(seek);
+        return;
+    }
+    if (seek->offset < size && f->attr.blocks >= (size + BLOCK_SIZE - 1) / BLOCK_SIZE) {
+        finish(seek, 0, wants_data ? seek->offset : size); /* it has no holes */
+        return;
+    }
+    /* No slot: a hole of a whole chunk. */
+    while (seek->offset < size && wants_data &&
+           !file_chunk(f, (uint32_t)(seek->offset / CHUNK_SIZE), &generation))
+        seek->offset = (seek->offset / CHUNK_SIZE + 1) * CHUNK_SIZE;
+    uint32_t index = (uint32_t)(seek->offset / CHUNK_SIZE);
+    if (seek->offset >= size)
+        finish(seek, wants_data ? -ERR_NO_ADDRESS : 0, size);
+    else if (!file_chunk(f, index, &generation))
+        finish(seek, 0, seek->offset);
+    else
+        ask_chunk(seek, index, generation);
+}
+
+/* An error of the flush is kept with the file. */
+static void on_flushed(void *arg, int status)
+{
+    struct seek *seek = arg;
+    struct file_data *fd = seek->f->data;
+    if (fd->abandons != seek->abandons) {
+        finish(seek, status, 0);
+        return;
+    }
+    list_append(&fd->seeks, &seek->node);
+    if (seek->offset >= file_size(seek->f))
+        finish(seek, -ERR_NO_ADDRESS, 0);
+    else
+        go_on(seek);
+}
+
+void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
+                 client_seek_fn *done, void *arg)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct seek *seek = xcalloc(1, sizeof *seek);
+    *seek = (struct seek){.f = file_hold(h->file),
+                          .what = what,
+                          .offset = offset,
+                          .span = SPAN_FIRST,
+                          .abandons = file_data_get(h->file)->abandons,
+                          .deadline_ms = client_deadline(h->file->c),
+                          .done = done,
+                          .arg = arg};
+    list_init(&seek->node);
+    file_data_flush(seek->f, FLUSH_CLOSE, seek->deadline_ms, on_flushed, seek);
+}
+
+void seek_abandon(struct file_data *fd, int status)
+{
+    while (!list_empty(&fd->seeks)) {
+        struct seek *seek = CONTAINER_OF(fd->seeks.next, struct seek, node);
+        list_remove(&seek->node);
+        seek->done(seek->arg, status, 0);
+        seek->abandoned = true; /* freed when the leader answers, or now */
+        if (seek->refreshing)
+            continue;
+        chunk_io_cancel(&seek->io);
+        seek_free(seek);
+    }
+}

@@ -1,0 +1,146 @@
+/* Writes: where they go, and what must be zeros before them. */
+#include <stdlib.h>
+
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+
+#include "common/base/banned.h"
+
+static void submit_write(const struct client_handle *h, struct data_call *call,
+                         client_done_fn *done, void *arg)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    int status = 0;
+    if (call->size == 0 || call->size > CLIENT_IO_MAX)
+        status = -ERR_INVALID;
+    else if (call->offset > CLIENT_FILE_SIZE_MAX - call->size)
+        status = -ERR_FILE_TOO_BIG;
+    else
+        status = file_handle_check(h, OPEN_WRITE);
+    if (status != 0) {
+        buf_unref(call->buf);
+        done(arg, status);
+        return;
+    }
+    call->kind = CALL_WRITE;
+    call->done = done;
+    call->arg = arg;
+    call->f = h->file;
+    call->deadline_ms = client_deadline(h->file->c);
+    call->uid = h->uid;
+    call->gid = h->gid;
+    call->errors_told = h->errors_told;
+    gate_submit(call);
+}
+
+void client_write(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
+                  size_t size, client_done_fn *done, void *arg)
+{
+    struct data_call call = {.offset = offset, .size = size, .at = at, .buf = take_block};
+    submit_write(h, &call, done, arg);
+}
+
+void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
+                         size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    struct data_call call = {
+        .offset = offset, .size = size, .at = at, .buf = take_block, .is_direct = true};
+    submit_write(h, &call, done, arg);
+}
+
+void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
+                       size_t size, client_done_fn *done, void *arg)
+{
+    struct data_call call = {
+        .offset = offset, .size = size, .at = at, .buf = take_block, .is_writeback = true};
+    submit_write(h, &call, done, arg);
+}
+
+void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,
+                   size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    append->is_placed = false;
+    struct data_call call = {.append = append,
+                             .offset = append->offset,
+                             .size = size,
+                             .at = at,
+                             .buf = take_block,
+                             .is_direct = append->is_direct};
+    submit_write(h, &call, done, arg);
+}
+
+/* The end moves over a gap: what a truncate left of an existing chunk there becomes zeros first.
+ * True when that takes an operation of its own, which begins now. */
+static bool zero_gap(struct file_data *fd, const struct data_call *call)
+{
+    if (call->append || !resize_meets_old_bytes(fd->f, call->offset))
+        return false;
+    struct resize *resize = resize_new(fd, RESIZE_GAP, &(struct client_caller){0});
+    struct data_call again = *call;
+    resize->size = call->offset;
+    again.gap_zeroed = true;
+    resize_insert(&again, resize);
+    return true;
+}
+
+/* Now it is known where its bytes go. */
+static int place_append(struct data_call *call)
+{
+    struct client_append *a = call->append;
+    call->offset = file_size(call->f);
+    if (a->is_unwanted || call->offset > CLIENT_FILE_SIZE_MAX - call->size)
+        return a->is_unwanted ? -ERR_CANCELLED : -ERR_FILE_TOO_BIG;
+    a->offset = call->offset;
+    a->is_placed = true;
+    return 0;
+}
+
+/* The writer does not know that the file has lost its end, and goes on where it was. The lost bytes
+ * would become a hole, which reads as zeros. */
+static bool hides_loss(const struct data_call *call)
+{
+    return call->errors_told != call->f->error_count && !call->append &&
+           call->offset > file_size(call->f);
+}
+
+/* The kernel writes a page back as far as it believes the file to go. Another mount may have
+ * truncated it. False: nothing is left. */
+static bool clip_writeback(struct data_call *call)
+{
+    uint64_t end = file_size(call->f);
+    if (call->offset >= end)
+        return false;
+    if (call->size > end - call->offset)
+        call->size = (size_t)(end - call->offset);
+    return true;
+}
+
+void write_run(struct data_call *call)
+{
+    struct client_file *f = call->f;
+    struct file_data *fd = file_data_get(f);
+    struct client_data *data = f->c->data;
+    struct client_handle writer = {.uid = call->uid, .gid = call->gid};
+    if (!call->gap_zeroed && !call->is_writeback && !delegs_was_lost(f->c, f->inode) &&
+        zero_gap(fd, call))
+        return;
+    int status = call->gap_zeroed ? fd->gap_status : 0;
+    if (hides_loss(call))
+        status = f->error;
+    if (delegs_was_lost(f->c, f->inode))
+        status = -ERR_IO;
+    if (status == 0 && call->append)
+        status = place_append(call);
+    if (status != 0 || (call->is_writeback && !clip_writeback(call))) {
+        buf_unref(call->buf);
+        call->done(call->arg, status);
+        return;
+    }
+    uint64_t end = call->offset + call->size;
+    write_buf_put(fd, call->offset, call->buf, call->at, call->size);
+    buf_unref(call->buf);
+    file_data_dirty(fd, &writer, call->offset, end);
+    read_ahead_drop(fd, call->offset, end);
+    write_send(fd);
+    write_room_wait(data, call->done, call->arg, fd);
+}

@@ -1,0 +1,327 @@
+/* Sends buffered data: pieces become requests, within the limits in flight. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/data.h"
+#include "client/core/queue.h"
+
+#include "common/base/banned.h"
+
+struct chunk_state *chunk_state_get(struct file_data *fd, uint32_t index)
+{
+    struct chunk_state *state = map_get(&fd->chunks, index);
+    if (state)
+        return state;
+    state = xcalloc(1, sizeof *state);
+    state->index = index;
+    map_put(&fd->chunks, index, state);
+    return state;
+}
+
+void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch)
+{
+    if (!state->unsynced || copies != state->unsynced_copies || epoch < state->unsynced_epoch)
+        state->unsynced_epoch = epoch;
+    state->unsynced_copies = copies;
+    state->unsynced = true;
+}
+
+void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
+{
+    if (state->made)
+        file_chunk_unmade(fd->f, state->index);
+    state->made = false;
+}
+
+/* ---- the budget ---- */
+
+struct room_waiter {
+    struct list node;
+    struct file_data *fd; /* its file is held */
+    client_done_fn *done;
+    void *arg;
+};
+
+static bool is_full(const struct client_data *data)
+{
+    return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
+}
+
+static bool is_file_full(const struct file_data *fd)
+{
+    return fd->buffered_bytes > FILE_BUFFERED_MAX;
+}
+
+/* The first whose file has room; NULL = none. */
+static struct room_waiter *next_waiter(const struct client_data *data)
+{
+    LIST_EACH(node, &data->room_waiters)
+    {
+        struct room_waiter *waiter = CONTAINER_OF(node, struct room_waiter, node);
+        if (!is_file_full(waiter->fd))
+            return waiter;
+    }
+    return NULL;
+}
+
+static void give_room(struct client_data *data)
+{
+    for (struct room_waiter *waiter; !is_full(data) && (waiter = next_waiter(data)) != NULL;) {
+        list_remove(&waiter->node);
+        waiter->done(waiter->arg, 0);
+        file_drop(waiter->fd->f);
+        free(waiter);
+    }
+}
+
+void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
+                     struct file_data *fd)
+{
+    if (!is_full(data) && !is_file_full(fd)) {
+        done(arg, 0);
+        return;
+    }
+    struct room_waiter *waiter = xcalloc(1, sizeof *waiter);
+    *waiter = (struct room_waiter){.fd = fd, .done = done, .arg = arg};
+    file_hold(fd->f);
+    list_append(&data->room_waiters, &waiter->node);
+    LIST_EACH(node, &data->dirty_files)
+    {
+        struct file_data *dirty = CONTAINER_OF(node, struct file_data, dirty_node);
+        if (dirty != fd && !is_full(data))
+            continue;
+        dirty->push = true;
+        write_send(dirty);
+    }
+}
+
+void write_send_others(struct client_data *data)
+{
+    give_room(data);
+    struct list round;
+    list_take_all(&round, &data->senders);
+    while (!list_empty(&round)) {
+        struct list *node = round.next;
+        list_remove(node);
+        write_send(CONTAINER_OF(node, struct file_data, sender_node));
+    }
+}
+
+/* ---- the end of a request ---- */
+
+static void free_request(struct write_request *r)
+{
+    write_buf_end_run(r->window, &r->pieces);
+    list_remove(&r->node);
+    r->window->fd->request_count--;
+    free(r);
+}
+
+static void account(struct write_request *r, bool begins)
+{
+    struct file_data *fd = r->window->fd;
+    struct client_data *data = fd->f->c->data;
+    uint64_t bytes = r->io.length;
+    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    if (begins) {
+        fd->flying_bytes += bytes;
+        data->flying_bytes += bytes;
+        state->creating += (r->io.flags & CHUNK_WRITE_CREATE) != 0;
+    } else {
+        fd->flying_bytes -= bytes;
+        data->flying_bytes -= bytes;
+        state->creating -= (r->io.flags & CHUNK_WRITE_CREATE) != 0;
+    }
+}
+
+static void written(struct write_request *r)
+{
+    struct file_data *fd = r->window->fd;
+    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    uint32_t generation;
+    fd->moved_ms = loop_now_ms();
+    if ((r->io.flags & CHUNK_WRITE_SYNC) == 0)
+        chunk_state_unsynced(state, r->io.copies, r->io.version_epoch);
+    state->blocks = r->io.blocks;
+    state->blocks_new = true;
+    state->generation = r->io.id.generation;
+    if (r->io.flags & CHUNK_WRITE_CREATE) {
+        state->made = true;
+        if (!file_chunk(fd->f, r->io.id.index, &generation))
+            file_chunk_made(fd->f, r->io.id.index, r->io.id.generation);
+    }
+    file_chunk_written(fd->f, r->io.id.index, r->io.id.generation, r->io.offset + r->io.length);
+}
+
+static uint64_t file_offset(const struct write_request *r)
+{
+    return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
+}
+
+static void request_end(struct write_request *r, int status)
+{
+    struct window *w = r->window;
+    struct file_data *fd = w->fd;
+    struct client_file *f = file_hold(fd->f);
+    struct client_data *data = f->c->data;
+    uint64_t offset = file_offset(r), lost_from = offset;
+    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    if (state->made && (status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE)) {
+        chunk_state_unmake(fd, state); /* the next write makes it anew */
+        lost_from -= r->io.offset;     /* or its earlier bytes would be a hole */
+    }
+    if (status == 0) {
+        written(r);
+    } else {
+        if (fd->fail_floor == UINT64_MAX) /* once until somebody is told */
+            file_tell_dropped(f, status);
+        file_fail(f, status);
+        file_discard_pages(f); /* pages above us show what is lost */
+        if (lost_from < fd->fail_floor)
+            fd->fail_floor = lost_from;
+    }
+    read_ahead_drop(fd, offset, offset + r->io.length);
+    free_request(r);
+    window_tidy(w);
+    write_send(fd);
+    flush_check(fd);
+    file_drop(f);
+    write_send_others(data);
+}
+
+static void on_written(struct chunk_io *io, int status)
+{
+    struct write_request *r = CONTAINER_OF(io, struct write_request, io);
+    account(r, false);
+    request_end(r, status);
+}
+
+/* ---- a new request ---- */
+
+static void fill_slices(struct write_request *r)
+{
+    r->io.slice_count = 0;
+    LIST_EACH(node, &r->pieces)
+    {
+        const struct piece *p = CONTAINER_OF(node, struct piece, node);
+        r->io.slices[r->io.slice_count++] = (struct net_slice){
+            .buf = p->buf,
+            .offset = (uint32_t)p->at,
+            .size = p->size,
+        };
+    }
+}
+
+/* A chunk the metadata does not know comes into being with its first write. */
+static void start_request(struct write_request *r)
+{
+    struct file_data *fd = r->window->fd;
+    struct client_file *f = fd->f;
+    const struct piece *first = CONTAINER_OF(r->pieces.next, struct piece, node);
+    const struct piece *last = CONTAINER_OF(r->pieces.previous, struct piece, node);
+    uint32_t index = (uint32_t)(first->offset / CHUNK_SIZE);
+    struct chunk_state *state = chunk_state_get(fd, index);
+    uint32_t generation, offset = (uint32_t)(first->offset % CHUNK_SIZE);
+    bool exists = file_chunk(f, index, &generation);
+    if (!exists)
+        generation = state->creating ? state->generation : f->attr.chunk_generation;
+    state->generation = generation;
+    r->io = (struct chunk_io){
+        .c = f->c,
+        .kind = CHUNK_IO_WRITE,
+        .id = {.inode = f->inode, .index = index, .generation = generation},
+        .copies = f->chunks_copies,
+        .offset = offset,
+        .length = (uint32_t)(last->offset + last->size - first->offset),
+        .deadline_ms = f->is_promised ? queue_deadline() : 0,
+        .done = on_written,
+    };
+    r->io.flags = exists ? 0 : CHUNK_WRITE_CREATE;
+    if (fd->sync_next)
+        r->io.flags |= CHUNK_WRITE_SYNC;
+    fill_slices(r);
+    fd->sync_next = false;
+    account(r, true);
+    chunk_io_start(&r->io);
+}
+
+static bool has_room(const struct file_data *fd)
+{
+    return fd->flying_bytes < FILE_FLYING_MAX && fd->f->c->data->flying_bytes < ALL_FLYING_MAX;
+}
+
+static void send_window(struct window *w)
+{
+    struct file_data *fd = w->fd;
+    struct list pieces;
+    while (has_room(fd) && write_buf_take_run(w, fd->push, &pieces)) {
+        struct write_request *r = xcalloc(1, sizeof *r);
+        r->window = w;
+        list_init(&r->pieces);
+        while (!list_empty(&pieces)) {
+            struct list *node = pieces.next;
+            list_remove(node);
+            list_append(&r->pieces, node);
+        }
+        list_append(&w->requests, &r->node);
+        fd->request_count++;
+        start_request(r);
+    }
+    window_tidy(w);
+}
+
+void write_send(struct file_data *fd)
+{
+    struct client *c = fd->f->c;
+    if (c->closing || c->session.id == 0)
+        return; /* nothing leaves without a session: it is opened again, or the data abandoned */
+    if (fd->push)
+        LIST_EACH(node, &fd->windows_unsent)
+        {
+            if (!has_room(fd))
+                break;
+            send_window(CONTAINER_OF(node, struct window, node));
+        }
+    else
+        LIST_EACH(node, &fd->windows_full)
+        {
+            if (!has_room(fd))
+                break;
+            send_window(CONTAINER_OF(node, struct window, full_node));
+        }
+    if (list_empty(&fd->windows_unsent))
+        fd->push = fd->sync_next = false;
+    else if (c->data->flying_bytes >= ALL_FLYING_MAX && fd->flying_bytes == 0 &&
+             list_empty(&fd->sender_node))
+        list_append(&c->data->senders, &fd->sender_node);
+}
+
+void write_send_abandon(struct file_data *fd, int status)
+{
+    struct client_data *data = fd->f->c->data;
+    size_t cursor = 0;
+    write_buf_drop_all(fd);
+    for (struct map_entry *e; (e = map_next(&fd->windows, &cursor)) != NULL;) {
+        struct window *w = e->value;
+        while (!list_empty(&w->requests)) {
+            struct write_request *r = CONTAINER_OF(w->requests.next, struct write_request, node);
+            account(r, false);
+            chunk_io_cancel(&r->io);
+            free_request(r);
+        }
+        map_remove(&fd->windows, w->index);
+        free(w);
+    }
+    list_remove(&fd->sender_node);
+    list_remove(&fd->dirty_node);
+    LIST_EACH(node, &data->room_waiters)
+    {
+        struct room_waiter *waiter = CONTAINER_OF(node, struct room_waiter, node);
+        if (waiter->fd != fd)
+            continue;
+        list_remove(node);
+        waiter->done(waiter->arg, status);
+        file_drop(fd->f); /* the caller holds it too */
+        free(waiter);
+    }
+}

@@ -1,0 +1,49 @@
+# client: all that mounts and tools do with a cluster. One library, because a test replaces parts of it by link order.
+noinst_LIBRARIES += %D%/libclient.a
+%C%_libclient_a_SOURCES = \
+    %D%/address.c \
+    %D%/blocking.c \
+    %D%/blocking_file.c \
+    %D%/blocking_meta.c \
+    %D%/blocking_private.h \
+    %D%/client.c \
+    %D%/session.c \
+    %D%/api/blocking.h \
+    %D%/api/client.h \
+    %D%/chunk/chunk_crc.c \
+    %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
+    %D%/chunk/chunk_peer.c \
+    %D%/core/meta_call.c %D%/core/meta_call.h \
+    %D%/core/meta_op.h \
+    %D%/core/queue.c %D%/core/queue.h \
+    %D%/core/state.h \
+    %D%/core/table.c %D%/core/table.h \
+    %D%/file/atime.c \
+    %D%/file/chunk_map.c %D%/file/chunk_map.h \
+    %D%/file/data.c %D%/file/data.h \
+    %D%/file/deleg_driver.c %D%/file/deleg_driver.h \
+    %D%/file/file.c \
+    %D%/file/file_deleg_private.h \
+    %D%/file/file_opened.c \
+    %D%/file/flush.c \
+    %D%/file/read.c \
+    %D%/file/read_ahead.c \
+    %D%/file/resize.c \
+    %D%/file/seek.c \
+    %D%/file/unsynced.c \
+    %D%/file/write.c \
+    %D%/file/write_buf.c \
+    %D%/file/write_send.c \
+    %D%/ops/lock.c \
+    %D%/ops/namespace.c \
+    %D%/ops/open.c \
+    %D%/ops/open_ahead.c %D%/ops/open_ahead.h \
+    %D%/ops/places.c \
+    %D%/ops/readdir.c \
+    %D%/ops/replicas.c \
+    %D%/ops/setattr.c \
+    %D%/ops/write_behind.c %D%/ops/write_behind.h \
+    %D%/ops/xattr.c \
+    %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
+    %D%/pure/deleg.c %D%/pure/deleg.h \
+    %D%/pure/op.c %D%/pure/op.h

@@ -1,0 +1,446 @@
+/* Locks of files. To take one is a change like any other, which the leader refuses while somebody
+ * else is in the way. Who wants to wait for that has the leader say when it is free, and then tries
+ * again. So who waits can always be interrupted, and holds nothing that he does not know of. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/core/meta_op.h"
+
+#include "common/base/banned.h"
+
+enum {
+    PAUSE_MS = 100,         /* between two tries of those that the leader does not tell */
+    PATIENCE_MS = 86400000, /* the leader may be away: what nobody waits for is tried for a day */
+    WAIT_MS = 86400000,
+};
+
+/* Who has locked something in a file, or may have. */
+struct locker {
+    struct list node; /* f->lockers */
+    enum lock_kind kind;
+    uint64_t owner;
+    const struct client_handle *handle; /* by which it did so last */
+    uint64_t index;                     /* of the log, where it did */
+};
+
+struct lock_call {
+    struct list node;        /* c->lock_calls */
+    struct client_handle *h; /* held */
+    struct client_lock lock;
+    bool waits, is_interrupted;
+    bool is_behind;           /* something is being unlocked in this file */
+    struct meta_op *question; /* the leader will say when it is free */
+    uint64_t number;          /* of that */
+    struct loop_timer pause;
+    client_done_fn *done;
+    client_lock_fn *found; /* in its place: the call only looks */
+    void *arg;
+};
+
+static struct msg_meta_lock message(const struct client_file *f, const struct client_lock *l)
+{
+    return (struct msg_meta_lock){.caller = meta_caller(&(struct client_caller){0}),
+                                  .inode = f->inode,
+                                  .owner = l->owner,
+                                  .kind = (uint8_t)l->kind,
+                                  .type = (uint8_t)l->type,
+                                  .first = l->first,
+                                  .last = l->last,
+                                  .pid = l->pid};
+}
+
+static struct msg_meta_lock_find question(const struct client_file *f, const struct client_lock *l)
+{
+    return (struct msg_meta_lock_find){.caller = meta_caller(&(struct client_caller){0}),
+                                       .inode = f->inode,
+                                       .owner = l->owner,
+                                       .kind = (uint8_t)l->kind,
+                                       .type = (uint8_t)l->type,
+                                       .first = l->first,
+                                       .last = l->last};
+}
+
+static struct meta_op *new_op(const struct client_file *f, meta_finish_fn *finish, void *arg)
+{
+    return meta_op_new(f->c, finish, arg);
+}
+
+/* ---- who has locked something ---- */
+
+static struct locker *find_locker(const struct client_file *f, enum lock_kind kind, uint64_t owner)
+{
+    LIST_EACH(node, &f->lockers)
+    {
+        struct locker *l = CONTAINER_OF(node, struct locker, node);
+        if (l->kind == kind && l->owner == owner)
+            return l;
+    }
+    return NULL;
+}
+
+static void drop_locker(struct locker *take_l)
+{
+    list_remove(&take_l->node);
+    free(take_l);
+}
+
+/* Answers may come in another order than the one in which things happened. */
+static void note(const struct lock_call *call, uint64_t index)
+{
+    struct client_file *f = call->h->file;
+    struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
+    if (call->lock.type == LOCK_NONE) {
+        if (l && index > l->index && call->lock.first == 0 && call->lock.last == LOCK_END)
+            drop_locker(l);
+        return;
+    }
+    if (!l) {
+        l = xcalloc(1, sizeof *l);
+        l->kind = call->lock.kind;
+        l->owner = call->lock.owner;
+        list_append(&f->lockers, &l->node);
+    }
+    l->handle = call->h;
+    l->index = index > l->index ? index : l->index;
+}
+
+void locks_lost(struct client_file *f)
+{
+    if (list_empty(&f->lockers))
+        return;
+    while (!list_empty(&f->lockers))
+        drop_locker(CONTAINER_OF(f->lockers.next, struct locker, node));
+    LIST_EACH(node, &f->handles)
+    CONTAINER_OF(node, struct client_handle, node)->is_lost = true;
+}
+
+/* ---- unlocking behind the caller's back ---- */
+
+struct unlocking {
+    struct client_file *f;   /* held */
+    struct client_handle *h; /* held for `done`, or NULL */
+    struct client_lock lock;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void start(struct lock_call *call);
+
+static void finish_unlocking(struct unlocking *take_u)
+{
+    struct client_file *f = take_u->f;
+    free(take_u);
+    if (--f->unlocks == 0) {
+        LIST_EACH(node, &f->c->lock_calls)
+        {
+            struct lock_call *call = CONTAINER_OF(node, struct lock_call, node);
+            if (call->is_behind && call->h->file == f)
+                start(call);
+        }
+    }
+    file_drop(f);
+}
+
+static void send_unlock(struct unlocking *u);
+
+static void on_unlocked(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct unlocking *u = op->arg;
+    struct client_handle *h = u->h;
+    (void)reply;
+    if (!h) {
+        finish_unlocking(u);
+        return;
+    }
+    u->done(u->arg, status);
+    u->h = NULL;
+    if (status != 0 && !op->c->closing)
+        send_unlock(u); /* nobody waits for it any more, but others for the lock */
+    else
+        finish_unlocking(u);
+    file_handle_drop(h);
+}
+
+static void send_unlock(struct unlocking *u)
+{
+    struct meta_op *op = new_op(u->f, on_unlocked, u);
+    struct msg_meta_lock m = message(u->f, &u->lock);
+    encode_meta_lock(&op->call.body, &m);
+    op->call.deadline_ms = u->h ? 0 : loop_now_ms() + PATIENCE_MS;
+    meta_op_start(op, META_CHANGE, MSG_meta_lock);
+}
+
+static void unlock(struct client_file *f, const struct client_lock *lock, struct client_handle *h,
+                   client_done_fn *done, void *arg)
+{
+    struct unlocking *u = xmalloc(sizeof *u);
+    *u = (struct unlocking){.f = file_hold(f), .h = h, .lock = *lock, .done = done, .arg = arg};
+    u->lock.type = LOCK_NONE;
+    f->unlocks++;
+    if (h)
+        file_handle_hold(h);
+    send_unlock(u);
+}
+
+static void unlock_all(struct client_file *f, struct locker *take_l, struct client_handle *h,
+                       client_done_fn *done, void *arg)
+{
+    struct client_lock all = {.kind = take_l->kind, .owner = take_l->owner, .last = LOCK_END};
+    drop_locker(take_l);
+    unlock(f, &all, h, done, arg);
+}
+
+void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
+                   client_done_fn *done, void *arg)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct locker *l = find_locker(h->file, kind, owner);
+    if (l)
+        unlock_all(h->file, l, h, done, arg);
+    else
+        done(arg, 0);
+}
+
+void locks_release(const struct client_handle *h)
+{
+    struct client_file *f = h->file;
+    LIST_EACH(node, &f->lockers)
+    {
+        struct locker *l = CONTAINER_OF(node, struct locker, node);
+        if (f->c->closing)
+            drop_locker(l); /* the session has ended, or is about to */
+        else if (l->handle == h)
+            unlock_all(f, l, NULL, NULL, NULL);
+    }
+}
+
+/* ---- locking ---- */
+
+/* `other`: for a call that looks. */
+static void end_with(struct lock_call *take_call, int status, const struct client_lock *other)
+{
+    struct lock_call call = *take_call;
+    loop_timer_stop(&take_call->pause);
+    list_remove(&take_call->node);
+    free(take_call);
+    if (call.found)
+        call.found(call.arg, status, other);
+    else
+        call.done(call.arg, status);
+    file_handle_drop(call.h);
+}
+
+static void end(struct lock_call *take_call, int status)
+{
+    end_with(take_call, status, &(struct client_lock){.type = LOCK_NONE});
+}
+
+static void on_pause(void *arg)
+{
+    struct lock_call *call = arg;
+    if (call->found)
+        end(call, -ERR_TIMEOUT);
+    else
+        start(call);
+}
+
+static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct lock_call *call = op->arg;
+    (void)reply;
+    call->question = NULL;
+    if (call->is_interrupted || op->c->closing)
+        end(call, call->is_interrupted ? -ERR_INTERRUPTED : -ERR_CANCELLED);
+    else if (status == 0)
+        start(call);
+    else if (status == -ERR_DEADLOCK)
+        end(call, status);
+    else
+        loop_timer_start_ms(&call->pause, PAUSE_MS);
+}
+
+/* Programs that wait must not take the room of others that do something. */
+static void wait(struct lock_call *call)
+{
+    struct client_file *f = call->h->file;
+    struct client *c = f->c;
+    if (c->calls.count[META_WAIT] >= CLIENT_WAITS_MAX) {
+        loop_timer_start_ms(&call->pause, PAUSE_MS);
+        return;
+    }
+    struct msg_meta_lock_find m = question(f, &call->lock);
+    m.wait = call->number = ++c->lock_waits;
+    call->question = new_op(f, on_free, call);
+    encode_meta_lock_find(&call->question->call.body, &m);
+    call->question->call.deadline_ms = loop_now_ms() + WAIT_MS;
+    meta_op_start(call->question, META_WAIT, MSG_meta_lock_find);
+}
+
+static void on_refused(struct lock_call *call)
+{
+    struct client_file *f = call->h->file;
+    struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
+    bool gives_up = l && call->lock.kind == LOCK_FLOCK; /* its old lock, as on a local file system:
+                                                           two that want more would wait for ever */
+    if (gives_up)
+        unlock_all(f, l, NULL, NULL, NULL);
+    if (!call->waits || call->is_interrupted)
+        end(call, call->waits ? -ERR_INTERRUPTED : -ERR_LOCKED);
+    else if (gives_up)
+        start(call);
+    else
+        wait(call);
+}
+
+/* Nobody knows whether it was done. Whoever had locked something there cannot go on. */
+static void give_up(const struct lock_call *call)
+{
+    struct client_file *f = call->h->file;
+    if (call->lock.type != LOCK_NONE && find_locker(f, call->lock.kind, call->lock.owner))
+        locks_lost(f);
+    unlock(f, &call->lock, NULL, NULL, NULL);
+}
+
+static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct lock_call *call = op->arg;
+    struct msg_done_r done = {0};
+    if (status == 0)
+        status = decode_done_r(reply->body, reply->version, &done);
+    if (status == -ERR_LOCKED) {
+        on_refused(call);
+        return;
+    }
+    bool is_final = reply && reply->is_remote && err_retry(status) == RETRY_NEVER;
+    if (status == 0)
+        note(call, done.index);
+    else if (!is_final && !op->c->closing)
+        give_up(call);
+    if (call->h->released)
+        locks_release(call->h);
+    end(call, status);
+}
+
+static void look(struct lock_call *call);
+
+/* What this host unlocks in the file comes first, or it would be in its own way. */
+static void start(struct lock_call *call)
+{
+    struct client_file *f = call->h->file;
+    call->is_behind = f->unlocks > 0 && call->lock.type != LOCK_NONE;
+    if (call->h->is_lost) {
+        end(call, -ERR_IO);
+        return;
+    }
+    if (call->is_behind)
+        return;
+    if (call->found) {
+        look(call);
+        return;
+    }
+    struct meta_op *op = new_op(f, on_taken, call);
+    struct msg_meta_lock m = message(f, &call->lock);
+    encode_meta_lock(&op->call.body, &m);
+    meta_op_start(op, META_CHANGE, MSG_meta_lock);
+}
+
+static void begin(struct lock_call as)
+{
+    CHECK_OBJ(as.h, CLIENT_HANDLE_MAGIC);
+    struct client *c = as.h->file->c;
+    struct lock_call *call = xmalloc(sizeof *call);
+    *call = as;
+    loop_timer_init(&call->pause, c->loop, on_pause, call);
+    list_append(&c->lock_calls, &call->node);
+    file_handle_hold(call->h);
+    if (call->found) /* an unlock before it may be tried for a day */
+        loop_timer_start_ms(&call->pause, c->deadline_ms);
+    start(call);
+}
+
+void client_lock(struct client_handle *h, const struct client_lock *lock, bool waits,
+                 client_done_fn *done, void *arg)
+{
+    begin((struct lock_call){.h = h, .lock = *lock, .waits = waits, .done = done, .arg = arg});
+}
+
+/* ---- giving up ---- */
+
+static void on_left(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    (void)op, (void)status, (void)reply;
+}
+
+/* Or the leader would give it a turn, and keep others waiting. */
+static void leave(const struct client_file *f, const struct client_lock *lock, uint64_t number)
+{
+    struct meta_op *op = new_op(f, on_left, NULL);
+    struct msg_meta_lock_find m = question(f, lock);
+    m.type = LOCK_NONE;
+    m.wait = number;
+    encode_meta_lock_find(&op->call.body, &m);
+    meta_op_start(op, META_READ, MSG_meta_lock_find);
+}
+
+static void interrupt(struct lock_call *call)
+{
+    call->is_interrupted = true;
+    if (call->question) {
+        leave(call->h->file, &call->lock, call->number);
+        meta_call_cancel(&call->question->call);
+    } else if (call->is_behind || loop_timer_is_running(&call->pause)) {
+        end(call, -ERR_INTERRUPTED);
+    }
+}
+
+void client_lock_interrupt(struct client *c, const void *arg)
+{
+    LIST_EACH(node, &c->lock_calls)
+    {
+        struct lock_call *call = CONTAINER_OF(node, struct lock_call, node);
+        if (call->arg == arg) {
+            interrupt(call);
+            return;
+        }
+    }
+}
+
+void client_locks_cancel(struct client *c)
+{
+    while (!list_empty(&c->lock_calls))
+        end(CONTAINER_OF(c->lock_calls.next, struct lock_call, node), -ERR_CANCELLED);
+}
+
+/* ---- looking ---- */
+
+static void on_found(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_lock_r r;
+    struct rec_lock found = {.type = LOCK_NONE};
+    if (status == 0 && reply->code != MSG_meta_lock_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_lock_r(reply->body, reply->version, &r);
+    if (status == 0)
+        (void)rec_lock_next(&r.locks.raw, &found);
+    end_with(op->arg, status,
+             &(struct client_lock){.type = (enum lock_type)found.type,
+                                   .first = found.first,
+                                   .last = found.last,
+                                   .pid = found.pid});
+}
+
+static void look(struct lock_call *call)
+{
+    struct meta_op *op = new_op(call->h->file, on_found, call);
+    struct msg_meta_lock_find m = question(call->h->file, &call->lock);
+    loop_timer_stop(&call->pause);
+    encode_meta_lock_find(&op->call.body, &m);
+    meta_op_start(op, META_READ, MSG_meta_lock_find);
+}
+
+void client_lock_find(struct client_handle *h, const struct client_lock *lock, client_lock_fn *done,
+                      void *arg)
+{
+    begin((struct lock_call){.h = h, .lock = *lock, .found = done, .arg = arg});
+}

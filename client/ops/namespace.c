@@ -1,0 +1,494 @@
+/* Names and attributes: each operation's request, its answer, what the caches learn from it. */
+#include "common/base/xalloc.h"
+#include "client/core/meta_op.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client/file/deleg_driver.h"
+#include "client/ops/write_behind.h"
+
+#include "common/base/banned.h"
+
+struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void *arg,
+                                  struct slice name, struct slice new_name)
+{
+    CHECK_OBJ(c, CLIENT_MAGIC);
+    struct meta_op *op = xcalloc(1, sizeof *op + name.size + new_name.size);
+    op->c = c;
+    op->finish = finish;
+    op->arg = arg;
+    if (name.size != 0)
+        memcpy(op->text, name.data, name.size);
+    if (new_name.size != 0)
+        memcpy(op->text + name.size, new_name.data, new_name.size);
+    op->name = slice_of(op->text, name.size);
+    op->new_name = slice_of(op->text + name.size, new_name.size);
+    return op;
+}
+
+struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg)
+{
+    return meta_op_new_named(c, finish, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+}
+
+/* Before a change leaves: others may see it before we hear of it, so what it changes is not known
+ * until then. (Of its directories only the names: who walks through one needs its mode.) */
+static void change_name(struct client *c, uint64_t parent, struct slice name)
+{
+    uint64_t inode = 0;
+    if (parent == 0)
+        return;
+    if (attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_KNOWN)
+        attr_cache_change(&c->cache, inode);
+    attr_cache_name_change(&c->cache, parent, name);
+}
+
+/* What the answer says about a directory that was named in the request. When a change of ours may
+ * have happened and nothing is leased, times and links of the directory are not known, nor is the
+ * name. */
+static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool may_have_changed)
+{
+    struct attr_cache *cache = &op->c->cache;
+    if (dir != 0 && op->leased_at != 0)
+        attr_cache_lease(cache, dir);
+    else if (dir != 0 && may_have_changed) {
+        attr_cache_change(cache, dir);
+        attr_cache_name_put(cache, dir, name, 0, 0);
+    }
+}
+
+void meta_op_free(struct meta_op *op)
+{
+    if (op->file)
+        file_drop(op->file);
+    free(op);
+}
+
+static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
+{
+    struct meta_op *op = CONTAINER_OF(call, struct meta_op, call);
+    struct client *c = op->c;
+    bool is_refused = reply && reply->is_remote && reply->status != 0;
+    bool is_leased = reply && reply->is_leased && op->c->session.leased != 0;
+    op->leased_at = is_leased ? op->asked_at : 0;
+    answer_dir(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
+    answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
+    op->finish(op, status, reply);
+    meta_op_free(op);
+    opens_go_on(c);
+}
+
+static bool removes(struct list *calls, uint64_t inode)
+{
+    LIST_EACH(node, calls)
+    {
+        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        bool may_remove = call->code == MSG_meta_unlink || call->code == MSG_meta_rename;
+        if (may_remove && CONTAINER_OF(call, struct meta_op, call)->inode == inode)
+            return true;
+    }
+    return false;
+}
+
+bool meta_is_removing(struct client *c, uint64_t inode)
+{
+    return removes(&c->calls.started[META_CHANGE], inode) ||
+           removes(&c->calls.queued[META_CHANGE], inode);
+}
+
+void meta_op_fail(struct meta_op *op, int status)
+{
+    bytes_release(&op->call.body);
+    on_call(&op->call, status, NULL);
+}
+
+void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code)
+{
+    struct client *c = op->c;
+    if (kind == META_CHANGE) {
+        if (op->inode != 0)
+            attr_cache_change(&c->cache, op->inode);
+        change_name(c, op->parent, op->name);
+        change_name(c, op->new_parent, op->new_name);
+    }
+    op->asked_at = c->cache.moment;
+    op->reclaims = c->session.reclaims;
+    op->private_from = c->behind.from;
+    op->private_next = c->behind.next;
+    meta_call_start(&op->call, c, kind, code, on_call);
+}
+
+struct wire_caller meta_caller(const struct client_caller *who)
+{
+    return (struct wire_caller){
+        .uid = who->uid,
+        .gid = who->gid,
+        .groups = slice_of(who->groups, who->group_count * sizeof *who->groups),
+        .flags = who->flags,
+    };
+}
+
+int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry)
+{
+    if (status != 0)
+        return status;
+    if (reply->code != MSG_meta_entry_r)
+        return -ERR_PROTOCOL;
+    status = decode_meta_entry_r(reply->body, reply->version, ret_entry);
+    return status == 0 && ret_entry->attr.inode == 0 ? -ERR_PROTOCOL : status;
+}
+
+void meta_answer_attr(struct meta_op *op, const struct wire_attr *attr)
+{
+    struct client *c = op->c;
+    file_absorb(c, attr, op->leased_at);
+    const struct wire_attr *last = attr_cache_last(&c->cache, attr->inode);
+    struct wire_attr newest = last ? *last : *attr;
+    file_overlay(c, &newest);
+    op->fn.attr(op->arg, 0, &newest);
+}
+
+/* ---- lookup, getattr ---- */
+
+static bool answer_from_cache(struct client *c, uint64_t inode, client_attr_fn *done, void *arg)
+{
+    const struct wire_attr *known = client_known_attr(c, inode);
+    if (!known)
+        return false;
+    struct wire_attr attr = *known;
+    file_overlay(c, &attr);
+    c->counters.attr_hits++;
+    done(arg, 0, &attr);
+    return true;
+}
+
+static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    bool is_known = status == 0 || status == -ERR_NO_ENTRY;
+    if (is_known)
+        attr_cache_name_put(&op->c->cache, op->parent, op->name, status == 0 ? entry.attr.inode : 0,
+                            op->leased_at);
+    if (status == 0)
+        attr_cache_found(&op->c->cache, op->parent);
+    if (status == 0 && write_behind_is_newer(op, entry.attr.inode))
+        client_getattr(op->c, &(struct client_caller){0}, entry.attr.inode, op->fn.attr, op->arg);
+    else if (status == 0)
+        meta_answer_attr(op, &entry.attr);
+    else
+        op->fn.attr(op->arg, status, NULL);
+}
+
+void client_lookup(struct client *c, const struct client_caller *who, uint64_t parent,
+                   struct slice name, client_attr_fn *done, void *arg)
+{
+    uint64_t inode = 0;
+    if (name.size > NAME_LENGTH_MAX) {
+        done(arg, -ERR_NAME_TOO_LONG, NULL);
+        return;
+    }
+    if (parent == ROOT_INODE && slice_equal(name, slice_str("..")))
+        name = slice_str("."); /* S23: also where the metaservers know something above it */
+    bool is_dots = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str(".."));
+    enum name_found found =
+        is_dots ? NAME_UNKNOWN
+                : attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
+    if (found == NAME_ABSENT) {
+        c->counters.name_hits++;
+        done(arg, -ERR_NO_ENTRY, NULL);
+        return;
+    }
+    if (found == NAME_KNOWN && answer_from_cache(c, inode, done, arg)) {
+        c->counters.name_hits++;
+        return;
+    }
+    struct meta_op *op = meta_op_new_named(c, finish_lookup, arg, name, slice_of(NULL, 0));
+    op->fn.attr = done;
+    op->parent = is_dots ? 0 : parent; /* they are none of the names that are remembered */
+    encode_meta_lookup(
+        &op->call.body,
+        &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
+    if (!is_dots) /* its answer then comes before the program can ask for the next name */
+        meta_guess_list(c, parent);
+    meta_op_start(op, META_READ, MSG_meta_lookup);
+}
+
+static void finish_getattr(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    const struct wire_attr *last = attr_cache_last(&op->c->cache, op->inode);
+    if (status == 0) {
+        meta_answer_attr(op, &entry.attr);
+    } else if (status == -ERR_STALE_HANDLE && last && last->nlink == 0 && !S_ISREG(last->mode)) {
+        /* Its name went here, and somebody has a descriptor: nothing of it changes any more. (A
+         * file may have been open, and changed, at another client.) */
+        struct wire_attr attr = *last;
+        op->fn.attr(op->arg, 0, &attr);
+    } else {
+        op->fn.attr(op->arg, status, NULL);
+    }
+}
+
+void client_getattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                    client_attr_fn *done, void *arg)
+{
+    if (answer_from_cache(c, inode, done, arg))
+        return;
+    struct meta_op *op = meta_op_new(c, finish_getattr, arg);
+    op->fn.attr = done;
+    op->inode = inode;
+    encode_meta_getattr(&op->call.body,
+                        &(struct msg_meta_getattr){.caller = meta_caller(who), .inode = inode});
+    meta_op_start(op, META_READ, MSG_meta_getattr);
+}
+
+/* ---- new names ---- */
+
+/* A name now leads to the inode of this answer. */
+static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    if (status != 0) {
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    attr_cache_name_put(&c->cache, op->parent, op->name, entry.attr.inode, op->leased_at);
+    attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, S_ISDIR(entry.attr.mode) ? 1 : 0);
+    if (S_ISDIR(entry.attr.mode)) {
+        file_absorb(c, &entry.attr, op->leased_at);
+        attr_cache_is_new(&c->cache, entry.attr.inode, op->leased_at);
+    }
+    meta_answer_attr(op, &entry.attr);
+}
+
+static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice name,
+                               client_attr_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new_named(c, finish_made, arg, name, slice_of(NULL, 0));
+    op->fn.attr = done;
+    op->parent = parent;
+    return op;
+}
+
+/* The encoder takes names of any length: what cannot be sent is refused here. */
+static bool refuse_name(struct slice name, client_attr_fn *done, void *arg)
+{
+    if (name.size <= NAME_LENGTH_MAX)
+        return false;
+    done(arg, -ERR_NAME_TOO_LONG, NULL);
+    return true;
+}
+
+void client_mknod(struct client *c, const struct client_caller *who, uint64_t parent,
+                  struct slice name, uint32_t mode, uint32_t rdev, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    encode_meta_mknod(&op->call.body, &(struct msg_meta_mknod){.caller = meta_caller(who),
+                                                               .parent = parent,
+                                                               .name = name,
+                                                               .mode = mode,
+                                                               .rdev = rdev,
+                                                               .umask = who->umask});
+    meta_op_start(op, META_CHANGE, MSG_meta_mknod);
+}
+
+void client_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
+                  struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg) || write_behind_mkdir(c, who, parent, name, mode, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    encode_meta_mkdir(&op->call.body,
+                      &(struct msg_meta_mkdir){.caller = meta_caller(who),
+                                               .parent = parent,
+                                               .name = name,
+                                               .mode = mode,
+                                               .umask = who->umask,
+                                               .number = write_behind_number(c, parent)});
+    meta_op_start(op, META_CHANGE, MSG_meta_mkdir);
+}
+
+void client_symlink(struct client *c, const struct client_caller *who, uint64_t parent,
+                    struct slice name, struct slice link_target, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg))
+        return;
+    if (link_target.size > LINK_TARGET_MAX) {
+        done(arg, -ERR_NAME_TOO_LONG, NULL);
+        return;
+    }
+    if (write_behind_symlink(c, who, parent, name, link_target, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    encode_meta_symlink(&op->call.body, &(struct msg_meta_symlink){.caller = meta_caller(who),
+                                                                   .parent = parent,
+                                                                   .name = name,
+                                                                   .link_target = link_target});
+    meta_op_start(op, META_CHANGE, MSG_meta_symlink);
+}
+
+void client_link(struct client *c, const struct client_caller *who, uint64_t inode, uint64_t parent,
+                 struct slice name, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    op->inode = inode;
+    encode_meta_link(&op->call.body, &(struct msg_meta_link){.caller = meta_caller(who),
+                                                             .inode = inode,
+                                                             .parent = parent,
+                                                             .name = name});
+    meta_op_start(op, META_CHANGE, MSG_meta_link);
+}
+
+/* ---- names that go ---- */
+
+/* Somebody may still ask: a descriptor of a directory, a pipe or O_PATH is none of ours. */
+static void remember_removed(const struct meta_op *op, const struct wire_attr *attr)
+{
+    struct client *c = op->c;
+    struct wire_attr last = *attr;
+    if (S_ISREG(attr->mode)) {
+        if (attr->nlink == 0 && !file_find(c, attr->inode)) {
+            attr_cache_drop(&c->cache, attr->inode);
+            delegs_removed(c, attr->inode, attr->inode == op->inode);
+        }
+        return;
+    }
+    last.nlink = 0;
+    attr_cache_put(&c->cache, &last, op->leased_at);
+}
+
+static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    if (status != 0) {
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    bool is_dir = S_ISDIR(entry.attr.mode);
+    attr_cache_name_put(&c->cache, op->parent, op->name, 0, op->leased_at);
+    attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, is_dir ? -1 : 0);
+    meta_answer_attr(op, &entry.attr);
+    if (is_dir || entry.attr.nlink == 0)
+        remember_removed(op, &entry.attr);
+}
+
+/* The file that the name means, if it is not open here: then the leader need not keep it for us.
+ * Until the answer is here an open of it waits. */
+static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name)
+{
+    uint64_t inode = 0;
+    enum name_found found = attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
+    return found == NAME_KNOWN && !file_find(c, inode) ? inode : 0;
+}
+
+void client_unlink(struct client *c, const struct client_caller *who, uint64_t parent,
+                   struct slice name, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, false, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    op->finish = finish_gone;
+    op->inode = closed_file(c, parent, name);
+    encode_meta_unlink(&op->call.body, &(struct msg_meta_unlink){.caller = meta_caller(who),
+                                                                 .parent = parent,
+                                                                 .name = name,
+                                                                 .closed = op->inode});
+    meta_op_start(op, META_CHANGE, MSG_meta_unlink);
+}
+
+void client_rmdir(struct client *c, const struct client_caller *who, uint64_t parent,
+                  struct slice name, client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg) || write_behind_remove(c, who, parent, name, true, done, arg))
+        return;
+    struct meta_op *op = op_made(c, parent, name, done, arg);
+    op->finish = finish_gone;
+    encode_meta_rmdir(
+        &op->call.body,
+        &(struct msg_meta_rmdir){.caller = meta_caller(who), .parent = parent, .name = name});
+    meta_op_start(op, META_CHANGE, MSG_meta_rmdir);
+}
+
+/* ---- rename ---- */
+
+static int link_change(const struct wire_attr *attr)
+{
+    return attr->inode != 0 && S_ISDIR(attr->mode) ? 1 : 0;
+}
+
+static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
+{
+    struct client *c = op->c;
+    bool exchange = (op->flags & RENAME_FLAG_EXCHANGE) != 0;
+    bool replaced = r->replaced.inode != 0;
+    int moved = link_change(&r->moved), other = link_change(&r->replaced);
+    /* Renaming one link of an inode onto another link of it does nothing: both stay. */
+    bool is_known = exchange || replaced || r->moved.nlink == 1 || moved;
+    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the answer does not tell of that one */
+        attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
+                            op->leased_at);
+    attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->leased_at);
+    if (op->parent == op->new_parent) {
+        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? 0 : -other);
+    } else {
+        attr_cache_touch_dir(&c->cache, op->parent, &r->moved, exchange ? other - moved : -moved);
+        attr_cache_touch_dir(&c->cache, op->new_parent, &r->moved, moved - other);
+    }
+    if (replaced) {
+        file_absorb(c, &r->replaced, op->leased_at);
+        if (!exchange && (S_ISDIR(r->replaced.mode) || r->replaced.nlink == 0))
+            remember_removed(op, &r->replaced);
+    }
+}
+
+static void finish_rename(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_rename_r r;
+    if (status == 0 && reply->code != MSG_meta_rename_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_rename_r(reply->body, reply->version, &r);
+    if (status == 0 && r.moved.inode == 0)
+        status = -ERR_PROTOCOL;
+    if (status != 0) {
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    renamed(op, &r);
+    meta_answer_attr(op, &r.moved);
+}
+
+void client_rename(struct client *c, const struct client_caller *who, uint64_t parent,
+                   struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
+                   client_attr_fn *done, void *arg)
+{
+    if (refuse_name(name, done, arg) || refuse_name(new_name, done, arg) ||
+        (flags == 0 && write_behind_rename(c, who, parent, name, new_parent, new_name, done, arg)))
+        return;
+    struct meta_op *op = meta_op_new_named(c, finish_rename, arg, name, new_name);
+    op->fn.attr = done;
+    op->parent = parent;
+    op->new_parent = new_parent;
+    op->flags = flags;
+    op->inode = closed_file(c, new_parent, new_name);
+    encode_meta_rename(&op->call.body, &(struct msg_meta_rename){.caller = meta_caller(who),
+                                                                 .parent = parent,
+                                                                 .name = name,
+                                                                 .new_parent = new_parent,
+                                                                 .new_name = new_name,
+                                                                 .flags = flags,
+                                                                 .closed = op->inode});
+    meta_op_start(op, META_CHANGE, MSG_meta_rename);
+}

@@ -1,0 +1,291 @@
+/* Files are opened: from memory, or by the leader. */
+#include "common/base/xalloc.h"
+#include "client/core/meta_op.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "client/file/chunk_map.h"
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+#include "client/ops/open_ahead.h"
+#include "client/ops/write_behind.h"
+
+#include "common/base/banned.h"
+
+/* ---- open ---- */
+
+/* From the request to the handle: also lives while a long chunk map is being fetched. */
+struct opening {
+    struct list node; /* in c->opens_waiting */
+    struct client *c;
+    struct client_file *file; /* held; NULL until a create is answered */
+    struct client_caller who; /* kept */
+    uint32_t flags;
+    bool may_write;  /* counted in writes_pending of the file */
+    bool truncate;   /* still to do: an open is not logged, so the size is set behind it */
+    bool is_counted; /* no set of open files was made while it was on its way */
+    uint64_t deadline_ms;
+    struct client_opened opened;
+    client_open_fn *done;
+    void *arg;
+};
+
+static struct opening *opening_new(struct client *c, const struct client_caller *who,
+                                   uint32_t flags, client_open_fn *done, void *arg)
+{
+    struct opening *o = xcalloc(1, sizeof *o);
+    o->c = c;
+    o->who = caller_keep(who);
+    o->flags = flags;
+    o->may_write = (flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
+    o->deadline_ms = client_deadline(c);
+    o->done = done;
+    o->arg = arg;
+    o->is_counted = true;
+    list_init(&o->node);
+    return o;
+}
+
+static void on_truncated(void *arg, int status, const struct wire_attr *attr);
+static void opening_end(struct opening *o, int status);
+
+static void on_deleg(void *arg, int status)
+{
+    opening_end(arg, status);
+}
+
+static void opening_end(struct opening *o, int status)
+{
+    bool is_barred = status == 0 && o->may_write && delegs_bar_writers(o->c, o->file->inode);
+    if (is_barred || (status == 0 && delegs_is_doubtful(o->c, o->file->inode))) {
+        gate_submit(&(struct data_call){.kind = is_barred ? CALL_OPEN : CALL_SIZE,
+                                        .f = o->file,
+                                        .deadline_ms = o->deadline_ms,
+                                        .done = on_deleg,
+                                        .arg = o});
+        return;
+    }
+    if (status == 0 && o->truncate) {
+        o->truncate = false;
+        file_data_truncate(o->file, &o->who, 0, true, o->deadline_ms, on_truncated, o);
+        return;
+    }
+    if (o->file && o->may_write)
+        o->file->writes_pending--;
+    if (status == 0) {
+        o->opened.is_elsewhere = !delegs_may_show(o->c, o->file->inode);
+        o->opened.handle = file_handle_create(o->file, &o->who, o->flags);
+        o->opened.attr = o->file->attr;
+        file_overlay(o->c, &o->opened.attr);
+    }
+    o->done(o->arg, status, status == 0 ? &o->opened : NULL);
+    if (o->file)
+        file_drop(o->file);
+    caller_release(&o->who);
+    free(o);
+}
+
+static void on_truncated(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    opening_end(arg, status);
+}
+
+static void on_map_loaded(void *arg, int status)
+{
+    opening_end(arg, status);
+}
+
+/* The turn that comes with it is worth nothing without the list of chunks: a call that needs it
+ * asks for both. */
+static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t leased_at,
+                   uint8_t hold)
+{
+    o->file->is_opened = true;
+    o->opened.created = r->created != 0;
+    file_absorb(o->c, &r->attr, leased_at);
+    bool is_whole = r->chunk_total <= r->chunks.count;
+    int status = is_whole ? chunk_map_install(o->file, &r->chunks, &r->attr) : 0;
+    if (r->is_unclean)
+        delegs_set_unclean(o->c, r->attr.inode, true);
+    delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : DELEG_MODE_NONE,
+                  o->is_counted);
+    if (is_whole)
+        opening_end(o, status);
+    else if (o->file->chunks_loaded && o->file->chunks_version == r->attr.data_version)
+        opening_end(o, 0);
+    else
+        chunk_map_load(o->file, o->deadline_ms, on_map_loaded, o);
+}
+
+static int decode_open(const struct rpc_reply *reply, int status, struct msg_meta_open_r *ret)
+{
+    if (status != 0)
+        return status;
+    if (reply->code != MSG_meta_open_r)
+        return -ERR_PROTOCOL;
+    status = decode_meta_open_r(reply->body, reply->version, ret);
+    return status == 0 && ret->attr.inode == 0 ? -ERR_PROTOCOL : status;
+}
+
+static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct opening *o = op->arg;
+    struct msg_meta_open_r r;
+    status = decode_open(reply, status, &r);
+    if (status == 0 && r.attr.inode != o->file->inode)
+        status = -ERR_PROTOCOL;
+    if (status == 0) {
+        opened(o, &r, op->leased_at, reply->hold);
+        return;
+    }
+    opening_end(o, status);
+}
+
+/* The leader takes a file that is removed here for closed, so an open must not overtake that. */
+static void start_open(struct opening *o)
+{
+    struct client *c = o->c;
+    uint64_t inode = o->file->inode;
+    if (meta_is_removing(c, inode)) {
+        list_append(&c->opens_waiting, &o->node);
+        return;
+    }
+    if (!(o->flags & OPEN_NAMELESS) && delegs_reopen(o->file)) {
+        opening_end(o, 0);
+        return;
+    }
+    struct meta_op *op = meta_op_new(c, finish_open, o);
+    encode_meta_open(
+        &op->call.body,
+        &(struct msg_meta_open){.caller = meta_caller(&o->who), .inode = inode, .flags = o->flags});
+    meta_op_start(op, META_READ, MSG_meta_open);
+}
+
+void opens_go_on(struct client *c)
+{
+    struct list all;
+    list_take_all(&all, &c->opens_waiting);
+    while (!list_empty(&all)) {
+        struct opening *o = CONTAINER_OF(all.next, struct opening, node);
+        list_remove(&o->node);
+        start_open(o);
+    }
+}
+
+void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+               client_open_fn *done, void *arg)
+{
+    if (!session_may_open(c, inode)) {
+        done(arg, -ERR_TOO_MANY_FILES, NULL);
+        return;
+    }
+    struct opening *o = opening_new(c, who, flags, done, arg);
+    o->file = file_get(c, inode);
+    o->truncate = (flags & OPEN_TRUNCATE) != 0;
+    o->file->writes_pending += o->may_write;
+    start_open(o);
+}
+
+void client_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+                 client_open_fn *done, void *arg)
+{
+    file_open(c, who, inode, flags, done, arg);
+    open_ahead_opened(c, inode, flags); /* the open holds the file by now */
+}
+
+/* ---- close ---- */
+
+static void finish_closed(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    (void)op, (void)status, (void)reply; /* else it is closed when the session ends */
+}
+
+/* Who takes no turns holds nothing that the leader could ask for. */
+void file_closed(const struct client_file *f)
+{
+    struct client *c = f->c;
+    if (c->closing || c->session.state != SESSION_UP) {
+        return;
+    } else if (client_is_mount(c)) {
+        delegs_closed(f);
+    } else if (f->is_opened) {
+        struct meta_op *op = meta_op_new(c, finish_closed, NULL);
+        encode_meta_claim(&op->call.body, &(struct msg_meta_claim){.inode = f->inode});
+        meta_op_start(op, META_READ, MSG_meta_claim);
+    }
+}
+
+/* ---- create ---- */
+
+/* The directory stays as it is. */
+static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct opening *o = op->arg;
+    struct msg_meta_open_r r;
+    c->session.nameless--;
+    if (c->session.reclaim_wanted)
+        session_want_reclaim(c); /* it waited for this */
+    status = decode_open(reply, status, &r);
+    if (status != 0) {
+        opening_end(o, status);
+        return;
+    }
+    o->file = file_get(c, r.attr.inode);
+    o->file->writes_pending += o->may_write;
+    opened(o, &r, op->leased_at, reply->hold);
+}
+
+static void finish_create(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct opening *o = op->arg;
+    struct msg_meta_open_r r;
+    status = decode_open(reply, status, &r);
+    if (status != 0) {
+        opening_end(o, status);
+        return;
+    }
+    attr_cache_name_put(&c->cache, op->parent, op->name, r.attr.inode, op->leased_at);
+    if (r.created)
+        attr_cache_touch_dir(&c->cache, op->parent, &r.attr, 0);
+    o->is_counted = op->reclaims == c->session.reclaims;
+    o->file = file_get(c, r.attr.inode);
+    o->file->writes_pending += o->may_write;
+    o->truncate = !r.created && (o->flags & OPEN_TRUNCATE) != 0;
+    opened(o, &r, op->leased_at, reply->hold);
+}
+
+void client_create_file(struct client *c, const struct client_caller *who, uint64_t parent,
+                        struct slice name, uint32_t mode, uint32_t flags, client_open_fn *done,
+                        void *arg)
+{
+    if (name.size > NAME_LENGTH_MAX) {
+        done(arg, -ERR_NAME_TOO_LONG, NULL);
+        return;
+    }
+    if (!session_may_open(c, 0)) {
+        done(arg, -ERR_TOO_MANY_FILES, NULL);
+        return;
+    }
+    if (write_behind_create(c, who, parent, name, mode, flags, done, arg))
+        return;
+    struct opening *o = opening_new(c, who, flags, done, arg);
+    bool is_nameless = flags & OPEN_NAMELESS;
+    struct meta_op *op = meta_op_new_named(c, is_nameless ? finish_nameless : finish_create, o,
+                                           name, slice_of(NULL, 0));
+    op->parent = parent;
+    c->session.nameless += is_nameless;
+    encode_meta_create(
+        &op->call.body,
+        &(struct msg_meta_create){.caller = meta_caller(who),
+                                  .parent = parent,
+                                  .name = name,
+                                  .mode = mode,
+                                  .flags = flags,
+                                  .umask = who->umask,
+                                  .number = is_nameless ? 0 : write_behind_number(c, parent)});
+    meta_op_start(op, META_CHANGE, MSG_meta_create);
+}

@@ -1,0 +1,152 @@
+/* Operations that read and leave nothing in an open file: readlink, readdir, statfs, raw calls. */
+#include "client/core/meta_op.h"
+
+#include <stdlib.h>
+
+#include "client/ops/open_ahead.h"
+#include "client/ops/write_behind.h"
+
+#include "common/base/banned.h"
+
+/* ---- readlink ---- */
+
+static void finish_readlink(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_readlink_r r = {0};
+    if (status == 0 && reply->code != MSG_meta_readlink_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_readlink_r(reply->body, reply->version, &r);
+    op->fn.link_target(op->arg, status, status == 0 ? r.link_target : slice_of(NULL, 0));
+}
+
+void client_readlink(struct client *c, const struct client_caller *who, uint64_t inode,
+                     client_link_target_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_readlink, arg);
+    op->fn.link_target = done;
+    encode_meta_readlink(&op->call.body,
+                         &(struct msg_meta_readlink){.caller = meta_caller(who), .inode = inode});
+    meta_op_start(op, META_READ, MSG_meta_readlink);
+}
+
+/* ---- readdir ---- */
+
+static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r,
+                          struct client_dirent *entries)
+{
+    struct client *c = op->c;
+    struct slice cursor = r->entries.raw;
+    struct rec_dirent record;
+    for (unsigned i = 0; i < r->entries.count; i++) {
+        if (!rec_dirent_next(&cursor, &record) || record.attr.inode == 0)
+            return -ERR_PROTOCOL;
+        const struct wire_attr *newer = NULL;
+        if (!write_behind_is_newer(op, record.attr.inode))
+            file_absorb(c, &record.attr, op->leased_at);
+        else if ((newer = attr_cache_last(&c->cache, record.attr.inode)) != NULL)
+            record.attr = *newer;
+        attr_cache_name_put(&c->cache, op->parent, record.name, record.attr.inode, op->leased_at);
+        entries[i] = (struct client_dirent){
+            .cookie = record.cookie,
+            .name = record.name,
+            .attr = record.attr,
+        };
+        file_overlay(c, &entries[i].attr);
+    }
+    return 0;
+}
+
+static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_readdir_r r = {0};
+    struct client_dirent *entries = NULL;
+    if (status == 0 && reply->code != MSG_meta_readdir_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_readdir_r(reply->body, reply->version, &r);
+    if (status == 0 && r.entries.count != 0) {
+        entries = calloc(r.entries.count, sizeof *entries);
+        status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;
+    }
+    if (op->fn.readdir && status == 0)
+        open_ahead_listed(op->c, op->parent, entries, r.entries.count);
+    if (!op->fn.readdir) /* a guess; one that is refused is not made again */
+        attr_cache_guessed(&op->c->cache, op->parent,
+                           status == 0 && entries ? entries[r.entries.count - 1].cookie : 0,
+                           status != 0 || r.end);
+    else if (status == 0)
+        op->fn.readdir(op->arg, 0, entries, r.entries.count, r.end != 0);
+    else
+        op->fn.readdir(op->arg, status, NULL, 0, false);
+    free(entries);
+}
+
+void client_readdir(struct client *c, const struct client_caller *who, uint64_t inode,
+                    uint64_t cookie, uint32_t bytes_max, client_readdir_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_readdir, arg);
+    op->fn.readdir = done;
+    op->parent = inode;
+    encode_meta_readdir(&op->call.body, &(struct msg_meta_readdir){.caller = meta_caller(who),
+                                                                   .inode = inode,
+                                                                   .cookie = cookie,
+                                                                   .bytes_max = bytes_max});
+    meta_op_start(op, META_READ, MSG_meta_readdir);
+}
+
+void meta_guess_list(struct client *c, uint64_t dir)
+{
+    struct msg_meta_readdir m = {.inode = dir, .is_guess = 1};
+    m.bytes_max = attr_cache_guess(&c->cache, dir, client_lease_ms(), &m.cookie);
+    if (m.bytes_max == 0)
+        return;
+    struct meta_op *op = meta_op_new(c, finish_readdir, NULL);
+    op->parent = dir;
+    encode_meta_readdir(&op->call.body, &m);
+    meta_op_start(op, META_READ, MSG_meta_readdir);
+}
+
+/* ---- statfs, raw calls ---- */
+
+static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_statfs_r r = {0};
+    if (status == 0 && reply->code != MSG_meta_statfs_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_statfs_r(reply->body, reply->version, &r);
+    struct client_statfs answer = {
+        .bytes_total = r.bytes_total,
+        .bytes_free = r.bytes_free,
+        .file_count = r.file_count,
+        .files_free = r.files_free,
+    };
+    op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
+}
+
+void client_statfs(struct client *c, client_statfs_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_statfs, arg);
+    op->fn.statfs = done;
+    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){0});
+    meta_op_start(op, META_PLAIN, MSG_meta_statfs);
+}
+
+static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    if (reply && status == 0)
+        op->fn.reply(op->arg, 0, reply->code, reply->body, "");
+    else
+        op->fn.reply(op->arg, status, 0, slice_of(NULL, 0),
+                     reply ? reply->detail : err_text(status));
+}
+
+void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
+                        void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_leader_call, arg);
+    op->fn.reply = done;
+    bytes_append(&op->call.body, body.data, body.size);
+    meta_op_start(op, META_PLAIN, code);
+}

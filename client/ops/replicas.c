@@ -1,0 +1,211 @@
+/* Numbers of copies: set at once, or for a file with data by a job of the service, which copies the
+ * data without us (docs/internals/replicas.md). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "client/core/meta_op.h"
+
+#include "common/base/banned.h"
+
+enum {
+    POLL_MS = 200,
+    BLOCKED_MAX = 10, /* looks: what was closed a moment ago may still count as open */
+};
+
+struct client_change {
+    struct list node; /* c->changes */
+    struct client *c;
+    struct client_caller who; /* without groups: the owner may, and root */
+    uint64_t inode;
+    uint8_t copies;
+    bool may_copy;
+    uint32_t job;
+    unsigned blocked; /* looks in a row at which the job could not go on */
+    int status;       /* of a change that was given up */
+    struct loop_timer timer;
+    bool is_resting; /* the timer runs, and no call */
+    client_copies_fn *done;
+    void *arg;
+};
+
+static void finish(struct client_change *ch, int status, const struct wire_attr *attr,
+                   const char *detail)
+{
+    ch->done(ch->arg, status, attr, detail);
+    loop_timer_stop(&ch->timer);
+    list_remove(&ch->node);
+    free(ch);
+}
+
+void client_changes_cancel(struct client *c)
+{
+    LIST_EACH(node, &c->changes)
+    {
+        struct client_change *ch = CONTAINER_OF(node, struct client_change, node);
+        if (ch->is_resting) /* else its call is cancelled by itself */
+            finish(ch, -ERR_CANCELLED, NULL, "");
+    }
+}
+
+/* ---- following the job ---- */
+
+static void on_attr(void *arg, int status, const struct wire_attr *attr)
+{
+    finish(arg, status, attr, "");
+}
+
+static int error_of(uint8_t reason)
+{
+    return reason == JOB_FILE_OPEN ? -ERR_FILE_OPEN
+           : reason == JOB_NO_ROOM ? -ERR_NO_SPACE
+                                   : -ERR_UNAVAILABLE;
+}
+
+static void on_cancelled(void *arg, int status, uint16_t code, struct slice body,
+                         const char *detail)
+{
+    struct client_change *ch = arg;
+    (void)status, (void)code, (void)body, (void)detail;
+    finish(ch, ch->status, NULL, "");
+}
+
+/* Whoever set the attribute waits: he is told, and nothing happens behind his back later. */
+static void give_up(struct client_change *ch, uint8_t reason)
+{
+    struct bytes body = {0};
+    ch->status = error_of(reason);
+    encode_job_set(&body, &(struct msg_job_set){.job = ch->job, .action = JOB_CANCEL});
+    client_leader_call(ch->c, MSG_job_set, bytes_slice(&body), on_cancelled, ch);
+    bytes_release(&body);
+}
+
+static void rest(struct client_change *ch)
+{
+    ch->is_resting = true;
+    loop_timer_start_ms(&ch->timer, POLL_MS);
+}
+
+static void on_jobs(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    struct client_change *ch = arg;
+    struct msg_job_list_r list;
+    struct rec_job_info job = {.state = JOB_DONE}; /* one that ended long ago is forgotten */
+    struct rec_job_blocked blocked = {.reason = 0}, row;
+    if (status == 0 &&
+        (code != MSG_job_list_r || decode_job_list_r(body, WIRE_VERSION, &list) != 0))
+        status = -ERR_PROTOCOL;
+    if (status != 0) {
+        finish(ch, status, NULL, detail);
+        return;
+    }
+    struct slice jobs = list.jobs.raw, rows = list.blocked.raw;
+    for (struct rec_job_info other; rec_job_info_next(&jobs, &other);)
+        job = other.job == ch->job ? other : job;
+    while (rec_job_blocked_next(&rows, &row))
+        blocked = row.job == ch->job ? row : blocked;
+    /* For another job it can wait, and from what is lost its own job recovers, or ends. */
+    bool is_blocked =
+        blocked.reason && blocked.reason != JOB_OTHER_JOB && blocked.reason != JOB_LOST;
+    ch->blocked = is_blocked ? ch->blocked + 1 : 0;
+    if (job.state == JOB_DONE && job.lost > 0)
+        finish(ch, -ERR_LOST_CHUNK, NULL, "");
+    else if (job.state == JOB_DONE) {
+        attr_cache_change(&ch->c->cache, ch->inode); /* by the job */
+        client_getattr(ch->c, &ch->who, ch->inode, on_attr, ch);
+    } else if (job.state == JOB_CANCELLED)
+        finish(ch, -ERR_CANCELLED, NULL, "its job was cancelled");
+    else if (ch->blocked > BLOCKED_MAX)
+        give_up(ch, blocked.reason);
+    else
+        rest(ch);
+}
+
+static void on_timer(void *arg)
+{
+    struct client_change *ch = arg;
+    struct bytes body = {0};
+    ch->is_resting = false;
+    encode_job_list(&body, &(struct msg_job_list){0});
+    client_leader_call(ch->c, MSG_job_list, bytes_slice(&body), on_jobs, ch);
+    bytes_release(&body);
+}
+
+static void on_started(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    struct client_change *ch = arg;
+    struct msg_job_start_r started;
+    if (status == 0 &&
+        (code != MSG_job_start_r || decode_job_start_r(body, WIRE_VERSION, &started) != 0))
+        status = -ERR_PROTOCOL;
+    if (status != 0) {
+        finish(ch, status, NULL, detail);
+        return;
+    }
+    ch->job = started.job;
+    rest(ch);
+}
+
+static void start_job(struct client_change *ch)
+{
+    struct bytes body = {0};
+    char by[32];
+    (void)snprintf(by, sizeof by, "uid %u", ch->who.uid);
+    encode_job_start(&body, &(struct msg_job_start){.kind = JOB_COPIES,
+                                                    .by = slice_str(by),
+                                                    .inode = ch->inode,
+                                                    .copies = ch->copies,
+                                                    .uid = ch->who.uid});
+    client_leader_call(ch->c, MSG_job_start, bytes_slice(&body), on_started, ch);
+    bytes_release(&body);
+}
+
+/* ---- set ---- */
+
+static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client_change *ch = op->arg;
+    struct msg_meta_entry_r entry = {0};
+    status = meta_entry(reply, status, &entry);
+    if (status == -ERR_NOT_EMPTY_STATE && ch->may_copy) {
+        start_job(ch);
+        return;
+    }
+    if (status == 0)
+        file_absorb(op->c, &entry.attr, op->leased_at);
+    finish(ch, status, status == 0 ? &entry.attr : NULL, reply ? reply->detail : "");
+}
+
+static void set(struct client *c, const struct client_caller *who, uint64_t inode, uint8_t copies,
+                bool may_copy, client_copies_fn *done, void *arg)
+{
+    struct client_change *ch = xcalloc(1, sizeof *ch);
+    *ch = (struct client_change){.c = c,
+                                 .who = {.uid = who->uid, .gid = who->gid},
+                                 .inode = inode,
+                                 .copies = copies,
+                                 .may_copy = may_copy,
+                                 .done = done,
+                                 .arg = arg};
+    loop_timer_init(&ch->timer, c->loop, on_timer, ch);
+    list_append(&c->changes, &ch->node);
+    struct meta_op *op = meta_op_new(c, finish_set, ch);
+    op->inode = inode;
+    encode_meta_set_copies(&op->call.body, &(struct msg_meta_set_copies){.caller = meta_caller(who),
+                                                                         .inode = inode,
+                                                                         .copies = copies});
+    meta_op_start(op, META_CHANGE, MSG_meta_set_copies);
+}
+
+void client_set_copies(struct client *c, const struct client_caller *who, uint64_t inode,
+                       uint8_t copies, client_copies_fn *done, void *arg)
+{
+    set(c, who, inode, copies, false, done, arg);
+}
+
+void client_change_copies(struct client *c, const struct client_caller *who, uint64_t inode,
+                          uint8_t copies, client_copies_fn *done, void *arg)
+{
+    set(c, who, inode, copies, true, done, arg);
+}

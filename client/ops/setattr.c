@@ -1,0 +1,156 @@
+/* Changing attributes: what must be flushed first, and sizes through the data path. */
+#include "common/base/xalloc.h"
+#include "client/core/meta_op.h"
+
+#include <stdlib.h>
+
+#include "client/ops/write_behind.h"
+
+#include "common/base/banned.h"
+
+/* A setattr that has to wait for the data path first. */
+struct setattr_steps {
+    struct client *c;
+    struct client_caller who;
+    struct client_file *file; /* held */
+    bool by_handle;
+    struct client_setattr set;
+    uint64_t deadline_ms;
+    client_attr_fn *done;
+    void *arg;
+};
+
+static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    if (status != 0) {
+        if (op->file && (op->flags & SETATTR_SIZE) != 0)
+            op->file->chunks_doubtful = true;
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    if (op->file && (op->flags & SETATTR_SIZE) != 0)
+        file_chunks_cut(op->file, entry.attr.size);
+    meta_answer_attr(op, &entry.attr);
+}
+
+static void send_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                         struct client_file *file, const struct client_setattr *set, bool by_handle,
+                         uint64_t deadline_ms, client_attr_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_setattr, arg);
+    op->fn.attr = done;
+    op->inode = inode;
+    op->flags = set->valid;
+    op->file = file ? file_hold(file) : NULL;
+    encode_meta_setattr(&op->call.body, &(struct msg_meta_setattr){.caller = meta_caller(who),
+                                                                   .inode = inode,
+                                                                   .valid = set->valid,
+                                                                   .mode = set->mode,
+                                                                   .uid = set->uid,
+                                                                   .gid = set->gid,
+                                                                   .size = set->size,
+                                                                   .atime_ns = set->atime_ns,
+                                                                   .mtime_ns = set->mtime_ns,
+                                                                   .by_handle = by_handle});
+    op->call.deadline_ms = deadline_ms;
+    meta_op_start(op, META_CHANGE, MSG_meta_setattr);
+}
+
+void file_set_size(struct client_file *f, const struct client_caller *who, uint64_t size,
+                   bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg)
+{
+    struct client_setattr set = {.valid = SETATTR_SIZE, .size = size};
+    send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
+}
+
+void file_renew(struct client_file *f, const struct client_caller *who, bool by_handle,
+                uint64_t deadline_ms, client_attr_fn *done, void *arg)
+{
+    struct client_setattr set = {.valid = SETATTR_GENERATION};
+    send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
+}
+
+static struct setattr_steps *steps_new(struct client *c, const struct client_caller *who,
+                                       struct client_file *take_file, bool by_handle,
+                                       const struct client_setattr *set, client_attr_fn *done,
+                                       void *arg)
+{
+    struct setattr_steps *s = xcalloc(1, sizeof *s);
+    s->c = c;
+    s->who = caller_keep(who);
+    s->file = take_file;
+    s->by_handle = by_handle;
+    s->set = *set;
+    s->deadline_ms = client_deadline(c);
+    s->done = done;
+    s->arg = arg;
+    return s;
+}
+
+static void steps_free(struct setattr_steps *s)
+{
+    file_drop(s->file);
+    caller_release(&s->who);
+    free(s);
+}
+
+static void steps_end(struct setattr_steps *s, int status, const struct wire_attr *attr)
+{
+    s->done(s->arg, status, attr);
+    steps_free(s);
+}
+
+static void send_rest(struct setattr_steps *s)
+{
+    send_setattr(s->c, &s->who, s->file->inode, s->file, &s->set, s->by_handle, s->deadline_ms,
+                 s->done, s->arg);
+    steps_free(s);
+}
+
+static void on_size_set(void *arg, int status, const struct wire_attr *attr)
+{
+    struct setattr_steps *s = arg;
+    s->set.valid &= ~(uint32_t)SETATTR_SIZE;
+    if (status != 0 || s->set.valid == 0)
+        steps_end(s, status, attr);
+    else
+        send_rest(s);
+}
+
+static void on_flushed(void *arg, int status)
+{
+    struct setattr_steps *s = arg;
+    if (status != 0)
+        steps_end(s, status, NULL);
+    else
+        send_rest(s);
+}
+
+void client_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                    struct client_handle *handle, const struct client_setattr *set,
+                    client_attr_fn *done, void *arg)
+{
+    struct client_file *f = handle ? handle->file : file_find(c, inode);
+    bool by_handle = handle && (handle->flags & OPEN_WRITE) != 0;
+    if (set->valid & SETATTR_SIZE) {
+        if (set->size > CLIENT_FILE_SIZE_MAX) {
+            done(arg, -ERR_FILE_TOO_BIG, NULL);
+            return;
+        }
+        struct client_file *held = f ? file_hold(f) : file_get(c, inode);
+        struct setattr_steps *s = steps_new(c, who, held, by_handle, set, done, arg);
+        file_data_truncate(held, who, set->size, by_handle, s->deadline_ms, on_size_set, s);
+        return;
+    }
+    if (write_behind_setattr(c, who, inode, set, done, arg))
+        return;
+    if (f && f->dirty && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)) != 0) {
+        /* A later commit would put the time of the last write over the one asked for. */
+        struct setattr_steps *s = steps_new(c, who, file_hold(f), by_handle, set, done, arg);
+        file_data_flush(f, FLUSH_CLOSE, s->deadline_ms, on_flushed, s);
+        return;
+    }
+    send_setattr(c, who, inode, f, set, by_handle, client_deadline(c), done, arg);
+}

@@ -1,0 +1,399 @@
+/* Attributes and names, each with the lease that it is kept under. */
+#include "client/pure/attr_cache.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+struct attr_entry {
+    struct list node;       /* in attrs_used */
+    uint64_t lease;         /* a number of its own; 0 = the inode is not leased */
+    struct wire_attr attr;  /* version 0: none was heard of */
+    uint64_t told, changed; /* `moment` at which the attributes were asked for, 0 = they are old;
+                               and of the last own change, */
+    uint64_t names_changed; /* and of the last own change of names in it */
+    uint64_t whole;         /* the lease under which all names in it are known; 0 = they are not */
+    uint32_t present;       /* so many of them lead somewhere, as long as it is whole */
+    uint64_t shown_ms;      /* somebody above us may go by it until then */
+    uint64_t calm_ms;       /* it is not shown before */
+    /* Under this lease: names in it that the leader has found one by one, and its list since. */
+    uint32_t found, guesses;
+    uint64_t cookie; /* LISTED: to its end */
+};
+
+#define LISTED UINT64_MAX
+enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
+
+/* The key is parent (8 bytes) and name. */
+struct name_entry {
+    struct list node; /* in names_used */
+    uint64_t inode;   /* 0 = there is none */
+    uint64_t lease;   /* of the parent, when this was heard */
+    size_t key_size;
+    uint8_t key[];
+};
+
+enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
+
+/* In name_entry.inode: a name of a whole directory that is being changed. */
+#define NAME_UNSURE UINT64_MAX
+
+void attr_cache_init(struct attr_cache *cache, unsigned entries_max, uint64_t seed)
+{
+    *cache = (struct attr_cache){.entries_max = entries_max, .moment = 1};
+    map_init(&cache->attrs, seed);
+    map_init(&cache->names, seed + 1);
+    list_init(&cache->attrs_used);
+    list_init(&cache->names_used);
+}
+
+static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
+{
+    if (e->shown_ms > cache->dropped_ms)
+        cache->dropped_ms = e->shown_ms;
+    list_remove(&e->node);
+    CHECK(map_remove(&cache->attrs, e->attr.inode) == e);
+    free(e);
+}
+
+static void name_remove(struct attr_cache *cache, struct name_entry *e)
+{
+    list_remove(&e->node);
+    CHECK(map_remove_bytes(&cache->names, slice_of(e->key, e->key_size)) == e);
+    free(e);
+}
+
+void attr_cache_clear(struct attr_cache *cache)
+{
+    LIST_EACH(node, &cache->attrs_used)
+    attr_remove(cache, CONTAINER_OF(node, struct attr_entry, node));
+    LIST_EACH(node, &cache->names_used)
+    name_remove(cache, CONTAINER_OF(node, struct name_entry, node));
+}
+
+void attr_cache_release(struct attr_cache *cache)
+{
+    attr_cache_clear(cache);
+    map_release(&cache->attrs);
+    map_release(&cache->names);
+}
+
+static struct attr_entry *attr_find(const struct attr_cache *cache, uint64_t inode)
+{
+    return map_get(&cache->attrs, inode);
+}
+
+static struct attr_entry *attr_get(struct attr_cache *cache, uint64_t inode)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    CHECK(inode != 0);
+    if (e)
+        return e;
+    if (cache->attrs.count >= cache->entries_max)
+        attr_remove(cache, CONTAINER_OF(cache->attrs_used.previous, struct attr_entry, node));
+    e = xcalloc(1, sizeof *e);
+    e->attr.inode = inode;
+    list_prepend(&cache->attrs_used, &e->node);
+    CHECK(map_put(&cache->attrs, inode, e) == NULL);
+    return e;
+}
+
+/* ---- leases ---- */
+
+static bool is_leased(const struct attr_cache *cache, const struct attr_entry *e)
+{
+    return e && e->lease > cache->ended;
+}
+
+/* Its attributes are the present ones, if it is leased. */
+static bool is_known(const struct attr_entry *e)
+{
+    return e->told != 0 && e->told >= e->changed;
+}
+
+/* The entry when it is leased, and may be believed now. It counts as used. */
+static struct attr_entry *believed(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    if (!is_leased(cache, e) || now_ms >= cache->until_ms)
+        return NULL;
+    list_remove(&e->node);
+    list_prepend(&cache->attrs_used, &e->node);
+    return e;
+}
+
+static void lease(struct attr_cache *cache, struct attr_entry *e)
+{
+    if (is_leased(cache, e))
+        return;
+    e->lease = ++cache->leases;
+    e->told = e->cookie = 0;
+    e->found = e->guesses = 0;
+}
+
+void attr_cache_lease(struct attr_cache *cache, uint64_t inode)
+{
+    lease(cache, attr_get(cache, inode));
+}
+
+/* A recall that waits is rarely alone: the others will find nothing to wait for. */
+static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t now_ms)
+{
+    if (end_ms <= now_ms)
+        return 0;
+    cache->calm_ms = end_ms + ATTR_PAUSE_MS;
+    return end_ms - now_ms;
+}
+
+uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    if (!e)
+        return wait_until(cache, cache->dropped_ms, now_ms);
+    e->lease = 0;
+    e->calm_ms = now_ms + ATTR_CALM_MS;
+    return wait_until(cache, e->shown_ms, now_ms);
+}
+
+uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms)
+{
+    cache->ended = cache->leases;
+    return wait_until(cache, cache->shown_ms, now_ms);
+}
+
+bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms)
+{
+    struct attr_entry *dir = believed(cache, parent, now_ms);
+    struct attr_entry *e = believed(cache, inode, now_ms);
+    bool is_leased = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
+    if (dir && e && e->calm_ms < dir->calm_ms)
+        e->calm_ms = dir->calm_ms; /* who changes names there will soon change this one */
+    if (!is_leased || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
+        (e && now_ms < e->calm_ms))
+        return false;
+    cache->shown_ms = now_ms + ATTR_SHOWN_MS + ATTR_LATE_MS;
+    if (dir)
+        dir->shown_ms = cache->shown_ms;
+    if (e)
+        e->shown_ms = cache->shown_ms;
+    return true;
+}
+
+void attr_cache_change(struct attr_cache *cache, uint64_t inode)
+{
+    attr_get(cache, inode)->changed = ++cache->moment;
+}
+
+/* ---- attributes ---- */
+
+const struct wire_attr *attr_cache_get(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
+{
+    const struct attr_entry *e = believed(cache, inode, now_ms);
+    return e && is_known(e) ? &e->attr : NULL;
+}
+
+void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t leased_at)
+{
+    struct attr_entry *e = attr_get(cache, attr->inode);
+    if (attr->version < e->attr.version)
+        return;
+    if (leased_at != 0) {
+        lease(cache, e);
+        e->told = leased_at;
+    } else if (attr->version > e->attr.version) {
+        e->told = 0;
+    }
+    e->attr = *attr;
+    list_remove(&e->node);
+    list_prepend(&cache->attrs_used, &e->node);
+}
+
+void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
+                          const struct wire_attr *changed, int nlink_delta)
+{
+    struct attr_entry *e = attr_find(cache, parent);
+    if (!e || e->attr.version == 0 || e->attr.version >= changed->version)
+        return;
+    e->attr.version = changed->version;
+    if (changed->ctime_ns > e->attr.ctime_ns)
+        e->attr.ctime_ns = changed->ctime_ns;
+    e->attr.mtime_ns = e->attr.ctime_ns; /* it may have been set to the future before */
+    e->attr.nlink = (uint32_t)((int64_t)e->attr.nlink + nlink_delta);
+}
+
+const struct wire_attr *attr_cache_last(const struct attr_cache *cache, uint64_t inode)
+{
+    const struct attr_entry *e = attr_find(cache, inode);
+    return e && e->attr.version != 0 ? &e->attr : NULL;
+}
+
+void attr_cache_read(struct attr_cache *cache, uint64_t inode, int64_t atime_ns)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    if (e && atime_ns > e->attr.atime_ns && atime_ns > e->attr.ctime_ns)
+        e->attr.atime_ns = atime_ns;
+}
+
+void attr_cache_drop(struct attr_cache *cache, uint64_t inode)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    if (e)
+        attr_remove(cache, e);
+}
+
+/* ---- names ---- */
+
+static struct slice name_key(uint64_t parent, struct slice name, uint8_t *space)
+{
+    memcpy(space, &parent, 8);
+    memcpy(space + 8, name.data, name.size);
+    return slice_of(space, 8 + name.size);
+}
+
+static bool is_whole(const struct attr_cache *cache, const struct attr_entry *dir)
+{
+    return is_leased(cache, dir) && dir->whole == dir->lease;
+}
+
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_at)
+{
+    struct attr_entry *e = attr_find(cache, dir);
+    if (!is_leased(cache, e) || leased_at == 0 || leased_at < e->names_changed)
+        return;
+    e->whole = e->lease;
+    e->present = 0;
+}
+
+bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir)
+{
+    const struct attr_entry *e = attr_find(cache, dir);
+    return is_whole(cache, e) && e->present == 0;
+}
+
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uint64_t moment)
+{
+    const struct attr_entry *e = attr_find(cache, dir);
+    return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
+}
+
+/* The one used longest ago goes. If it led somewhere, its directory is not known whole any more. */
+static void name_evict(struct attr_cache *cache)
+{
+    struct name_entry *e = CONTAINER_OF(cache->names_used.previous, struct name_entry, node);
+    uint64_t parent;
+    memcpy(&parent, e->key, 8);
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir && e->inode != 0)
+        dir->whole = 0;
+    name_remove(cache, e);
+}
+
+static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct slice key,
+                     uint64_t inode)
+{
+    struct name_entry *e = map_get_bytes(&cache->names, key);
+    if (!e) {
+        if (cache->names.count >= cache->entries_max)
+            name_evict(cache);
+        e = xcalloc(1, sizeof *e + key.size);
+        e->key_size = key.size;
+        memcpy(e->key, key.data, key.size);
+        list_prepend(&cache->names_used, &e->node);
+        CHECK(map_put_bytes(&cache->names, key, e) == NULL);
+    }
+    bool was_there = e->lease == dir->lease && e->inode != 0;
+    dir->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
+    e->inode = inode;
+    e->lease = dir->lease;
+}
+
+enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
+                                uint64_t now_ms, uint64_t *ret_inode)
+{
+    uint8_t space[NAME_KEY_MAX];
+    const struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || name.size > NAME_LENGTH_MAX)
+        return NAME_UNKNOWN;
+    struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, name, space));
+    *ret_inode = 0;
+    if (!e || e->lease != dir->lease)
+        return is_whole(cache, dir) ? NAME_ABSENT : NAME_UNKNOWN;
+    if (e->inode == NAME_UNSURE)
+        return NAME_UNKNOWN;
+    list_remove(&e->node);
+    list_prepend(&cache->names_used, &e->node);
+    *ret_inode = e->inode;
+    return e->inode != 0 ? NAME_KNOWN : NAME_ABSENT;
+}
+
+/* Of a whole directory a name without an entry is known not to be there. */
+static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct slice key)
+{
+    struct name_entry *e = map_get_bytes(&cache->names, key);
+    if (is_whole(cache, dir))
+        name_set(cache, dir, key, NAME_UNSURE);
+    else if (e)
+        name_remove(cache, e);
+}
+
+void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
+                         uint64_t inode, uint64_t leased_at)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (name.size > NAME_LENGTH_MAX)
+        return;
+    struct slice key = name_key(parent, name, space);
+    if (!is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed)
+        name_drop(cache, dir, key);
+    else
+        name_set(cache, dir, key, inode);
+}
+
+void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_get(cache, parent);
+    dir->names_changed = ++cache->moment;
+    if (name.size <= NAME_LENGTH_MAX)
+        name_drop(cache, dir, name_key(parent, name, space));
+}
+
+uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent)
+{
+    const struct attr_entry *e = attr_find(cache, parent);
+    return e ? e->names_changed : 0;
+}
+
+/* ---- lists in the place of look-ups ---- */
+
+void attr_cache_found(struct attr_cache *cache, uint64_t parent)
+{
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir && dir->found < UINT32_MAX)
+        dir->found++;
+}
+
+uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
+                          uint64_t *ret_cookie)
+{
+    struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || is_whole(cache, dir) || now_ms < dir->calm_ms || dir->cookie == LISTED ||
+        dir->found < ((uint64_t)2 << dir->guesses) - 1)
+        return 0;
+    uint32_t doublings = dir->guesses < GUESS_DOUBLINGS ? dir->guesses : GUESS_DOUBLINGS;
+    dir->guesses++;
+    *ret_cookie = dir->cookie;
+    return GUESS_BYTES << doublings;
+}
+
+void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end)
+{
+    struct attr_entry *dir = attr_find(cache, parent);
+    if (dir)
+        dir->cookie = is_end ? LISTED : cookie;
+}

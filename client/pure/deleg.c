@@ -1,0 +1,244 @@
+/* A mount's turn with one file. */
+#include "client/pure/deleg.h"
+
+#include "common/base/check.h"
+
+#include "common/base/banned.h"
+
+static void enter(struct deleg *t, enum deleg_phase phase, uint64_t now_ms)
+{
+    t->phase = (uint8_t)phase;
+    t->since_ms = now_ms;
+    t->has_ended = false;
+}
+
+/* ---- calls ---- */
+
+bool deleg_may_run(const struct deleg *t, const struct deleg_call *call)
+{
+    bool holds_up_nobody = call->kind == DELEG_WRITEBACK || call->kind == DELEG_SIZE;
+    if (t->hold < call->needs)
+        return false;
+    return holds_up_nobody || t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING;
+}
+
+/* Joins ranges that touch. The last place takes all for which there is no other one. */
+static void note_cached(struct deleg *t, uint64_t from, uint64_t end)
+{
+    if (from >= end)
+        return;
+    for (unsigned i = 0; i < t->cached_count; i++) {
+        struct deleg_range *r = &t->cached[i];
+        bool is_last = i == DELEG_RANGES - 1;
+        if (!is_last && (from > r->end || end < r->from))
+            continue;
+        r->from = from < r->from ? from : r->from;
+        r->end = end > r->end ? end : r->end;
+        return;
+    }
+    t->cached[t->cached_count++] = (struct deleg_range){from, end};
+}
+
+bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
+{
+    for (unsigned i = 0; i < t->cached_count; i++)
+        if (from < t->cached[i].end && t->cached[i].from < end)
+            return true;
+    return t->phase == DELEG_INVALIDATING; /* it may still have what was forgotten here */
+}
+
+void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
+{
+    const uint64_t page = DELEG_PAGE;
+    t->served_ms = now_ms;
+    if (call->kind == DELEG_READ)
+        note_cached(t, call->offset / page * page, (call->end + page - 1) / page * page);
+    else if (call->kind == DELEG_WRITE) /* of a part of a page the kernel believes nothing */
+        note_cached(t, (call->offset + page - 1) / page * page, call->end / page * page);
+}
+
+/* ---- events ---- */
+
+void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms)
+{
+    CHECK(t->phase == DELEG_CLAIMING);
+    t->hold = hold;
+    t->served_ms = now_ms;
+    enter(t, DELEG_STEADY, now_ms);
+}
+
+void deleg_shortened(struct deleg *t, uint64_t now_ms)
+{
+    t->cut_ms = now_ms;
+}
+
+void deleg_opened(struct deleg *t, uint8_t hold)
+{
+    bool is_ours = t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING;
+    if (is_ours && hold > t->hold)
+        t->hold = hold;
+}
+
+/* What the leader said before it had our claim is about what we had before: L3. */
+void deleg_asked_back(struct deleg *t)
+{
+    t->is_asked_back = t->phase != DELEG_CLAIMING;
+}
+
+void deleg_invalidated(struct deleg *t)
+{
+    t->has_ended = t->has_ended || t->phase == DELEG_INVALIDATING;
+}
+
+void deleg_written(struct deleg *t)
+{
+    t->has_ended = t->has_ended || t->phase == DELEG_WRITING;
+}
+
+/* ---- what next ---- */
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t cut_end(const struct deleg *t)
+{
+    return t->cut_ms != 0 ? t->cut_ms + DELEG_CUT_MS : 0;
+}
+
+static uint64_t linger_end(const struct deleg *t)
+{
+    return later(earlier(t->served_ms + DELEG_QUIET_MS, t->asked_ms + DELEG_MOST_MS),
+                 earlier(cut_end(t), t->asked_ms + DELEG_CUT_MS));
+}
+
+static uint64_t pause_end(const struct deleg *t)
+{
+    return later(t->since_ms + DELEG_PAUSE_MS, cut_end(t));
+}
+
+static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
+{
+    t->hold = DELEG_MODE_NONE;
+    t->mode_claimed = needs;
+    t->is_asked_back = false;
+    enter(t, DELEG_CLAIMING, now_ms);
+    return DELEG_CLAIM;
+}
+
+static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
+{
+    if (t->hold == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_asked_back))
+        return claim(t, needs, now_ms);
+    t->asked_ms = now_ms;
+    if (needs > t->hold) /* nobody may write here yet, so no page is locked by a write */
+        enter(t, DELEG_PAUSING, now_ms);
+    else if (t->is_asked_back)
+        enter(t, DELEG_LINGERING, now_ms);
+    return DELEG_NOTHING;
+}
+
+/* What ran since the last invalidation began has left pages behind it. */
+static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
+{
+    bool is_clean = t->cached_count == 0 && !t->is_told;
+    enter(t, is_clean ? DELEG_WRITING : DELEG_INVALIDATING, now_ms);
+    return is_clean ? DELEG_WRITE_OUT : DELEG_INVAL;
+}
+
+static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
+{
+    if (t->has_ended && t->cached_count == 0)
+        return inval_or_write(t, now_ms);
+    if (t->has_ended) {
+        enter(t, DELEG_PAUSING, now_ms);
+    } else if (now_ms >= t->since_ms + DELEG_BLOCKED_MS) {
+        t->since_ms = now_ms;
+        return DELEG_RUN;
+    }
+    return DELEG_NOTHING;
+}
+
+enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
+{
+    switch (t->phase) {
+    case DELEG_STEADY:
+        return steady(t, needs, now_ms);
+    case DELEG_LINGERING:
+        if (now_ms >= linger_end(t))
+            enter(t, DELEG_PAUSING, now_ms);
+        return DELEG_NOTHING;
+    case DELEG_PAUSING:
+        return now_ms >= pause_end(t) ? inval_or_write(t, now_ms) : DELEG_NOTHING;
+    case DELEG_INVALIDATING:
+        return invalidating(t, now_ms);
+    case DELEG_WRITING:
+        if (t->has_ended && t->cached_count == 0)
+            return claim(t, needs, now_ms);
+        if (t->has_ended) /* the kernel was shown the end of the file */
+            enter(t, DELEG_PAUSING, now_ms);
+        return DELEG_NOTHING;
+    default:
+        return DELEG_NOTHING;
+    }
+}
+
+uint64_t deleg_wake_ms(const struct deleg *t)
+{
+    switch (t->phase) {
+    case DELEG_LINGERING:
+        return linger_end(t);
+    case DELEG_PAUSING:
+        return pause_end(t);
+    case DELEG_INVALIDATING:
+        return t->since_ms + DELEG_BLOCKED_MS;
+    default:
+        return 0;
+    }
+}
+
+/* ---- invalidations ---- */
+
+static void sort(struct deleg_range *ranges, unsigned count)
+{
+    for (unsigned i = 1; i < count; i++)
+        for (unsigned j = i; j > 0 && ranges[j].from < ranges[j - 1].from; j--) {
+            struct deleg_range r = ranges[j];
+            ranges[j] = ranges[j - 1];
+            ranges[j - 1] = r;
+        }
+}
+
+unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsigned count,
+                      struct deleg_range *ret_ranges)
+{
+    const uint64_t page = DELEG_PAGE;
+    unsigned written = 0, at = 0;
+    uint64_t from = 0;
+    sort(t->cached, t->cached_count);
+    for (unsigned i = 0; i < t->cached_count; i++) {
+        const struct deleg_range *r = &t->cached[i];
+        from = from > r->from ? from : r->from;
+        while (at < count && waiting[at].end <= from)
+            at++;
+        while (at < count && waiting[at].from < r->end && from < r->end) {
+            uint64_t end = waiting[at].from / page * page;
+            uint64_t next = (waiting[at].end + page - 1) / page * page;
+            if (end > from)
+                ret_ranges[written++] = (struct deleg_range){from, end};
+            from = next > from ? next : from;
+            at += next <= r->end;
+        }
+        if (from < r->end)
+            ret_ranges[written++] = (struct deleg_range){from, r->end};
+    }
+    t->cached_count = 0;
+    t->is_told = false;
+    return written;
+}

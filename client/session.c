@@ -1,0 +1,336 @@
+/* The session with the metaservers: open, keep alive, reclaim, replace when it is lost. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "client/file/deleg_driver.h"
+#include "client/core/meta_op.h"
+#include "client/ops/write_behind.h"
+#include "client/core/queue.h"
+#include "common/net/tls.h"
+#include "common/wire/frame.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ALIVE_MS_MIN = 200,
+    ALIVE_MS_MAX = 5000,
+    ALIVE_PARTS = 6,   /* keep-alives per session timeout: five may be lost */
+    REOPEN_MS = 200,   /* pause before the next try to open */
+    GIVE_BACK_MS = 20, /* between keep-alives while something is being given back */
+    META_LEASE_MS =
+        4000, /* the leader takes back after 5 s what it has leased (docs/internals/coherence.md) */
+    SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
+    SET_ROW = 12,             /* inode and writers of each */
+    FILES_MAX = 1000000,      /* less: creates under way are not counted */
+};
+_Static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
+               "all open files must fit a frame");
+
+static void open_session(struct client *c);
+static void send_alive(struct client *c);
+
+static uint64_t alive_ms(const struct client *c)
+{
+    uint64_t ms = c->session.timeout_ms / ALIVE_PARTS;
+    return ms < ALIVE_MS_MIN ? ALIVE_MS_MIN : ms > ALIVE_MS_MAX ? ALIVE_MS_MAX : ms;
+}
+
+static void on_timer(void *arg)
+{
+    struct client *c = arg;
+    if (c->session.state == SESSION_UP)
+        send_alive(c);
+    else if (c->session.state == SESSION_NONE && !c->session.over)
+        open_session(c);
+}
+
+/* D4: inode numbers may mean other files now, or nothing here is ours any more. So nothing is asked
+ * for. */
+void session_end_for_good(struct client *c, int status, const char *why)
+{
+    if (c->session.over || c->closing)
+        return;
+    c->session.over = status;
+    if (c->start) {
+        client_fail_start(c, status, why);
+        return;
+    }
+    session_lost(c, c->session.id);
+    meta_calls_cancel_all(c);
+    if (c->over)
+        c->over(c->over_arg, status, why);
+}
+
+/* ---- open ---- */
+
+static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct client_session *s = &c->session;
+    struct msg_session_open_r r;
+    if (s->state != SESSION_OPENING)
+        return;
+    if (status == 0 && reply->code != MSG_session_open_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_session_open_r(reply->body, reply->version, &r);
+    if (status == 0 && (r.session == 0 || r.copies == 0 || r.copies > COPIES_MAX))
+        status = -ERR_PROTOCOL;
+    if (status == -ERR_REFUSED) { /* this host was taken out of the cluster */
+        s->state = SESSION_NONE;
+        session_end_for_good(c, status, reply ? reply->detail : "");
+        return;
+    }
+    if (status != 0) {
+        s->state = SESSION_NONE;
+        loop_timer_start_ms(&s->timer, REOPEN_MS);
+        return;
+    }
+    s->state = SESSION_UP;
+    s->id = r.session;
+    s->timeout_ms = r.timeout_ms;
+    s->rights = r.rights;
+    s->root = r.root;
+    client_heard_time(c, r.time_ns);
+    c->copies = r.copies;
+    c->shard_count = r.shard_count;
+    /* At once, too, when there is something to compare histories by. */
+    s->reclaim_wanted = c->files.count != 0 || s->term_seen != 0;
+    loop_timer_start_ms(&s->timer, s->reclaim_wanted || !c->no_cache ? 0 : alive_ms(c));
+    meta_calls_session_up(c);
+    client_progress(c);
+}
+
+static void open_session(struct client *c)
+{
+    c->session.state = SESSION_OPENING;
+    struct meta_op *op = meta_op_new(c, finish_open, NULL);
+    encode_session_open(&op->call.body, &(struct msg_session_open){.client = c->session.client,
+                                                                   .name = slice_str(c->name),
+                                                                   .mount = slice_str(c->mount),
+                                                                   .owner = c->identity.client,
+                                                                   .keeps = !c->no_cache});
+    meta_op_start(op, META_PLAIN, MSG_session_open);
+}
+
+void session_start(struct client *c)
+{
+    c->session.client = uuid_make();
+    c->session.files_max = FILES_MAX;
+    loop_timer_init(&c->session.timer, c->loop, on_timer, c);
+    open_session(c);
+}
+
+void session_stop(struct client *c)
+{
+    c->session.state = SESSION_CLOSED;
+    c->session.id = 0;
+    loop_timer_stop(&c->session.timer);
+}
+
+/* ---- keep-alive and reclaim ---- */
+
+bool session_may_open(const struct client *c, uint64_t inode)
+{
+    return c->files.count < c->session.files_max || (inode != 0 && map_get(&c->files, inode));
+}
+
+/* All files that are open, or about to be: too many costs the leader a question, too few would let
+ * it drop an orphan that is in use. */
+static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
+{
+    struct rec_inode_ref *set = xcalloc(c->files.count + 1, sizeof *set);
+    uint32_t count = 0;
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
+        const struct client_file *f = e->value;
+        if (count == SET_MAX)
+            break;
+        set[count] = (struct rec_inode_ref){.inode = f->inode, .writers = file_may_write(f)};
+        count++;
+    }
+    *ret_count = count;
+    return set;
+}
+
+static bool may_reclaim(const struct client_session *s)
+{
+    return s->reclaim_wanted && s->nameless == 0 && !s->gives_back && !s->recalls_wait;
+}
+
+/* What is recalled is forgotten at once; but the mount's kernel may go by it for a little longer.
+ * Until then keep-alives say that it is not done, and are told of it again. So we hear meanwhile of
+ * what others want besides: perhaps a file that we have. */
+static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
+{
+    struct client_session *s = &c->session;
+    struct slice cursor = r->recalls.raw;
+    struct rec_recall recall;
+    uint32_t number = r->recall_count - r->recalls.count;
+    uint64_t now_ms = client_lease_ms();
+    s->recalls_wait = false;
+    if (c->no_cache)
+        return;
+    delegs_look_for_silence(c);
+    c->cache.until_ms = s->alive_sent_ms + META_LEASE_MS;
+    loop_timer_start_ms(&c->delegs.silence, META_LEASE_MS);
+    if (r->leased != s->leased)
+        s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
+    if (r->leased != s->leased && s->leased != 0) {
+        s->gives_back = true;
+        delegs_recall_all(c, false);
+    }
+    while (rec_recall_next(&cursor, &recall)) {
+        bool is_news = (int32_t)(number++ - s->recalls_heard) >= 0;
+        uint64_t inode = recall.inode == s->root ? ROOT_INODE : recall.inode;
+        if (!recall.contents)
+            s->recalls_wait = attr_cache_recall(&c->cache, inode, now_ms) > 0 || s->recalls_wait;
+        else if (is_news && recall.inode == 0)
+            write_behind_recalled(c);
+        else if (is_news)
+            delegs_recalled(c, recall.inode);
+    }
+    s->recalls_heard = r->recall_count;
+    if (s->recalls_wait)
+        return;
+    s->reclaim_wanted = s->reclaim_wanted || r->leased != s->leased;
+    s->leased = r->leased;
+    s->recalls_done = r->recall_count;
+}
+
+/* While something may be leased to us, one keep-alive always waits at the leader. */
+static uint64_t pause_ms(const struct client *c, bool is_answered)
+{
+    const struct client_session *s = &c->session;
+    if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
+        return GIVE_BACK_MS;
+    if (is_answered && (s->leased != 0 || may_reclaim(s)))
+        return 0;
+    return s->leased != 0 ? REOPEN_MS : alive_ms(c);
+}
+
+static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct client_session *s = &c->session;
+    struct msg_session_alive_r r;
+    uint64_t session = op->inode;
+    if (s->state != SESSION_UP || s->id != session) /* the next one has its own */
+        return;
+    s->alive_sent = false;
+    if (status == -ERR_OTHER_HISTORY) {
+        session_end_for_good(c, status, "the metadata was put back to an older state");
+        return;
+    }
+    if (status == -ERR_NO_SESSION) {
+        if (!s->is_leaving)
+            session_lost(c, session);
+        return;
+    }
+    if (status == 0 && reply->code == MSG_session_alive_r &&
+        decode_session_alive_r(reply->body, reply->version, &r) == 0) {
+        client_heard_time(c, r.time_ns);
+        hear_leases(c, &r);
+        write_behind_heard(c, r.is_ample != 0);
+        if (r.keys.size > 0) /* what cannot be taken now comes again */
+            (void)tls_take(c->identity.tls, r.keys, NULL);
+        if (r.term != 0) {
+            s->term_seen = r.term;
+            s->index_seen = r.index;
+        }
+        if (r.want_reclaim)
+            s->reclaim_wanted = true;
+    } else if (op->flags) {
+        s->reclaim_wanted = true; /* the set may not have arrived */
+    }
+    loop_timer_start_ms(&s->timer, pause_ms(c, status == 0));
+}
+
+static void send_alive(struct client *c)
+{
+    struct client_session *s = &c->session;
+    if (s->alive_sent)
+        return;
+    s->gives_back = s->gives_back && !delegs_hold_nothing(c);
+    bool reclaims = may_reclaim(s);
+    struct msg_session_alive alive = {
+        .session = s->id,
+        .term_seen = s->term_seen,
+        .index_seen = s->index_seen,
+        .reclaim = reclaims,
+        .leased = s->leased,
+        .recalls_done = s->recalls_done,
+        .key = tls_key(c->identity.tls)->mark,
+        .private_from = write_behind_say_from(c),
+        .bytes_written = c->counters.bytes_written,
+    };
+    struct rec_inode_ref *set = NULL;
+    if (reclaims) {
+        set = open_set(c, &alive.open.count);
+        alive.open.items = set;
+        s->reclaims++;
+        s->reclaim_wanted = false;
+    }
+    struct meta_op *op = meta_op_new(c, finish_alive, NULL);
+    op->inode = s->id;
+    op->flags = alive.reclaim;
+    encode_session_alive(&op->call.body, &alive);
+    free(set);
+    s->alive_sent = true;
+    s->alive_sent_ms = client_lease_ms();
+    meta_op_start(op, META_PLAIN, MSG_session_alive);
+}
+
+void session_want_reclaim(struct client *c)
+{
+    c->session.reclaim_wanted = true;
+    if (c->session.state == SESSION_UP && !c->session.alive_sent)
+        loop_timer_start_ms(&c->session.timer, 0);
+}
+
+void session_leader_changed(struct client *c, bool is_up)
+{
+    c->session.leader_changes++;
+    /* What an earlier connection carried may or may not have arrived: say it all anew. */
+    if (is_up)
+        session_want_reclaim(c);
+}
+
+/* ---- lost ---- */
+
+static void abandon_file(struct client_file *f, void *arg)
+{
+    (void)arg;
+    f->c->session.reclaim_wanted = true;
+    locks_lost(f);
+    if (f->dirty) {
+        file_tell_dropped(f, -ERR_IO);
+        file_fail(f, -ERR_IO);
+        file_data_abandon(f, -ERR_IO);
+        CHECK(!f->dirty);
+    }
+    file_data_forget_read(f);
+}
+
+/* D28: caches dropped, unflushed data failed with an error that stays until it is reported. */
+void session_lost(struct client *c, uint64_t session)
+{
+    struct client_session *s = &c->session;
+    if (s->state != SESSION_UP || s->id != session)
+        return;
+    s->state = SESSION_NONE;
+    s->id = s->leased = 0;
+    s->gives_back = false;
+    s->alive_sent = false;
+    c->counters.sessions_lost++;
+    client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});
+    attr_cache_clear(&c->cache);
+    delegs_recall_all(c, true);
+    write_behind_lost(c);
+    files_each(c, abandon_file, NULL);
+    queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
+    if (s->state == SESSION_NONE && !s->over) {
+        s->client = uuid_make();
+        open_session(c);
+    }
+}

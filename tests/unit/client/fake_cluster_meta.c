@@ -1,0 +1,366 @@
+/* The fake cluster's metaserver: as much as files and their chunks need. */
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "tests/unit/client/fake_cluster_private.h"
+
+#define DECODE(name, req) \
+    struct msg_##name r;  \
+    CHECK(decode_##name((req)->body, (req)->version, &r) == 0)
+
+enum { ALIVE_MS = 200 };
+
+static void reply(struct rpc_request *req, uint16_t code, struct bytes *body)
+{
+    req->is_leased = true;
+    rpc_reply(req, code, bytes_slice(body), NULL, 0);
+    bytes_release(body);
+}
+
+static void reply_entry(struct rpc_request *req, const struct wire_attr *attr)
+{
+    struct bytes body = {0};
+    encode_meta_entry_r(&body, &(struct msg_meta_entry_r){.attr = *attr, .index = attr->version});
+    reply(req, MSG_meta_entry_r, &body);
+}
+
+static void reply_open(struct fake_cluster *k, struct rpc_request *req, uint64_t inode,
+                       bool created)
+{
+    struct bytes body = {0};
+    encode_meta_open_r(&body, &(struct msg_meta_open_r){.attr = k->files[inode],
+                                                        .created = created,
+                                                        .chunk_total = k->slot_count[inode],
+                                                        .chunks = {.count = k->slot_count[inode],
+                                                                   .items = k->slots[inode]},
+                                                        .index = k->index});
+    reply(req, MSG_meta_open_r, &body);
+}
+
+static void answer_alive(void *arg);
+
+/* Every turn comes at once. */
+static void on_claim(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_claim, req);
+    struct bytes body = {0};
+    bool in_parts = k->recalls_early && r.hold != DELEG_MODE_NONE;
+    if (k->refuses_claims && r.hold != DELEG_MODE_NONE) {
+        k->refused++;
+        rpc_reply_error(req, -ERR_BUSY, NULL, NULL);
+        return;
+    }
+    k->claims++;
+    k->claimed = r.hold;
+    k->is_open = r.is_open != 0;
+    encode_meta_open_r(
+        &body, &(struct msg_meta_open_r){.attr = k->files[r.inode],
+                                         .chunk_total = k->slot_count[r.inode],
+                                         .chunks = {.count = in_parts ? 0 : k->slot_count[r.inode],
+                                                    .items = k->slots[r.inode]},
+                                         .index = k->index});
+    req->hold = r.hold;
+    reply(req, MSG_meta_open_r, &body);
+    if (!in_parts)
+        return;
+    k->recalls_early = false;
+    k->recalled = r.inode;
+    if (k->alive)
+        answer_alive(k);
+}
+
+static void changed(struct fake_cluster *k, uint64_t inode)
+{
+    k->files[inode].version = k->files[inode].data_version = ++k->index;
+}
+
+void fake_cluster_count_blocks(struct fake_cluster *k, uint64_t inode)
+{
+    k->files[inode].blocks = 0;
+    for (unsigned i = 0; i < k->slot_count[inode]; i++)
+        k->files[inode].blocks += k->slots[inode][i].blocks;
+}
+
+static void set_size(struct fake_cluster *k, uint64_t inode, uint64_t size)
+{
+    struct wire_attr *attr = &k->files[inode];
+    unsigned kept = 0;
+    if (size <= attr->size)
+        attr->chunk_generation++;
+    for (unsigned i = 0; i < k->slot_count[inode]; i++)
+        if (k->slots[inode][i].index < (size + CHUNK_SIZE - 1) / CHUNK_SIZE)
+            k->slots[inode][kept++] = k->slots[inode][i];
+    k->slot_count[inode] = kept;
+    attr->size = size;
+    for (unsigned i = 0; i < kept; i++) {
+        struct rec_chunk_slot *slot = &k->slots[inode][i];
+        if ((uint64_t)slot->index * CHUNK_SIZE + slot->length > size)
+            slot->length = (uint32_t)(size % CHUNK_SIZE);
+    }
+    fake_cluster_count_blocks(k, inode);
+    changed(k, inode);
+}
+
+void fake_cluster_cut(struct fake_cluster *k, uint64_t inode)
+{
+    set_size(k, inode, 0);
+    for (unsigned i = 0; i < FAKE_CHUNKS && !k->keep_garbage; i++)
+        if (k->chunks[i].id.inode == inode)
+            k->chunks[i].id.generation = UINT32_MAX; /* gone */
+}
+
+static struct rec_chunk_slot *slot_at(struct fake_cluster *k, uint64_t inode, uint32_t index)
+{
+    for (unsigned i = 0; i < k->slot_count[inode]; i++)
+        if (k->slots[inode][i].index == index)
+            return &k->slots[inode][i];
+    return NULL;
+}
+
+/* As the metaserver does: a new chunk is of the file's present generation. */
+static uint32_t wanted_generation(struct fake_cluster *k, uint64_t inode, uint32_t index)
+{
+    const struct rec_chunk_slot *slot = slot_at(k, inode, index);
+    return slot ? slot->generation : k->files[inode].chunk_generation;
+}
+
+static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
+{
+    struct wire_attr *attr = &k->files[r->inode];
+    struct slice cursor = r->added.raw;
+    struct rec_chunk_slot slot;
+    int status =
+        r->generation < k->moved_generation[r->inode] ? -ERR_STALE_HANDLE : k->commit_fails;
+    while (status == 0 && rec_chunk_slot_next(&cursor, &slot))
+        status =
+            slot.generation == wanted_generation(k, r->inode, slot.index) ? 0 : -ERR_STALE_HANDLE;
+    if (status != 0)
+        return status;
+    cursor = r->added.raw;
+    k->commits++;
+    k->commit_early += fake_cluster_is_writing(k, r->inode);
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        k->commit_unsynced += k->chunks[i].id.inode == r->inode && k->chunks[i].unsynced;
+    while (rec_chunk_slot_next(&cursor, &slot)) {
+        CHECK(k->slot_count[r->inode] < 16);
+        struct rec_chunk_slot *known = slot_at(k, r->inode, slot.index);
+        if (!known)
+            known = &k->slots[r->inode][k->slot_count[r->inode]++];
+        *known = slot;
+    }
+    cursor = r->touched.raw;
+    while (rec_chunk_slot_next(&cursor, &slot)) {
+        struct rec_chunk_slot *known = slot_at(k, r->inode, slot.index);
+        if (known && known->generation == slot.generation)
+            *known = slot;
+    }
+    fake_cluster_count_blocks(k, r->inode);
+    if (r->size_min > attr->size)
+        attr->size = r->size_min;
+    changed(k, r->inode);
+    return 0;
+}
+
+static void on_commit(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_commit, req);
+    int status = commit(k, &r);
+    if (status != 0)
+        rpc_reply_error(req, status, "", NULL);
+    else
+        reply_entry(req, &k->files[r.inode]);
+}
+
+/* Of what clients answer first only closes happen here. */
+static void on_many(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_many, req);
+    struct rec_change change;
+    struct msg_meta_commit one;
+    struct bytes body = {0};
+    int status = 0;
+    while (status == 0 && rec_change_next(&r.changes.raw, &change)) {
+        CHECK(change.code == MSG_meta_commit &&
+              decode_meta_commit(change.body, req->version, &one) == 0);
+        status = commit(k, &one);
+    }
+    if (status != 0) {
+        rpc_reply_error(req, status, "", NULL);
+        return;
+    }
+    encode_done_r(&body, &(struct msg_done_r){.index = k->index});
+    reply(req, MSG_done_r, &body);
+}
+
+/* ---- copies ---- */
+
+static void on_set_copies(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_set_copies, req);
+    if (k->slot_count[r.inode] != 0) {
+        rpc_reply_error(req, -ERR_NOT_EMPTY_STATE, "", NULL);
+        return;
+    }
+    k->files[r.inode].copies = r.copies;
+    k->files[r.inode].chunk_generation++;
+    changed(k, r.inode);
+    reply_entry(req, &k->files[r.inode]);
+}
+
+static void on_job(struct fake_cluster *k, struct rpc_request *req)
+{
+    struct bytes body = {0};
+    if (req->code == MSG_job_start) {
+        DECODE(job_start, req);
+        CHECK(r.kind == JOB_COPIES);
+        k->job_state = k->is_blocked ? JOB_RUNNING : JOB_DONE;
+        if (!k->is_blocked)
+            fake_cluster_move(k, r.inode, r.copies);
+        encode_job_start_r(&body, &(struct msg_job_start_r){.job = 7, .is_new = 1});
+        reply(req, MSG_job_start_r, &body);
+        return;
+    }
+    if (req->code == MSG_job_set) {
+        DECODE(job_set, req);
+        CHECK(r.job == 7 && r.action == JOB_CANCEL);
+        k->job_state = JOB_CANCELLED;
+        encode_done_r(&body, &(struct msg_done_r){0});
+        reply(req, MSG_done_r, &body);
+        return;
+    }
+    struct rec_job_info jobs[] = {{.job = 8, .state = JOB_RUNNING},
+                                  {.job = 7, .kind = JOB_COPIES, .state = k->job_state}};
+    struct rec_job_blocked blocked = {.job = 7, .reason = JOB_FILE_OPEN, .slots = 1};
+    encode_job_list_r(&body,
+                      &(struct msg_job_list_r){
+                          .jobs = {.count = 2, .items = jobs},
+                          .blocked = {.count = k->job_state == JOB_RUNNING, .items = &blocked}});
+    reply(req, MSG_job_list_r, &body);
+}
+
+static void on_create(struct fake_cluster *k, struct rpc_request *req)
+{
+    uint64_t inode = ++k->inode_count + 1;
+    CHECK(inode < FAKE_FILES);
+    k->files[inode] = (struct wire_attr){.inode = inode,
+                                         .mode = S_IFREG | 0644,
+                                         .nlink = 1,
+                                         .chunk_generation = 1,
+                                         .copies = FAKE_COPIES};
+    changed(k, inode);
+    reply_open(k, req, inode, true);
+}
+
+static void on_file(struct fake_cluster *k, struct rpc_request *req)
+{
+    if (req->code == MSG_meta_numbers || req->code == MSG_meta_read_times) {
+        rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* tests take numbers of their own */
+    } else if (req->code == MSG_meta_many) {
+        on_many(k, req);
+    } else if (req->code == MSG_meta_commit) {
+        on_commit(k, req);
+    } else if (req->code == MSG_meta_claim) {
+        on_claim(k, req);
+    } else if (req->code == MSG_meta_set_copies) {
+        on_set_copies(k, req);
+    } else if (req->code == MSG_job_start || req->code == MSG_job_set ||
+               req->code == MSG_job_list) {
+        on_job(k, req);
+    } else if (req->code == MSG_meta_create) {
+        on_create(k, req);
+    } else if (req->code == MSG_meta_open) {
+        DECODE(meta_open, req);
+        reply_open(k, req, r.inode, false);
+    } else if (req->code == MSG_meta_getattr) {
+        DECODE(meta_getattr, req);
+        reply_entry(req, &k->files[r.inode]);
+    } else if (req->code == MSG_meta_setattr) {
+        DECODE(meta_setattr, req);
+        k->setattrs++;
+        set_size(k, r.inode, r.size);
+        reply_entry(req, &k->files[r.inode]);
+    } else {
+        DECODE(meta_chunks, req);
+        struct bytes body = {0};
+        encode_meta_chunks_r(
+            &body, &(struct msg_meta_chunks_r){
+                       .chunks = {.count = k->slot_count[r.inode], .items = k->slots[r.inode]},
+                       .end = 1,
+                       .copies = k->files[r.inode].copies,
+                       .generation = k->files[r.inode].chunk_generation});
+        reply(req, MSG_meta_chunks_r, &body);
+    }
+}
+
+static void answer_alive(void *arg)
+{
+    struct fake_cluster *k = arg;
+    struct bytes body = {0};
+    struct rec_recall recall = {.inode = k->recalled, .contents = 1};
+    k->recall_count += k->recalled != 0;
+    encode_session_alive_r(&body, &(struct msg_session_alive_r){
+                                      .term = 1,
+                                      .leased = 1 + k->renumbered,
+                                      .is_ample = 1,
+                                      .recall_count = k->recall_count,
+                                      .recalls = {.count = k->recalled != 0, .items = &recall}});
+    k->recalled = 0;
+    loop_timer_stop(&k->alive_timer);
+    reply(k->alive, MSG_session_alive_r, &body);
+    k->alive = NULL;
+}
+
+static void dispatch(void *arg, struct rpc_request *req)
+{
+    struct fake_cluster *k = arg;
+    struct bytes body = {0};
+    if (req->code == MSG_session_open) {
+        k->session++;
+        encode_session_open_r(&body, &(struct msg_session_open_r){.session = k->session + 100,
+                                                                  .timeout_ms = 5000,
+                                                                  .copies = FAKE_COPIES,
+                                                                  .shard_count = 4});
+        reply(req, MSG_session_open_r, &body);
+    } else if (req->code == MSG_session_alive) {
+        DECODE(session_alive, req);
+        if (r.session != k->session + 100) {
+            rpc_reply_error(req, -ERR_NO_SESSION, "", NULL);
+            return;
+        }
+        if (k->alive)
+            rpc_request_drop(k->alive);
+        k->alive = req;
+        k->told = r.reclaim ? r.leased : k->told;
+        loop_timer_start_ms(&k->alive_timer, r.leased != 0 && !r.reclaim ? ALIVE_MS : 0);
+    } else if (req->code == MSG_shard_table) {
+        shard_table_encode(&k->table, 0, &body);
+        reply(req, MSG_shard_table_r, &body);
+    } else if (req->code == MSG_session_close || req->code == MSG_late) {
+        encode_done_r(&body, &(struct msg_done_r){0});
+        reply(req, MSG_done_r, &body);
+    } else if (req->code == MSG_meta_member) {
+        rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* the list of metaservers */
+    } else {
+        on_file(k, req);
+    }
+}
+
+static uint64_t table_version(void *arg)
+{
+    const struct fake_cluster *k = arg;
+    return k->table.version;
+}
+
+void fake_cluster_serve_meta(struct fake_cluster *k)
+{
+    struct err_text why = {""};
+    loop_timer_init(&k->alive_timer, k->loop, answer_alive, k);
+    CHECK(rpc_server_create(k->loop,
+                            &(struct rpc_server_options){.address = "127.0.0.1:0",
+                                                         .identity = &k->identity,
+                                                         .dispatch = dispatch,
+                                                         .table_version = table_version,
+                                                         .arg = k},
+                            &k->meta, &why) == 0);
+}

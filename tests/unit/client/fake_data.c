@@ -1,0 +1,363 @@
+/* A data path for the tests of the metadata side. */
+#include "tests/unit/client/fake_data.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+
+enum { FILES = 4096 };
+
+static struct {
+    uint8_t *data;
+    size_t size;
+} contents[FILES];
+
+void fake_data_reset(void)
+{
+    for (unsigned i = 0; i < FILES; i++) {
+        free(contents[i].data);
+        contents[i].data = NULL;
+        contents[i].size = 0;
+    }
+}
+
+static void grow(uint64_t inode, size_t size)
+{
+    if (contents[inode].size >= size)
+        return;
+    contents[inode].data = realloc(contents[inode].data, size);
+    CHECK(contents[inode].data);
+    memset(contents[inode].data + contents[inode].size, 0, size - contents[inode].size);
+    contents[inode].size = size;
+}
+
+void fake_data_put(uint64_t inode, const char *text)
+{
+    CHECK(inode < FILES && strlen(text) <= contents[inode].size);
+    memcpy(contents[inode].data, text, strlen(text));
+}
+
+void client_data_create(struct client *c)
+{
+    c->data = NULL;
+}
+
+void client_data_destroy(struct client *c)
+{
+    (void)c;
+}
+
+void file_data_release(struct client_file *f)
+{
+    (void)f;
+}
+
+void file_data_abandon(struct client_file *f, int status)
+{
+    (void)status;
+    file_cleaned(f);
+}
+
+bool file_data_is_busy(const struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
+void file_data_forget_read(struct client_file *f)
+{
+    (void)f;
+}
+
+struct flushing {
+    struct client_file *file;
+    uint64_t end;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void on_commit(void *arg, int status)
+{
+    struct flushing *flushing = arg;
+    struct client_file *f = flushing->file;
+    if (status != 0 && f->dirty)
+        file_fail(f, status);
+    if (f->dirty_end == flushing->end)
+        file_cleaned(f);
+    flushing->done(flushing->arg, status);
+    file_drop(f);
+    free(flushing);
+}
+
+void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
+                     client_done_fn *done, void *arg)
+{
+    (void)kind;
+    if (!f->dirty) {
+        done(arg, 0);
+        return;
+    }
+    struct flushing *flushing = calloc(1, sizeof *flushing);
+    CHECK(flushing);
+    *flushing = (struct flushing){file_hold(f), f->dirty_end, done, arg};
+    file_commit(f, f->dirty_end, f->dirty_mtime_ns, NULL, 0, deadline_ms, on_commit, flushing);
+}
+
+void file_data_truncate(struct client_file *f, const struct client_caller *who, uint64_t size,
+                        bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg)
+{
+    if (f->dirty)
+        file_cleaned(f);
+    if (size < contents[f->inode].size)
+        contents[f->inode].size = size;
+    file_set_size(f, who, size, by_handle, deadline_ms, done, arg);
+}
+
+void client_read(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
+                 void *arg)
+{
+    static const uint8_t zeros[CLIENT_IO_MAX];
+    struct client_file *f = h->file;
+    uint64_t end = file_size(f);
+    if (offset >= end)
+        size = 0;
+    else if (size > end - offset)
+        size = end - offset;
+    size_t held = contents[f->inode].size > offset ? contents[f->inode].size - offset : 0;
+    if (held > size)
+        held = size;
+    struct slice pieces[2] = {
+        slice_of(held != 0 ? contents[f->inode].data + offset : zeros, held),
+        slice_of(zeros, size - held),
+    };
+    done(arg, 0, pieces, 2, size);
+}
+
+void client_write(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
+                  size_t size, client_done_fn *done, void *arg)
+{
+    grow(h->file->inode, offset + size);
+    memcpy(contents[h->file->inode].data + offset, take_block->data + at, size);
+    buf_unref(take_block);
+    file_wrote(h->file, h, offset, offset + size);
+    done(arg, 0);
+}
+
+void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,
+                   size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    append->offset = file_size(h->file);
+    append->is_placed = true;
+    client_write(h, append->offset, take_block, at, size, done, arg);
+}
+
+struct reporting {
+    struct client_handle *handle;
+    bool is_sync;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void on_flushed(void *arg, int status)
+{
+    struct reporting *r = arg;
+    (void)status;
+    r->done(r->arg, file_take_error(r->handle, r->is_sync));
+    free(r);
+}
+
+static void flush(struct client_handle *h, bool is_sync, client_done_fn *done, void *arg)
+{
+    struct reporting *r = calloc(1, sizeof *r);
+    CHECK(r);
+    *r = (struct reporting){h, is_sync, done, arg};
+    file_data_flush(h->file, FLUSH_CLOSE, client_deadline(h->file->c), on_flushed, r);
+}
+
+void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
+{
+    flush(h, false, done, arg);
+}
+
+void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
+{
+    flush(h, true, done, arg);
+}
+
+void client_truncate(struct client_handle *h, const struct client_caller *who, uint64_t size,
+                     client_attr_fn *done, void *arg)
+{
+    file_data_truncate(h->file, who, size, true, client_deadline(h->file->c), done, arg);
+}
+
+void client_fallocate(struct client_handle *h, const struct client_caller *who,
+                      enum client_fallocate_mode mode, uint64_t offset, uint64_t size,
+                      client_done_fn *done, void *arg)
+{
+    (void)h, (void)who, (void)mode, (void)offset, (void)size;
+    done(arg, -ERR_NOT_SUPPORTED);
+}
+
+void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
+                 client_seek_fn *done, void *arg)
+{
+    (void)h, (void)offset, (void)what;
+    done(arg, -ERR_NOT_SUPPORTED, 0);
+}
+
+/* ---- turns: every file is ours alone ---- */
+
+static void on_silence(void *arg)
+{
+    (void)arg;
+}
+
+void delegs_init(struct client *c)
+{
+    loop_timer_init(&c->delegs.silence, c->loop, on_silence, c);
+}
+
+void delegs_release(struct client *c)
+{
+    loop_timer_stop(&c->delegs.silence);
+}
+
+void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
+{
+    (void)c, (void)inode, (void)hold, (void)is_counted;
+}
+
+void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
+{
+    (void)c, (void)inode, (void)is_unclean;
+}
+
+bool delegs_has(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return true;
+}
+
+bool delegs_reopen(struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
+void delegs_closed(const struct client_file *f)
+{
+    (void)f;
+}
+
+void delegs_removed(struct client *c, uint64_t inode, bool is_said)
+{
+    (void)c, (void)inode, (void)is_said;
+}
+
+bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
+{
+    (void)c, (void)inode;
+    *ret_size = 0;
+    return false;
+}
+
+void client_size_told(struct client *c, uint64_t inode, uint64_t size)
+{
+    (void)c, (void)inode, (void)size;
+}
+
+bool delegs_is_doubtful(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return false;
+}
+
+void delegs_look_for_silence(struct client *c)
+{
+    (void)c;
+}
+
+bool delegs_bar_writers(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return false;
+}
+
+bool delegs_may_show(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return true;
+}
+
+void delegs_recalled(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
+void delegs_recall_all(struct client *c, bool was_silent)
+{
+    (void)c, (void)was_silent;
+}
+
+bool delegs_hold_nothing(const struct client *c)
+{
+    (void)c;
+    return true;
+}
+
+void gate_submit(struct data_call *call)
+{
+    call->done(call->arg, 0);
+}
+
+void client_invalidated(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
+void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
+                        void *arg)
+{
+    client_read(h, offset, size, done, arg);
+}
+
+void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
+                         size_t at, size_t size, client_done_fn *done, void *arg)
+{
+    client_write(h, offset, take_block, at, size, done, arg);
+}
+
+void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
+                       size_t size, client_done_fn *done, void *arg)
+{
+    client_write(h, offset, take_block, at, size, done, arg);
+}
+
+void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
+{
+    client_fsync(h, done, arg);
+}
+
+struct file_data *file_data_get(struct client_file *f)
+{
+    return f->data;
+}
+
+void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
+{
+    (void)fd, (void)from, (void)until;
+}
+
+void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg)
+{
+    (void)c, (void)inode;
+    done(arg, 0);
+}
+
+bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)
+{
+    (void)c, (void)inode, (void)from, (void)end;
+    return true;
+}

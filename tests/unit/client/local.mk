@@ -1,0 +1,31 @@
+# Unit tests of client/: the real core between a fake metaserver and a fake data path.
+check_PROGRAMS += %D%/test-client
+%C%_test_client_SOURCES = \
+    %D%/fake_data.c %D%/fake_data.h \
+    %D%/fake_meta.c %D%/fake_meta.h %D%/fake_meta_private.h \
+    %D%/fake_names.c \
+    %D%/fixture.c %D%/fixture.h \
+    %D%/test_client.h \
+    %D%/test_lock.c \
+    %D%/test_meta.c \
+    %D%/test_op.c \
+    %D%/test_write_behind.c \
+    %D%/test_session.c \
+    %D%/test_deleg.c
+%C%_test_client_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
+
+# The data path between a fake metaserver and fake chunkservers.
+check_PROGRAMS += %D%/test-client-data
+%C%_test_client_data_SOURCES = \
+    %D%/data_fixture.c %D%/data_fixture.h \
+    %D%/fake_cluster.c %D%/fake_cluster.h \
+    %D%/fake_cluster_meta.c %D%/fake_cluster_private.h \
+    %D%/test_copies.c \
+    %D%/test_data.c \
+    %D%/test_data_faults.c \
+    %D%/test_data_model.c \
+    %D%/test_data_others.c \
+    %D%/test_data_write_behind.c \
+    %D%/test_data_space.c \
+    %D%/test_data_delegs.c
+%C%_test_client_data_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)

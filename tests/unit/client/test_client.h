@@ -1,0 +1,12 @@
+/* The suites of test-client. */
+#ifndef CAIRN_TESTS_TEST_CLIENT_H
+#define CAIRN_TESTS_TEST_CLIENT_H
+
+#include "tests/lib/tap.h"
+
+extern CU_TestInfo tests_op[], tests_client[], tests_session[], tests_lock[], tests_write_behind[],
+    tests_deleg[];
+void client_setup(void);
+void client_teardown(void);
+
+#endif

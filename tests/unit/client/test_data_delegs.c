@@ -1,0 +1,248 @@
+/* A mount's turn with a file when its leader, its session or the order of messages is against it
+ * (docs/internals/coherence.md, "Contents of files"). */
+#include "client/file/deleg_driver.h"
+#include "tests/unit/client/data_fixture.h"
+
+enum { WAIT_MS = 5, WAITS_MAX = 2000 };
+
+/* A kernel without pages. */
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+{
+    (void)ranges, (void)count;
+    client_invalidated(arg, inode);
+}
+
+static void write_one(void)
+{
+    client_on_inval(df.client, on_inval, df.client);
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->claimed, DELEG_MODE_WRITE);
+}
+
+static int write_back(uint64_t seed)
+{
+    data_begin();
+    client_write_back(df.handle, 0, data_pattern(4096, seed), 0, 4096, data_on_done, NULL);
+    return data_wait();
+}
+
+/* L16: others may have the file by now. */
+static void pages_of_a_lost_session_stay_out(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(write_back(2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    session_lost(df.client, df.client->session.id);
+    CU_ASSERT_EQUAL(write_back(3), -ERR_IO);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 2));
+    CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
+/* The kernel may not have heard of another mount's truncate. */
+static void pages_end_with_the_file(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_truncate(100), 0);
+    CU_ASSERT_EQUAL(write_back(2), 0);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(df.read_size == 100 && data_is_pattern(0, 100, 2));
+    CU_ASSERT_EQUAL(data_truncate(0), 0);
+    CU_ASSERT_EQUAL(write_back(3), 0);
+    CU_ASSERT_FALSE(client_handle_dirty(df.handle));
+    client_release(df.handle);
+}
+
+/* L3: it is about this turn, though the list of chunks is still on its way. */
+static void a_recall_before_the_chunks_counts(void)
+{
+    write_one();
+    unsigned waits = 0;
+    df.cluster->recalled = client_handle_inode(df.handle);
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    df.cluster->recalls_early = true;
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 1));
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT(waits < WAITS_MAX && !df.cluster->recalls_early);
+    client_release(df.handle);
+}
+
+/* Who has held the file since it was open here may open it again without asking, and knows its
+ * chunks. When it was asked back meanwhile, the leader decides. */
+static void opens_again_without_asking(void)
+{
+    write_one();
+    uint64_t inode = client_handle_inode(df.handle);
+    unsigned waits = 0;
+    for (unsigned round = 0; round < 3; round++) {
+        client_release(df.handle);
+        uint64_t calls = df.client->counters.metadata_calls;
+        data_open_for(inode, round == 0 ? OPEN_READ : OPEN_READ | OPEN_WRITE);
+        CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+        CU_ASSERT(data_is_pattern(0, 4096, 1));
+        CU_ASSERT_EQUAL(df.client->counters.metadata_calls, calls);
+    }
+    client_release(df.handle);
+    df.cluster->recalled = inode;
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT_FALSE(df.cluster->is_open);
+    uint64_t calls = df.client->counters.metadata_calls;
+    data_open_for(inode, OPEN_READ);
+    CU_ASSERT(df.client->counters.metadata_calls > calls);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 1));
+    client_release(df.handle);
+}
+
+static void ask_size(unsigned deadline_ms)
+{
+    df.client->deadline_ms = deadline_ms;
+    data_begin();
+    client_await_size(df.client, client_handle_inode(df.handle), data_on_done, NULL);
+}
+
+/* The turn does not come within the time of the first call. */
+static void each_call_has_its_own_time(void)
+{
+    write_one();
+    unsigned waits = 0;
+    df.cluster->recalled = client_handle_inode(df.handle);
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    df.cluster->refuses_claims = true;
+    ask_size(700);
+    while (df.cluster->refused == 0 && ++waits < WAITS_MAX) /* a claim has the time of its moment */
+        data_sleep_ms(WAIT_MS);
+    ask_size(20000);
+    while (df.pending == 2 && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT(df.pending == 1 && df.status == -ERR_BUSY);
+    df.cluster->refuses_claims = false;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    client_release(df.handle);
+}
+
+/* Another leader: the keep-alives say it of all files at once. */
+static void a_new_number_gives_all_back(void)
+{
+    write_one();
+    unsigned waits = 0, claims = df.cluster->claims;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    df.cluster->renumbered++;
+    while (df.cluster->told != 2 && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT(waits < WAITS_MAX);
+    CU_ASSERT_EQUAL(df.cluster->claims, claims);
+    CU_ASSERT_FALSE(client_handle_dirty(df.handle));
+    CU_ASSERT_EQUAL(data_write(0, 4096, 3), 0);
+    CU_ASSERT_EQUAL(df.cluster->claims, claims + 1);
+    client_release(df.handle);
+}
+
+enum { FAR = 1 << 20 };
+
+static struct {
+    int status;
+    size_t size;
+} answers[2];
+
+static void note_answer(void *arg, int status, const struct slice *pieces, unsigned count,
+                        size_t size)
+{
+    (void)pieces, (void)count;
+    answers[2 - df.pending].status = status;
+    answers[2 - df.pending].size = size;
+    data_on_done(arg, status);
+}
+
+static void read_far_and_near(size_t near_size)
+{
+    client_read(df.handle, FAR, 4096, note_answer, NULL);
+    client_read(df.handle, 0, near_size, note_answer, NULL);
+}
+
+/* The kernel would take the begin of the far read for the end of the file. */
+static void the_end_is_told_first(void)
+{
+    write_one();
+    data_begin();
+    data_begin();
+    read_far_and_near(8192);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(answers[0].size == 4096 && answers[1].size == 0 && answers[1].status == 0);
+    client_release(df.handle);
+}
+
+static void read_again(void *arg, int status, const struct slice *pieces, unsigned count,
+                       size_t size)
+{
+    unsigned *left = arg;
+    (void)pieces, (void)count, (void)size;
+    if (df.pending == 1 || --*left == 0) {
+        data_on_done(NULL, status);
+        return;
+    }
+    file_data_forget_read(df.handle->file);
+    client_read(df.handle, 0, 4096, read_again, left);
+}
+
+/* Its page is locked: an invalidation or a truncate would wait for as long as others read. */
+static void busy_readers_hold_up_no_empty_answer(void)
+{
+    unsigned left = 20000;
+    write_one();
+    data_begin();
+    data_begin();
+    client_read(df.handle, FAR, 4096, note_answer, NULL);
+    client_read(df.handle, 0, 4096, read_again, &left);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(left > 0);
+    client_release(df.handle);
+}
+
+static void read_in_inval(void *arg, uint64_t inode, const struct deleg_range *ranges,
+                          unsigned count)
+{
+    client_on_inval(df.client, on_inval, df.client);
+    read_far_and_near(4096);
+    on_inval(arg, inode, ranges, count);
+}
+
+static void a_read_older_than_a_inval_tells_no_end(void)
+{
+    write_one();
+    data_begin();
+    data_begin();
+    client_on_inval(df.client, read_in_inval, df.client);
+    df.cluster->recalled = client_handle_inode(df.handle);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(answers[0].status == -ERR_IO && answers[1].size == 4096);
+    CU_ASSERT_EQUAL(data_read(FAR, 4096), 0);
+    CU_ASSERT_EQUAL(df.read_size, 0);
+    client_release(df.handle);
+}
+
+#define TESTS(T)                              \
+    T(busy_readers_hold_up_no_empty_answer)   \
+    T(the_end_is_told_first)                  \
+    T(a_read_older_than_a_inval_tells_no_end) \
+    T(pages_of_a_lost_session_stay_out)       \
+    T(pages_end_with_the_file)                \
+    T(a_recall_before_the_chunks_counts)      \
+    T(opens_again_without_asking)             \
+    T(each_call_has_its_own_time)             \
+    T(a_new_number_gives_all_back)
+
+CU_TestInfo tests_data_delegs[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};

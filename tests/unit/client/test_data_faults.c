@@ -1,0 +1,391 @@
+/* The data path with servers that fail: who is asked again, and what becomes an error. */
+#include "client/file/data.h"
+#include "tests/unit/client/data_fixture.h"
+
+static void write_one(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 8192, 1), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+}
+
+/* A bad block is read from another replica, reported and counted (P4). */
+static void bad_block_is_read_elsewhere(void)
+{
+    write_one();
+    struct fake_target *a = fake_cluster_member(df.cluster, 2, 0, 0);
+    struct fake_target *b = fake_cluster_member(df.cluster, 2, 0, 1);
+    a->corrupt = true;
+    CU_ASSERT_EQUAL(data_read(0, 8192), 0);
+    CU_ASSERT(data_is_pattern(0, 8192, 1));
+    a->corrupt = false;
+    b->corrupt = true;
+    CU_ASSERT_EQUAL(data_read(0, 8192), 0);
+    CU_ASSERT(data_is_pattern(0, 8192, 1));
+    CU_ASSERT_EQUAL(a->suspects + b->suspects, 1);
+    a->corrupt = true;
+    CU_ASSERT_EQUAL(data_read(0, 8192), -ERR_CORRUPT);
+    data_sleep_ms(20);
+    CU_ASSERT_EQUAL(a->suspects + b->suspects, 3);
+    struct client_counters counters;
+    client_counters(df.client, &counters);
+    CU_ASSERT_EQUAL(counters.crc_errors, 3);
+    client_release(df.handle);
+}
+
+/* A chunk that no replica has is an error, never zeros (D8); unless another client cut the file. */
+static void lost_chunk_is_an_error(void)
+{
+    write_one();
+    struct fake_target *a = fake_cluster_member(df.cluster, 2, 0, 0);
+    struct fake_target *b = fake_cluster_member(df.cluster, 2, 0, 1);
+    a->lost = true;
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    b->lost = true;
+    CU_ASSERT_EQUAL(data_read(0, 4096), -ERR_LOST_CHUNK);
+    a->lost = b->lost = false;
+    fake_cluster_cut(df.cluster, 2);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(df.read_size, 0);
+    client_release(df.handle);
+}
+
+/* A full store is final, and each handle hears of it until it has synced (D11). */
+static void full_store_is_told_once(void)
+{
+    write_one();
+    struct client_handle *first = df.handle;
+    data_open(2);
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_status = -ERR_NO_SPACE;
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
+    CU_ASSERT_EQUAL(data_write(8192, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8192); /* nothing is promised behind it */
+    client_release(df.handle);
+    df.handle = first;
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
+/* A head that fell silent is replaced by a newer table; the write arrives once. */
+static void write_follows_the_new_head(void)
+{
+    write_one();
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_NO_LEASE;
+    head->fail_count = 1000;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 7), 0);
+    data_begin();
+    client_flush(df.handle, data_on_done, NULL);
+    data_sleep_ms(300);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    fake_cluster_drop_head(df.cluster, 2, 0);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 7));
+    client_release(df.handle);
+}
+
+/* A write is under way to a server that never answers. As soon as the table says that it is down
+ * the write goes to the next one, though nobody else asks the leader for anything. */
+static void write_leaves_a_dead_head(void)
+{
+    write_one();
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_status = 0;
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1000;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 7), 0);
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    data_sleep_ms(100);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    fake_cluster_drop_head(df.cluster, 2, 0);
+    uint64_t begin = loop_now_ms();
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(loop_now_ms() - begin < 4000); /* far below any limit of a single request */
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 7));
+    client_release(df.handle);
+}
+
+/* One deadline for the whole call: neither the chunk's sync nor the commit after it begins anew. */
+static void sync_has_one_deadline(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    write_one();
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    df.cluster->commit_fails = -ERR_BUSY;
+    uint64_t begin = loop_now_ms();
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(loop_now_ms() - begin >= 1400 && loop_now_ms() - begin < 2800);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    df.cluster->commit_fails = 0;
+    unsigned syncs = df.cluster->syncs;
+    CU_ASSERT_EQUAL(data_fsync(), 0); /* it has forgotten nothing */
+    CU_ASSERT_EQUAL(df.cluster->syncs, syncs + 1);
+    client_release(df.handle);
+}
+
+/* B14: what is under way when the time of a sync is over stays dirty, and the next one waits for
+ * it. Here 8 of 12 MiB were sent first, and are given up; the rest has just begun. */
+static void next_sync_waits_for_the_rest(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    data_create("a");
+    df.cluster->hold = true;
+    for (unsigned i = 0; i < 12; i++)
+        CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
+    uint64_t begin = loop_now_ms();
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(loop_now_ms() - begin < 2800);
+    CU_ASSERT(client_handle_dirty(df.handle));
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(11 << 20, 1 << 20), 0);
+    CU_ASSERT(data_is_pattern(0, 1 << 20, 11));
+    client_release(df.handle);
+}
+
+/* A replica that does not answer is left for another one, once. */
+static void silent_replica_is_left(void)
+{
+    write_one();
+    for (unsigned i = 0; i < 2; i++) {
+        fake_cluster_member(df.cluster, 2, 0, i)->fail_count = i == 0;
+        fake_cluster_member(df.cluster, 2, 0, i)->fail_status = 0;
+    }
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(data_read(4096, 4096), 0);
+    client_release(df.handle);
+}
+
+/* With nobody to answer an operation ends at its deadline (P6), and its error is sticky. */
+static void deadline_is_kept(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    write_one();
+    for (unsigned i = 0; i < FAKE_TARGETS; i++) {
+        df.cluster->target[i].fail_status = -ERR_NO_LEASE;
+        df.cluster->target[i].fail_count = 100000;
+    }
+    uint64_t begin = loop_now_ms();
+    CU_ASSERT_EQUAL(data_read(0, 4096), -ERR_UNAVAILABLE);
+    CU_ASSERT(loop_now_ms() - begin >= 1400 && loop_now_ms() - begin < 2500);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    begin = loop_now_ms();
+    CU_ASSERT_EQUAL(data_flush(), -ERR_UNAVAILABLE);
+    CU_ASSERT(loop_now_ms() - begin < 2500);
+    CU_ASSERT_FALSE(client_handle_dirty(df.handle));
+    client_release(df.handle);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+}
+
+/* A killed process closes its file while the flush of its close is still under way: the flush ends
+ * in peace. */
+static void release_during_a_flush(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 8192, 1), 0);
+    data_begin();
+    client_flush(df.handle, data_on_done, NULL);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 8192), 0);
+    CU_ASSERT(data_is_pattern(0, 8192, 1));
+    client_release(df.handle);
+}
+
+/* Unflushed data of a lost session is an error, not a promise; the file goes on with the next
+ * session (D28). */
+static void lost_session_drops_data(void)
+{
+    write_one();
+    df.cluster->hold = true;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    data_sleep_ms(20);
+    session_lost(df.client, df.client->session.id);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
+    df.cluster->hold = false;
+    data_sleep_ms(50);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 10), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 10));
+    client_release(df.handle);
+}
+
+/* D11: a child's copy of the descriptor is closed, and nobody sees the result. The writer goes on
+ * behind what is lost. */
+static void close_leaves_the_error(void)
+{
+    write_one();
+    df.cluster->hold = true;
+    CU_ASSERT_EQUAL(data_write(8192, 1000, 2), 0);
+    session_lost(df.client, df.client->session.id);
+    df.cluster->hold = false;
+    CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_write(9192, 1000, 3), -ERR_IO);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_IO);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8192);
+    client_release(df.handle);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_write(9192, 1000, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
+static void expect_kept(uint64_t offset, uint64_t seed)
+{
+    client_release(df.handle);
+    data_sleep_ms(50);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(offset, 8192), 0);
+    CU_ASSERT(data_is_pattern(0, 8192, seed));
+}
+
+/* P1: the metadata was full, or did not answer, when a new chunk was committed. What is written to
+ * that chunk afterwards and flushed without an error is there, for others, too. */
+static void chunk_of_a_failed_commit(void)
+{
+    write_one();
+    df.cluster->commit_fails = -ERR_NO_SPACE;
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    df.cluster->commit_fails = 0;
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 4), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0); /* as a close does */
+    expect_kept(CHUNK_SIZE, 4);
+    client_release(df.handle);
+}
+
+/* P1, D28: the same with a session that was lost before the commit. */
+static void chunk_of_a_lost_session(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 3), 0);
+    data_sleep_ms(IDLE_SEND_MS + 200); /* it is written, and not committed */
+    session_lost(df.client, df.client->session.id);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    data_sleep_ms(50);
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 4), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    expect_kept(CHUNK_SIZE, 4);
+    client_release(df.handle);
+}
+
+/* P1: what was written, and not synced, when all its servers lost power may be gone: a sync later
+ * must not say that it is there. When only the processes died it is. */
+static void sync_after_a_power_cut(void)
+{
+    write_one();
+    fake_cluster_power_cut(df.cluster, false);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), 0); /* told once */
+    CU_ASSERT_EQUAL(data_write(0, 4096, 3), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+    data_sleep_ms(50);
+    fake_cluster_power_cut(df.cluster, true);
+    data_open(2); /* the file was closed meanwhile */
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
+static void on_seek(void *arg, int status, uint64_t offset)
+{
+    (void)offset;
+    data_on_done(arg, status);
+}
+
+/* All copies of the file's chunks end there, as after a power cut. */
+static void lose_end(uint32_t length)
+{
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        if (df.cluster->chunks[i].id.inode == 2 && df.cluster->chunks[i].length > length)
+            df.cluster->chunks[i].length = length;
+}
+
+/* D8: what was committed and is not there is an error, until a truncate takes it away. */
+static void lost_end_is_an_error(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_truncate(1 << 20), 0);
+    client_release(df.handle);
+    lose_end(5000);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 8192), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(data_read(4096, 904), 0); /* a stream, which reads ahead */
+    CU_ASSERT_EQUAL(data_read(4096, 905), -ERR_LOST_CHUNK);
+    data_begin();
+    client_seek(df.handle, 0, CLIENT_SEEK_HOLE, on_seek, NULL);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_truncate(5000), 0);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 8292), 0);
+    CU_ASSERT(data_is_pattern(0, 5000, 1) && data_is_zero(5000, 3192));
+    client_release(df.handle);
+}
+
+/* D8: the same of a new chunk that the leader has not heard of. The file ends before it. */
+static void lost_end_of_a_new_chunk(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0);
+    while (df.handle->file->data->piece_count != 0)
+        data_sleep_ms(1);
+    lose_end(0);
+    CU_ASSERT_EQUAL(data_write(WINDOW_SIZE, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
+    client_release(df.handle);
+}
+
+#define TESTS(T)                    \
+    T(bad_block_is_read_elsewhere)  \
+    T(lost_chunk_is_an_error)       \
+    T(lost_end_is_an_error)         \
+    T(lost_end_of_a_new_chunk)      \
+    T(full_store_is_told_once)      \
+    T(write_follows_the_new_head)   \
+    T(write_leaves_a_dead_head)     \
+    T(sync_has_one_deadline)        \
+    T(next_sync_waits_for_the_rest) \
+    T(silent_replica_is_left)       \
+    T(deadline_is_kept)             \
+    T(release_during_a_flush)       \
+    T(close_leaves_the_error)       \
+    T(lost_session_drops_data)      \
+    T(chunk_of_a_failed_commit)     \
+    T(chunk_of_a_lost_session)      \
+    T(sync_after_a_power_cut)
+
+CU_TestInfo tests_data_faults[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};

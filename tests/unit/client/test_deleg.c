@@ -1,0 +1,166 @@
+/* A mount's turn with a file: in which order it is given back. sim-deleg shows that it is right
+ * together with others. */
+#include "client/pure/deleg.h"
+#include "tests/unit/client/test_client.h"
+
+static struct deleg t;
+static uint64_t now_ms;
+
+static bool call(enum deleg_kind kind, uint64_t offset, uint64_t size)
+{
+    bool reads = kind == DELEG_READ || kind == DELEG_SIZE;
+    struct deleg_call call = {.kind = kind,
+                              .needs = reads ? DELEG_MODE_READ : DELEG_MODE_WRITE,
+                              .offset = offset,
+                              .end = offset + size};
+    bool may = deleg_may_run(&t, &call);
+    if (may)
+        deleg_ran(&t, &call, now_ms);
+    return may;
+}
+
+/* The next duty, and the time when it came. */
+static enum deleg_duty next(uint8_t needs)
+{
+    for (unsigned i = 0; i < 10; i++) {
+        enum deleg_duty duty = deleg_next(&t, needs, now_ms);
+        if (duty != DELEG_NOTHING)
+            return duty;
+        uint64_t wake_ms = deleg_wake_ms(&t);
+        if (wake_ms == 0)
+            break;
+        now_ms = wake_ms > now_ms ? wake_ms : now_ms;
+    }
+    return DELEG_NOTHING;
+}
+
+static void begin(uint8_t hold)
+{
+    t = (struct deleg){.hold = DELEG_MODE_NONE};
+    now_ms = 1000;
+    CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
+    CU_ASSERT_EQUAL(next(hold), DELEG_CLAIM);
+    CU_ASSERT_EQUAL(t.mode_claimed, hold);
+    deleg_granted(&t, hold, now_ms);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
+}
+
+static void gives_back(void)
+{
+    struct deleg_range ranges[DELEG_RANGES];
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_READ, 100, 10));
+    CU_ASSERT_TRUE(
+        call(DELEG_WRITE, DELEG_PAGE * 9, 100)); /* of a part the kernel believes nothing */
+    deleg_asked_back(&t);
+    uint64_t asked_ms = now_ms;
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
+    CU_ASSERT_TRUE(now_ms >= asked_ms + DELEG_QUIET_MS && now_ms < asked_ms + DELEG_MOST_MS);
+    CU_ASSERT_EQUAL_FATAL(deleg_ranges(&t, NULL, 0, ranges), 1);
+    CU_ASSERT_EQUAL(ranges[0].from, 0);
+    CU_ASSERT_EQUAL(ranges[0].end, DELEG_PAGE);
+    CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
+    CU_ASSERT_TRUE(call(DELEG_WRITEBACK, 0, DELEG_PAGE)); /* L5 */
+    deleg_invalidated(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_NOTHING);
+    deleg_written(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_CLAIM);
+    CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
+    CU_ASSERT_EQUAL(t.mode_claimed, DELEG_MODE_READ);
+    deleg_asked_back(&t); /* L3: about what was given back with the claim */
+    deleg_granted(&t, DELEG_MODE_READ, now_ms);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
+}
+
+/* L4, L24: a page that is locked stops the invalidation, until all that waits has run. */
+static void blocked(void)
+{
+    struct deleg_range ranges[DELEG_RANGES];
+    begin(DELEG_MODE_READ);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
+    deleg_asked_back(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL);
+    (void)deleg_ranges(&t, NULL, 0, ranges);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_RUN);
+    deleg_ran(&t, &(struct deleg_call){.kind = DELEG_READ, .needs = DELEG_MODE_READ, .end = 1},
+              now_ms);
+    deleg_invalidated(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL); /* it may have come behind the first one */
+    (void)deleg_ranges(&t, NULL, 0, ranges);
+    deleg_invalidated(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
+}
+
+/* The kernel may ask once more for the end of a cut file. But others do not wait for ever. */
+static void calls_run_on_after_a_cut(void)
+{
+    begin(DELEG_MODE_READ);
+    deleg_asked_back(&t);
+    uint64_t asked_ms = now_ms;
+    for (; now_ms <= asked_ms + DELEG_CUT_MS; now_ms++) {
+        CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
+        deleg_shortened(&t, now_ms);
+        CU_ASSERT_EQUAL(deleg_next(&t, DELEG_MODE_NONE, now_ms), DELEG_NOTHING);
+    }
+    CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL);
+}
+
+static void locked_pages_stay(void)
+{
+    const uint64_t page = DELEG_PAGE;
+    const struct deleg_range waiting[] = {{page * 2, page * 3}, {page * 8 + 1, page * 30}};
+    struct deleg_range ranges[DELEG_RANGES + 2];
+    begin(DELEG_MODE_READ);
+    CU_ASSERT_TRUE(call(DELEG_READ, page * 20, page * 20));
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, page * 5));
+    CU_ASSERT_EQUAL_FATAL(deleg_ranges(&t, waiting, 2, ranges), 3);
+    CU_ASSERT_TRUE(ranges[0].from == 0 && ranges[0].end == page * 2);
+    CU_ASSERT_TRUE(ranges[1].from == page * 3 && ranges[1].end == page * 5);
+    CU_ASSERT_TRUE(ranges[2].from == page * 30 && ranges[2].end == page * 40);
+    CU_ASSERT_EQUAL(deleg_ranges(&t, waiting, 2, ranges), 0);
+}
+
+/* A file is never opened for writing while only reading is ours. */
+static void from_reading_to_writing(void)
+{
+    begin(DELEG_MODE_READ);
+    deleg_opened(&t, DELEG_MODE_WRITE); /* nobody else has it */
+    CU_ASSERT_TRUE(call(DELEG_CHANGE, 0, 0));
+    begin(DELEG_MODE_READ);
+    deleg_opened(&t, DELEG_MODE_READ);
+    CU_ASSERT_FALSE(call(DELEG_CHANGE, 0, 0));
+    CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_WRITE_OUT);
+    deleg_opened(&t, DELEG_MODE_WRITE); /* too late */
+    deleg_written(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_CLAIM);
+    CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
+}
+
+/* An append goes past the kernel's pages. Others may have read the one where the file ended. */
+static void appends_drop_the_last_page(void)
+{
+    struct deleg_range ranges[DELEG_RANGES];
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_CHANGE, 100, 5000));
+    CU_ASSERT_FALSE(deleg_may_be_cached(&t, 0, 6000));
+    CU_ASSERT_TRUE(call(DELEG_READ, 5000, 100));
+    CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
+    CU_ASSERT_FALSE(deleg_may_be_cached(&t, 2 * DELEG_PAGE, 3 * DELEG_PAGE));
+    deleg_asked_back(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
+    (void)deleg_ranges(&t, NULL, 0, ranges);
+    CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
+    deleg_invalidated(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_WRITE_OUT);
+    CU_ASSERT_FALSE(deleg_may_be_cached(&t, 5100, 5200));
+}
+
+CU_TestInfo tests_deleg[] = {{"gives_back", gives_back},
+                             {"blocked", blocked},
+                             {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
+                             {"locked_pages_stay", locked_pages_stay},
+                             {"from_reading_to_writing", from_reading_to_writing},
+                             {"appends_drop_the_last_page", appends_drop_the_last_page},
+                             CU_TEST_INFO_NULL};

@@ -1,0 +1,182 @@
+/* L12: locks as a client takes them: waiting, giving up, what is unlocked without being asked for,
+ * and what is lost with the session. */
+#include "tests/unit/client/fixture.h"
+
+enum { MOMENT_MS = 50 };
+
+static struct client_handle *open_file(const char *name)
+{
+    CU_ASSERT_EQUAL_FATAL(fx_create(ROOT_INODE, name), 0);
+    return fx.opened.handle;
+}
+
+static void start(struct client_handle *h, enum lock_kind kind, enum lock_type type, bool waits)
+{
+    struct client_lock lock = {.kind = kind, .type = type, .owner = 7, .last = LOCK_END};
+    client_lock(h, &lock, waits, fx_on_done, &fx);
+}
+
+static int take(struct client_handle *h, enum lock_kind kind, enum lock_type type)
+{
+    start(h, kind, type, false);
+    return fx_wait();
+}
+
+/* fx_sleep_ms would take the callback for its own. */
+static void let_run(unsigned ms)
+{
+    bool was_done = fx.done;
+    fx_sleep_ms(ms);
+    CU_ASSERT_FALSE(was_done);
+}
+
+static void waits_until_it_is_free(void)
+{
+    struct client_handle *h = open_file("f");
+    fx.meta->is_locked = true;
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), -ERR_LOCKED);
+    start(h, LOCK_FCNTL, LOCK_SHARED, true);
+    let_run(MOMENT_MS);
+    CU_ASSERT_PTR_NOT_NULL(fx.meta->lock_wait);
+    CU_ASSERT_EQUAL(fx.meta->locks, 0);
+    fake_meta_unlock(fx.meta);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_EQUAL(fx.meta->locks, 1);
+    client_release(h);
+}
+
+/* Who is interrupted takes his place back at the leader. */
+static void interrupted(void)
+{
+    struct client_handle *h = open_file("f");
+    fx.meta->is_locked = true;
+    start(h, LOCK_FLOCK, LOCK_EXCLUSIVE, true);
+    let_run(MOMENT_MS);
+    client_lock_interrupt(fx.client, &fx);
+    CU_ASSERT_EQUAL(fx_wait(), -ERR_INTERRUPTED);
+    fx_sleep_ms(MOMENT_MS);
+    CU_ASSERT_PTR_NULL(fx.meta->lock_wait);
+    fx.meta->is_locked = false;
+    start(h, LOCK_FLOCK, LOCK_EXCLUSIVE, true);
+    client_lock_interrupt(fx.client, &fx); /* too late: it has it */
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    client_release(h);
+}
+
+/* close(2) costs a message only for who has locked something. */
+static void closing_unlocks(void)
+{
+    struct client_handle *h = open_file("f");
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), 0);
+    client_unlock(h, LOCK_FCNTL, 8, fx_on_done, NULL); /* another process */
+    CU_ASSERT_TRUE(fx.done && fx_wait() == 0 && fx.meta->unlocks == 0);
+    client_unlock(h, LOCK_FCNTL, 7, fx_on_done, NULL);
+    CU_ASSERT_TRUE(fx_wait() == 0 && fx.meta->unlocks == 1);
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), 0);
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_NONE), 0);
+    client_unlock(h, LOCK_FCNTL, 7, fx_on_done, NULL);
+    CU_ASSERT_TRUE(fx.done && fx_wait() == 0 && fx.meta->unlocks == 2);
+    client_release(h);
+}
+
+/* What goes with a handle is free before this client asks for it again, however long that takes. */
+static void releasing_unlocks_first(void)
+{
+    struct client_handle *old = open_file("f");
+    CU_ASSERT_EQUAL(take(old, LOCK_FLOCK, LOCK_EXCLUSIVE), 0);
+    CU_ASSERT_EQUAL(fx_open(client_handle_inode(old), OPEN_READ), 0);
+    struct client_handle *h = fx.opened.handle;
+    fx.meta->fail_status = -ERR_BUSY;
+    fx.meta->fail_code = MSG_meta_lock;
+    fx.meta->fail_count = UINT32_MAX;
+    client_release(old);
+    start(h, LOCK_FLOCK, LOCK_EXCLUSIVE, false);
+    let_run(MOMENT_MS);
+    fx.meta->fail_count = 0;
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_TRUE(fx.meta->locks == 2 && fx.meta->unlocks_before == 1);
+    client_release(h);
+}
+
+/* flock to more than one has gives up what one has, as on a local file system: two that do so would
+ * wait for each other. */
+static void flock_gives_up_the_old_one(void)
+{
+    struct client_handle *h = open_file("f");
+    CU_ASSERT_EQUAL(take(h, LOCK_FLOCK, LOCK_SHARED), 0);
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), 0);
+    fx.meta->is_locked = true;
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_EXCLUSIVE), -ERR_LOCKED);
+    CU_ASSERT_EQUAL(fx.meta->unlocks, 0);
+    start(h, LOCK_FLOCK, LOCK_EXCLUSIVE, true);
+    let_run(MOMENT_MS);
+    CU_ASSERT_EQUAL(fx.meta->unlocks, 1);
+    fake_meta_unlock(fx.meta);
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    client_release(h);
+}
+
+/* Nobody goes on with a file as if he still had his lock. Who had none does, and who opens it anew.
+ */
+static void lost_with_the_session(void)
+{
+    struct client_handle *locked = open_file("f"), *other = open_file("g");
+    CU_ASSERT_EQUAL(take(locked, LOCK_FCNTL, LOCK_SHARED), 0);
+    fake_meta_expire(fx.meta);
+    CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "later"), 0);
+    CU_ASSERT_EQUAL(file_handle_check(locked, OPEN_READ), -ERR_IO);
+    CU_ASSERT_EQUAL(take(locked, LOCK_FCNTL, LOCK_SHARED), -ERR_IO);
+    CU_ASSERT_EQUAL(file_handle_check(other, OPEN_READ | OPEN_WRITE), 0);
+    CU_ASSERT_EQUAL(fx_open(client_handle_inode(locked), OPEN_READ), 0);
+    CU_ASSERT_EQUAL(take(fx.opened.handle, LOCK_FCNTL, LOCK_SHARED), 0);
+    client_release(fx.opened.handle);
+    client_release(locked);
+    client_release(other);
+}
+
+/* Nobody knows whether it was done: it is taken back as soon as somebody answers. */
+static void unknown_fate(void)
+{
+    struct client_handle *h = open_file("f");
+    fx.meta->mute = true;
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), -ERR_TIMEOUT);
+    fx.meta->mute = false;
+    CU_ASSERT_EQUAL(file_handle_check(h, OPEN_READ | OPEN_WRITE), 0);
+    CU_ASSERT_EQUAL(take(h, LOCK_FCNTL, LOCK_SHARED), 0);
+    CU_ASSERT_TRUE(fx.meta->unlocks_before == 1);
+    client_release(h);
+}
+
+static void on_end(void *arg, int status)
+{
+    *(int *)arg = status;
+}
+
+/* A client that ends answers all who wait. */
+static void ends_while_somebody_waits(void)
+{
+    int status = 0;
+    struct client_lock lock = {.kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE, .last = LOCK_END};
+    fx.meta->is_locked = true;
+    client_lock(open_file("f"), &lock, true, on_end, &status);
+    let_run(MOMENT_MS);
+    client_close(fx.client, fx_on_done, NULL);
+    fx.client = NULL;
+    CU_ASSERT_EQUAL(fx_wait(), 0);
+    CU_ASSERT_EQUAL(status, -ERR_CANCELLED);
+}
+
+#define TESTS(T)                  \
+    T(waits_until_it_is_free)     \
+    T(interrupted)                \
+    T(closing_unlocks)            \
+    T(releasing_unlocks_first)    \
+    T(flock_gives_up_the_old_one) \
+    T(lost_with_the_session)      \
+    T(unknown_fate)               \
+    T(ends_while_somebody_waits)
+CU_TestInfo tests_lock[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
