@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client/blocking_private.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "client/blocking_private.h"
 
 #include "common/base/banned.h"
 

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/blocking_private.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "client/blocking_private.h"
 
 #include "common/base/banned.h"
 

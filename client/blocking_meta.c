@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "client/blocking_private.h"
+#include "common/base/check.h"
 
 #include "common/base/banned.h"
 

@@ -3,17 +3,21 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
-#include "client/file/deleg_driver.h"
 #include "client/core/meta_op.h"
-#include "client/ops/open_ahead.h"
 #include "client/core/queue.h"
 #include "client/core/table.h"
+#include "client/file/deleg_driver.h"
+#include "client/ops/open_ahead.h"
+#include "common/base/xalloc.h"
 
 #include "common/net/tls.h"
+
+#include "client/core/clock.h"
+#include "client/file/file.h"
+#include "client/ops/ops.h"
+#include "client/session.h"
 
 #include "common/base/banned.h"
 
@@ -21,7 +25,6 @@ enum { WHY_SIZE = 2048, GOODBYE_MS = 2000 };
 
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
 #define READ_AHEAD_BYTES   ((uint64_t)64 << 20)
-#define LATE_NS_MAX        ((int64_t)10 * 1000000000) /* longer than an answer takes */
 #define LIST_FILE          CLIENT_DIR_DEFAULT "/metaservers"
 
 /* ---- create ---- */
@@ -377,16 +380,6 @@ void client_on_discard(struct client *c, client_discard_fn *discard, void *arg)
     c->discard_arg = arg;
 }
 
-bool client_is_squashed(const struct client *c)
-{
-    return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
-}
-
-bool client_is_read_only(const struct client *c)
-{
-    return (c->session.rights & CLIENT_READ_ONLY) != 0;
-}
-
 void client_on_over(struct client *c, client_over_fn *over, void *arg)
 {
     c->over = over;
@@ -397,20 +390,6 @@ void client_on_news(struct client *c, client_news_fn *fn, void *arg)
 {
     c->news = fn;
     c->news_arg = arg;
-}
-
-void client_tell(const struct client *c, const struct client_news *news)
-{
-    if (c->news && !c->closing)
-        c->news(c->news_arg, news);
-}
-
-void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address)
-{
-    bool is_relayed = event == RPC_ROUTE_RELAYED;
-    if (event != RPC_ROUTE_SILENT)
-        client_tell(c, &(struct client_news){.event = is_relayed ? CLIENT_RELAYED : CLIENT_DIRECT,
-                                             .address = address});
 }
 
 void client_counters(const struct client *c, struct client_counters *ret_counters)
@@ -449,48 +428,4 @@ void client_newest_attr(struct client *c, struct wire_attr *attr)
 uint64_t client_name_changes(const struct client *c, uint64_t parent)
 {
     return attr_cache_name_changes(&c->cache, parent);
-}
-
-/* ---- the time ---- */
-
-static int64_t clock_ns(clockid_t clock)
-{
-    struct timespec now;
-    clock_gettime(clock, &now);
-    return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
-}
-
-static int64_t monotonic_ns(void)
-{
-    return clock_ns(CLOCK_MONOTONIC);
-}
-
-uint64_t client_lease_ms(void)
-{
-    return (uint64_t)clock_ns(CLOCK_BOOTTIME) / 1000000;
-}
-
-const struct wire_attr *client_known_attr(struct client *c, uint64_t inode)
-{
-    return attr_cache_get(&c->cache, inode, client_lease_ms());
-}
-
-void client_heard_time(struct client *c, int64_t leader_ns)
-{
-    c->clock_ns = leader_ns - monotonic_ns();
-}
-
-void client_heard_change(struct client *c, int64_t ctime_ns)
-{
-    /* Further ahead it comes from a clock that was wrong once. */
-    if (ctime_ns > c->newest_ns && ctime_ns < monotonic_ns() + c->clock_ns + LATE_NS_MAX)
-        c->newest_ns = ctime_ns;
-}
-
-int64_t client_time_ns(struct client *c)
-{
-    int64_t now = monotonic_ns() + c->clock_ns;
-    if (now > c->newest_ns)
-        c->newest_ns = now;
-    return c->newest_ns;
 }

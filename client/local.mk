@@ -7,25 +7,29 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/blocking_meta.c \
     %D%/blocking_private.h \
     %D%/client.c \
-    %D%/session.c \
+    %D%/session.c %D%/session.h \
     %D%/api/blocking.h \
     %D%/api/client.h \
+    %D%/api/page_cache.h \
+    %D%/api/range.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
     %D%/chunk/chunk_peer.c \
+    %D%/core/clock.c %D%/core/clock.h \
     %D%/core/meta_call.c %D%/core/meta_call.h \
-    %D%/core/meta_op.h \
+    %D%/core/meta_op.c %D%/core/meta_op.h \
     %D%/core/queue.c %D%/core/queue.h \
-    %D%/core/state.h \
+    %D%/core/state.c %D%/core/state.h \
     %D%/core/table.c %D%/core/table.h \
+    %D%/core/upcalls.h \
     %D%/file/atime.c \
+    %D%/file/attr.c %D%/file/attr.h \
     %D%/file/chunk_map.c %D%/file/chunk_map.h \
     %D%/file/data.c %D%/file/data.h \
     %D%/file/deleg_driver.c %D%/file/deleg_driver.h \
-    %D%/file/file.c \
-    %D%/file/file_deleg_private.h \
-    %D%/file/file_opened.c \
+    %D%/file/file.c %D%/file/file.h \
     %D%/file/flush.c \
+    %D%/file/gate.c \
     %D%/file/read.c \
     %D%/file/read_ahead.c \
     %D%/file/resize.c \
@@ -38,7 +42,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/namespace.c \
     %D%/ops/open.c \
     %D%/ops/open_ahead.c %D%/ops/open_ahead.h \
-    %D%/ops/places.c \
+    %D%/ops/ops.h \
     %D%/ops/readdir.c \
     %D%/ops/replicas.c \
     %D%/ops/setattr.c \

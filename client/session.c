@@ -1,13 +1,18 @@
 /* The session with the metaservers: open, keep alive, reclaim, replace when it is lost. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
-#include "client/file/deleg_driver.h"
 #include "client/core/meta_op.h"
-#include "client/ops/write_behind.h"
 #include "client/core/queue.h"
+#include "client/file/deleg_driver.h"
+#include "client/ops/write_behind.h"
+#include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "common/wire/frame.h"
+
+#include "client/core/clock.h"
+#include "client/file/file.h"
+#include "client/ops/ops.h"
+#include "client/session.h"
 
 #include "common/base/banned.h"
 
@@ -129,11 +134,6 @@ void session_stop(struct client *c)
 }
 
 /* ---- keep-alive and reclaim ---- */
-
-bool session_may_open(const struct client *c, uint64_t inode)
-{
-    return c->files.count < c->session.files_max || (inode != 0 && map_get(&c->files, inode));
-}
 
 /* All files that are open, or about to be: too many costs the leader a question, too few would let
  * it drop an orphan that is in use. */
@@ -279,13 +279,6 @@ static void send_alive(struct client *c)
     s->alive_sent = true;
     s->alive_sent_ms = client_lease_ms();
     meta_op_start(op, META_PLAIN, MSG_session_alive);
-}
-
-void session_want_reclaim(struct client *c)
-{
-    c->session.reclaim_wanted = true;
-    if (c->session.state == SESSION_UP && !c->session.alive_sent)
-        loop_timer_start_ms(&c->session.timer, 0);
 }
 
 void session_leader_changed(struct client *c, bool is_up)

@@ -19,6 +19,7 @@
 #include "fuse/remount.h"
 
 #include "common/base/banned.h"
+#include "client/api/page_cache.h"
 
 enum {
     BACKGROUND_MAX = 128, /* reads ahead and asynchronous writes under way; the kernel's 12 would

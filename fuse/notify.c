@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/xalloc.h"
-#include "client/pure/deleg.h"
+#include "client/api/page_cache.h"
 #include "fuse/raw.h"
 
 #include "common/base/banned.h"

@@ -3,6 +3,7 @@
 #define CAIRN_FUSE_NOTIFY_H
 
 #include "fuse/mount.h"
+#include "client/api/range.h"
 
 struct notify *notify_create(struct loop *loop, struct fuse_session *session);
 /* What is queued is dropped. The thread may wait for a page that only
@@ -10,7 +11,6 @@ struct notify *notify_create(struct loop *loop, struct fuse_session *session);
 void notify_destroy(struct notify *n, loop_fn *refuse, void *arg);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */
-struct deleg_range;
 void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
                   unsigned count, loop_fn *done, void *arg);
 /* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */

@@ -11,6 +11,7 @@
 #include "fuse/moved.h"
 
 #include "common/base/banned.h"
+#include "client/api/page_cache.h"
 
 /* A reply being filled. */
 struct filling {

@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "client/pure/deleg.h"
+#include "client/api/page_cache.h"
 #include "fuse/convert.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"

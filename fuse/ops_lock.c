@@ -9,6 +9,7 @@
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
+#include "client/api/page_cache.h"
 
 /* A lock that is asked for. Other than with struct request (request.h), a signal ends the waiting
  * at once, and nothing else: no answer is given while it is not known whether the lock is there. */

@@ -17,6 +17,7 @@
 #include "fuse/remount.h"
 
 #include "common/base/banned.h"
+#include "client/api/page_cache.h"
 
 static bool is_dots(const char *name)
 {

@@ -10,6 +10,7 @@
 #include "fuse/notify.h"
 
 #include "common/base/banned.h"
+#include "client/api/page_cache.h"
 
 static void on_interrupt_timer(void *arg)
 {

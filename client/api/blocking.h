@@ -6,8 +6,8 @@
 #ifndef CAIRN_CLIENT_API_BLOCKING_H
 #define CAIRN_CLIENT_API_BLOCKING_H
 
-#include "common/base/bytes.h"
 #include "client/api/client.h"
+#include "common/base/bytes.h"
 
 struct blocking_client;
 

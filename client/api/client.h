@@ -25,15 +25,14 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/slice.h"
-#include "common/net/loop.h"
 #include "common/net/key.h"
+#include "common/net/loop.h"
 #include "common/wire/types.h" /* struct wire_attr; the flags of setattr, open and rename */
 
 struct client;        /* one connection to one cluster: session, caches, open files */
 struct client_handle; /* one open of one file */
 
-/* ---- options ------------------------------------------------------------------------------------
- */
+/* ---- options ---- */
 enum {
     CLIENT_DEADLINE_MS = 60000,  /* default end of one operation */
     CLIENT_CONNECT_MS = 10000,   /* default bound of client_create */
@@ -77,8 +76,7 @@ struct client_cluster {
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster,
                          struct err_text *why);
 
-/* ---- life ---------------------------------------------------------------------------------------
- */
+/* ---- life ---- */
 /* `client` is NULL on failure and `why` then names each address and its problem. */
 typedef void client_ready_fn(void *arg, int status, struct client *client, const char *why);
 typedef void client_done_fn(void *arg, int status);
@@ -104,21 +102,6 @@ unsigned client_target_count(const struct client *c);
 uint64_t client_session(const struct client *c);
 /* Copies of new files, as the cluster says at session open. */
 uint8_t client_copies(const struct client *c);
-
-/* Called (on the loop) for an inode of which cached pages must go: what they show could not be
- * written. A mount passes it on to the kernel from a notify thread. */
-typedef void client_discard_fn(void *arg, uint64_t inode);
-void client_on_discard(struct client *c, client_discard_fn *discard, void *arg);
-
-/* Whoever keeps pages above this client takes turns with other mounts
- * (docs/internals/coherence.md). Called (on the loop) when another one waits for a file: attributes
- * and cached pages of these ranges must go, and what was changed in them through mappings comes as
- * writes first. client_invalidated says when it is done. The ranges are borrowed. */
-struct deleg_range;
-typedef void client_inval_fn(void *arg, uint64_t inode, const struct deleg_range *ranges,
-                             unsigned count);
-void client_on_inval(struct client *c, client_inval_fn *inval, void *arg);
-void client_invalidated(struct client *c, uint64_t inode);
 
 /* By its key this host may read, and change nothing. */
 bool client_is_read_only(const struct client *c);
@@ -154,8 +137,7 @@ struct client_news {
 typedef void client_news_fn(void *arg, const struct client_news *news);
 void client_on_news(struct client *c, client_news_fn *fn, void *arg);
 
-/* ---- names and attributes
- * ------------------------------------------------------------------------ */
+/* ---- names and attributes ---- */
 struct client_caller {
     uint32_t uid, gid;
     const uint32_t *groups; /* supplementary, all of them: at most GROUPS_MAX */
@@ -248,24 +230,6 @@ struct client_statfs {
 typedef void client_statfs_fn(void *arg, int status, const struct client_statfs *statfs);
 void client_statfs(struct client *c, client_statfs_fn *done, void *arg);
 
-/* For how many ms a kernel above may go by the answer that it gets now: by the attributes of
- * `inode`, and by the name in `parent` that leads there, or nowhere (inode 0). 0 = only for the
- * call that asked. Without a parent it is about the attributes alone. */
-unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode);
-/* The same of a name in a listing that was fetched a while ago. */
-unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode);
-
-/* What is known here by now, unless `attr` (inode and version set) is newer; and what was written
- * and is not committed yet. Attributes that were kept for a while must not be handed on without
- * this: whoever appends by an old size overwrites. */
-void client_newest_attr(struct client *c, struct wire_attr *attr);
-/* Another number after each own change of names in the directory. */
-uint64_t client_name_changes(const struct client *c, uint64_t parent);
-
-/* A program has read the file, or will read pages of it that are cached above: its atime moves when
- * relatime says so. */
-void client_note_read(struct client *c, uint64_t inode);
-
 /* `done` runs when all changes of names and attributes that were answered before are durable, or
  * lost. */
 void client_sync(struct client *c, client_done_fn *done, void *arg);
@@ -277,8 +241,7 @@ void client_write_out(struct client *c, bool with_open, client_done_fn *done, vo
 bool client_has_lost(struct client *c, uint64_t *told);
 uint64_t client_losses_told(const struct client *c);
 
-/* ---- open files
- * ----------------------------------------------------------------------------------- */
+/* ---- open files ---- */
 struct client_opened {
     bool is_elsewhere; /* another mount writes it: attributes that were told before are old */
     struct client_handle *handle; /* the caller's, until client_release */
@@ -342,25 +305,6 @@ struct client_append {
 };
 void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,
                    size_t at, size_t size, client_done_fn *done, void *arg);
-
-/* How the caller's pages come into it: a read or write past them, or a write of one that was
- * changed through a mapping. That never makes the file longer. */
-void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
-                        void *arg);
-void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *take_block,
-                         size_t at, size_t size, client_done_fn *done, void *arg);
-void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
-                       size_t size, client_done_fn *done, void *arg);
-/* Until the size that client_getattr tells is what all mounts have written. At once when the file
- * is not open here. */
-void client_await_size(struct client *c, uint64_t inode, client_done_fn *done, void *arg);
-/* From its callback. True: other mounts may have made the file longer, and the caller must tell its
- * kernel `*ret_size`, more than 0, before its next invalidation. client_size_told says when it has:
- * until then other callers get true, too. */
-bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
-void client_size_told(struct client *c, uint64_t inode, uint64_t size);
-/* The caller's pages may have something of that range. */
-bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 
 /* close(2): everything written before is acknowledged by all in-sync replicas, and size, mtime and
  * new chunks are committed. Where nobody else knows the file, the answer comes before that
@@ -430,9 +374,7 @@ void client_lock_find(struct client_handle *h, const struct client_lock *lock, c
 void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
                    client_done_fn *done, void *arg);
 
-/* ---- numbers of copies (docs/internals/replicas.md)
- * -------------------------------------------------------------------------------------------
- */
+/* ---- numbers of copies (docs/internals/replicas.md) ---- */
 /* attr is NULL unless status is 0; `detail` is a text for a person, "" when there is none. */
 typedef void client_copies_fn(void *arg, int status, const struct wire_attr *attr,
                               const char *detail);
@@ -457,8 +399,7 @@ struct client_places {
 };
 void client_places(const struct client_handle *h, struct client_places *ret_places);
 
-/* ---- for tools
- * ---------------------------------------------------------------------------------------- */
+/* ---- for tools ---- */
 /* Sends any request of messages.tbl to the leader, repeated there until the deadline when the
  * message may be repeated. code and body are the answer's (its msg_ code and its encoding). */
 typedef void client_reply_fn(void *arg, int status, uint16_t code, struct slice body,

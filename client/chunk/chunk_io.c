@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/file/data.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
+
+#include "client/core/clock.h"
+#include "client/core/table.h"
+#include "client/core/upcalls.h"
 
 #include "common/base/banned.h"
 
@@ -299,9 +302,9 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     peer->flying_bytes += load_bytes(io);
     io->rpc_id = rpc_call(peer->rpc, &options, on_reply, io);
     io->called_ms = loop_now_ms();
-    list_append(&io->c->data->peers.calling, &io->node);
-    if (!loop_timer_is_running(&io->c->data->peers.timer))
-        loop_timer_start_ms(&io->c->data->peers.timer, LOOK_MS);
+    list_append(&io->c->peers->calling, &io->node);
+    if (!loop_timer_is_running(&io->c->peers->timer))
+        loop_timer_start_ms(&io->c->peers->timer, LOOK_MS);
     bytes_release(&body);
 }
 
@@ -385,7 +388,7 @@ void chunk_io_start(struct chunk_io *io)
     CHECK(io->state == CHUNK_IO_IDLE && io->length <= CHUNK_SIZE &&
           io->offset <= CHUNK_SIZE - io->length);
     io->session = c->session.id;
-    io->op = ++c->data->next_op;
+    io->op = ++c->peers->next_op;
     if (io->deadline_ms == 0)
         io->deadline_ms = client_deadline(c);
     io->pause_ms = PAUSE_FIRST_MS;
@@ -432,7 +435,7 @@ typedef bool may_stay_fn(const struct chunk_io *io, uint64_t than);
 /* Sends again, elsewhere, what need not stay where it is. An end may cancel others. */
 static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
 {
-    struct list *calling = &c->data->peers.calling, round;
+    struct list *calling = &c->peers->calling, round;
     list_init(&round);
     while (!list_empty(calling)) {
         struct list *node = calling->next;
@@ -479,11 +482,11 @@ void chunk_io_table_changed(struct client *c)
 void chunk_io_look(void *arg)
 {
     struct client *c = arg;
-    const struct list *calling = &c->data->peers.calling;
+    const struct list *calling = &c->peers->calling;
     if (list_empty(calling) || c->closing)
         return;
     uint64_t now_ms = loop_now_ms();
-    loop_timer_start_ms(&c->data->peers.timer, LOOK_MS);
+    loop_timer_start_ms(&c->peers->timer, LOOK_MS);
     const struct chunk_io *oldest = CONTAINER_OF(calling->next, struct chunk_io, node);
     if (now_ms >= oldest->called_ms + LOOK_MS)
         client_tell_late(c, oldest->copies, shard_of(oldest));

@@ -13,9 +13,9 @@
 #ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 #define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 
+#include "client/core/state.h"
 #include "common/base/bytes.h"
 #include "common/base/chunk.h"
-#include "client/core/state.h"
 
 enum { CHUNK_IO_BYTES_MAX = 1 << 20 /* of one write or read */ };
 
@@ -81,9 +81,6 @@ void chunk_io_start(struct chunk_io *io);
 /* `done` will not come; the request may have been carried out. Harmless when ended or not begun. */
 void chunk_io_cancel(struct chunk_io *io);
 
-/* A newer table is here: what is under way to a server that is down there, or no longer the one to
- * ask, is taken back and sent again at once. */
-void chunk_io_table_changed(struct client *c);
 /* The target gives no sign of life: reads go to others. */
 void chunk_io_silent(struct client *c, uint32_t target);
 /* Timer of chunk_peers; arg = the client. */
@@ -114,10 +111,11 @@ struct chunk_peers {
     struct map map;          /* target id -> struct chunk_peer */
     struct list calling;     /* struct chunk_io under way, the oldest first */
     struct loop_timer timer; /* while there are any */
+    uint64_t next_op;        /* with the session, it names a write */
 };
 
-void chunk_peers_init(struct chunk_peers *peers, struct client *c);
-void chunk_peers_release(struct chunk_peers *peers);
+void chunk_peers_create(struct client *c); /* sets c->peers */
+void chunk_peers_destroy(struct client *c);
 /* NULL when the table does not know the target. */
 struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target);
 /* NULL when there is no connection object for it. */

@@ -3,10 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
 #include "client/chunk/chunk_io.h"
-#include "client/file/data.h"
+#include "common/base/xalloc.h"
 #include "common/ring/shard_table.h"
+
+#include "client/core/table.h"
 
 #include "common/base/banned.h"
 
@@ -65,15 +66,18 @@ static void connect_peer(struct chunk_peer *peer, const char *address)
                                                });
 }
 
-void chunk_peers_init(struct chunk_peers *peers, struct client *c)
+void chunk_peers_create(struct client *c)
 {
+    struct chunk_peers *peers = c->peers = xcalloc(1, sizeof *peers);
+    peers->next_op = prng_next(&c->prng) >> 16; /* a session that is taken over starts elsewhere */
     map_init(&peers->map, prng_next(&c->prng));
     list_init(&peers->calling);
     loop_timer_init(&peers->timer, c->loop, chunk_io_look, c);
 }
 
-void chunk_peers_release(struct chunk_peers *peers)
+void chunk_peers_destroy(struct client *c)
 {
+    struct chunk_peers *peers = c->peers;
     size_t cursor = 0;
     loop_timer_stop(&peers->timer);
     for (struct map_entry *e; (e = map_next(&peers->map, &cursor)) != NULL;) {
@@ -83,11 +87,13 @@ void chunk_peers_release(struct chunk_peers *peers)
         free(peer);
     }
     map_release(&peers->map);
+    free(peers);
+    c->peers = NULL;
 }
 
 struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target)
 {
-    return map_get(&c->data->peers.map, target);
+    return map_get(&c->peers->map, target);
 }
 
 struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
@@ -102,7 +108,7 @@ struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
         peer = xcalloc(1, sizeof *peer);
         peer->c = c;
         peer->target = target;
-        map_put(&c->data->peers.map, target, peer);
+        map_put(&c->peers->map, target, peer);
         connect_peer(peer, row->address);
         return peer;
     }

@@ -4,10 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
-#include "client/ops/write_behind.h"
 #include "client/core/queue.h"
+#include "common/base/xalloc.h"
 #include "common/wire/codec.h"
+
+#include "client/core/clock.h"
+#include "client/core/table.h"
+#include "client/core/upcalls.h"
 
 #include "common/base/banned.h"
 
@@ -302,11 +305,6 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
         loop_timer_start_at_ms(&call->timer, call->deadline_ms);
         queue_hurry(c);
     }
-}
-
-uint64_t client_deadline(const struct client *c)
-{
-    return loop_now_ms() + c->deadline_ms;
 }
 
 struct client_caller caller_keep(const struct client_caller *who)

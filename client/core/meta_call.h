@@ -6,9 +6,9 @@
 #ifndef CAIRN_CLIENT_CORE_META_CALL_H
 #define CAIRN_CLIENT_CORE_META_CALL_H
 
-#include "common/base/bytes.h"
 #include "client/core/state.h"
 #include "client/pure/op.h"
+#include "common/base/bytes.h"
 
 struct meta_call;
 /* reply is NULL when none was received. The call may be freed in here. */
@@ -40,5 +40,18 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
                      uint16_t code, meta_call_fn *fn);
 /* It ends with -ERR_CANCELLED, from inside this function. */
 void meta_call_cancel(struct meta_call *call);
+
+void meta_calls_init(struct client *c);
+/* Queued changes are answered: what waited for them begins. */
+void meta_calls_go_on(struct client *c);
+/* Some are lost: changes that waited for them may be built on them, and end with -ERR_IO. */
+void meta_calls_stop_behind(struct client *c);
+void meta_calls_session_up(struct client *c);
+/* False when their callbacks have started others. */
+bool meta_calls_cancel_all(struct client *c);
+
+/* A copy of the caller that outlives the call; caller_release frees its groups. */
+struct client_caller caller_keep(const struct client_caller *who);
+void caller_release(struct client_caller *kept);
 
 #endif

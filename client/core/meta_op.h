@@ -47,11 +47,6 @@ void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
 /* A change of ours that may take the inode's last name, and says that it is closed here, is not
  * answered yet. */
 bool meta_is_removing(struct client *c, uint64_t inode);
-/* readdir.c: fetches a part of the directory's list for the cache, if attr_cache_guess says so.
- */
-void meta_guess_list(struct client *c, uint64_t dir);
-/* open.c: opens that waited for one. */
-void opens_go_on(struct client *c);
 /* Of one that ends another way. */
 void meta_op_free(struct meta_op *op);
 /* Ends one that was not started. */
@@ -60,8 +55,5 @@ void meta_op_fail(struct meta_op *op, int status);
 struct wire_caller meta_caller(const struct client_caller *who);
 /* Decodes the answer of an operation that ends with meta_entry_r: 0 or an error. */
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry);
-/* Keeps the attributes of an answer and hands them, newest and with own unflushed data laid over,
- * to the op's attr callback. */
-void meta_answer_attr(struct meta_op *op, const struct wire_attr *attr);
 
 #endif

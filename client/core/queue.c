@@ -3,9 +3,11 @@
 
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
-#include "client/file/deleg_driver.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/core/upcalls.h"
 
 #include "common/base/banned.h"
 
@@ -377,4 +379,10 @@ void queue_release(struct client *c)
     loop_timer_stop(&c->queue.pause);
     while (!list_empty(&c->queue.waiters))
         end_waiter(CONTAINER_OF(c->queue.waiters.next, struct queue_waiter, node), -ERR_CANCELLED);
+}
+
+bool queue_may_add(const struct client *c)
+{
+    return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
+           client_lease_ms() < c->cache.until_ms && queue_has_room(c);
 }

@@ -4,8 +4,8 @@
 #ifndef CAIRN_CLIENT_CORE_QUEUE_H
 #define CAIRN_CLIENT_CORE_QUEUE_H
 
-#include "common/base/bytes.h"
 #include "client/core/state.h"
+#include "common/base/bytes.h"
 
 enum { QUEUE_MAX = 4096 }; /* when it is full, nothing is answered early */
 
@@ -21,6 +21,8 @@ static inline bool queue_has_room(const struct client *c)
     return c->queue.added - c->queue.answered < QUEUE_MAX;
 }
 
+/* True if the mount may acknowledge a change before the leader has it. */
+bool queue_may_add(const struct client *c);
 /* The body's wire_caller has neither session nor numbers. When the change is lost, who syncs these
  * files hears of it (file_lost); 0 = none. */
 void queue_add(struct client *c, uint16_t code, struct bytes *take_body, uint64_t file,

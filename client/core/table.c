@@ -3,10 +3,12 @@
 
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
-#include "client/chunk/chunk_io.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
 #include "common/ring/shard_table.h"
+
+#include "client/core/clock.h"
+#include "client/core/upcalls.h"
 
 #include "common/base/banned.h"
 

@@ -7,6 +7,9 @@
 
 #include "client/core/meta_op.h"
 
+#include "client/core/clock.h"
+#include "client/file/file.h"
+
 #include "common/base/banned.h"
 
 enum {

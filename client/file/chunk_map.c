@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/file/file.h"
 
 #include "common/base/banned.h"
 

@@ -1,16 +1,22 @@
 /* The data of one file: its life, the order of its operations. */
-#include "client/file/data.h"
-#include "common/base/xalloc.h"
-#include "client/file/deleg_driver.h"
-#include "client/ops/write_behind.h"
 #include "client/core/queue.h"
+#include "client/file/data.h"
+#include "client/file/deleg_driver.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/clock.h"
+
 #include "common/base/banned.h"
 
-enum { OVER_MS = 500 }; /* a claim may end so long before its deadline (op.c) */
+enum {
+    /* Bytes written behind closes. Who else looks waits for them; and they have no deadline, so
+     * they must not take all room of a file's requests. */
+    BEHIND_MAX = FILE_FLYING_MAX / 2,
+    BEHIND_PIECES_MAX = PIECES_MAX / 2,
+};
 
 /* ---- of the client ---- */
 
@@ -18,14 +24,13 @@ void client_data_create(struct client *c)
 {
     struct client_data *data = xcalloc(1, sizeof *data);
     data->c = c;
-    data->next_op = prng_next(&c->prng) >> 16; /* a session that is taken over starts elsewhere */
     list_init(&data->senders);
     list_init(&data->dirty_files);
     list_init(&data->room_waiters);
     list_init(&data->fetched);
     list_init(&data->unsynced_order);
     map_init(&data->unsynced, prng_next(&c->prng));
-    chunk_peers_init(&data->peers, c);
+    chunk_peers_create(c);
     data->zeros = buf_create(ZERO_SIZE);
     memset(data->zeros->data, 0, ZERO_SIZE);
     c->data = data;
@@ -41,7 +46,7 @@ void client_data_destroy(struct client *c)
 {
     struct client_data *data = c->data;
     files_each(c, cancel_file, NULL); /* reads that are still under way hold their files */
-    chunk_peers_release(&data->peers);
+    chunk_peers_destroy(c);
     CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
           data->fetched_bytes == 0);
     unsynced_release(data);
@@ -174,188 +179,6 @@ void file_data_forget_made(struct client_file *f)
         chunk_state_unmake(f->data, e->value);
 }
 
-/* ---- the gate ---- */
-
-static bool must_wait(const struct file_data *fd, enum call_kind kind)
-{
-    if (fd->gate_closed || !list_empty(&fd->waiting))
-        return true;
-    return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
-}
-
-void gate_refuse(const struct data_call *call, int status)
-{
-    if (call->kind == CALL_READ)
-        call->read_done(call->arg, status, NULL, 0, 0);
-    else if (call->kind == CALL_RESIZE)
-        resize_refuse(call->resize, status);
-    else
-        call->done(call->arg, status);
-    buf_unref(call->buf);
-}
-
-static void run_call(struct data_call *call)
-{
-    struct file_data *fd = file_data_get(call->f);
-    delegs_ran(call);
-    if (call->has_waited) /* for others: its own time begins now */
-        call->deadline_ms = client_deadline(call->f->c);
-    if (resize_renews(fd, call))
-        return;
-    switch (call->kind) {
-    case CALL_READ:
-        if (delegs_is_asked_anew(call))
-            call->read_done(call->arg, -ERR_IO, NULL, 0, 0);
-        else
-            read_start(call);
-        return;
-    case CALL_WRITE:
-        write_run(call);
-        return;
-    case CALL_FLUSH:
-        flush_start(fd, call->flush, call->deadline_ms, call->done, call->arg);
-        return;
-    case CALL_RESIZE:
-        if (delegs_was_lost(call->f->c, call->f->inode)) {
-            resize_refuse(call->resize, -ERR_IO);
-            return;
-        }
-        gate_close(fd);
-        resize_start(call->resize, call->deadline_ms);
-        return;
-    case CALL_SIZE:
-    case CALL_OPEN:
-        call->done(call->arg, 0);
-        return;
-    }
-    UNREACHABLE("call %d", call->kind);
-}
-
-static bool overtakes(const struct file_data *fd, const struct data_call *call)
-{
-    return !fd->gate_closed && fd->flushes_of_data == 0 && delegs_overtakes(call);
-}
-
-void gate_submit(struct data_call *call)
-{
-    struct file_data *fd = file_data_get(call->f);
-    struct client *c = call->f->c;
-    uint64_t inode = call->f->inode;
-    bool is_next = !must_wait(fd, call->kind) || overtakes(fd, call);
-    if (is_next && delegs_may_run(call)) {
-        file_hold(call->f);
-        run_call(call);
-        file_drop(call->f);
-        return;
-    }
-    struct data_call *copy = xmalloc(sizeof *copy);
-    *copy = *call;
-    copy->has_waited = !delegs_may_run(call);
-    file_hold(copy->f);
-    list_append(&fd->waiting, &copy->node);
-    delegs_check(c, inode);
-}
-
-static void run_waiting(struct data_call *call)
-{
-    struct client_file *f = call->f;
-    list_remove(&call->node);
-    run_call(call);
-    file_drop(f);
-    free(call);
-}
-
-static bool is_held_up(const struct file_data *fd, const struct data_call *call)
-{
-    return fd->gate_closed ||
-           (fd->flushes_of_data != 0 && (call->kind == CALL_WRITE || call->kind == CALL_RESIZE));
-}
-
-/* In order, but for what holds up nobody. */
-static struct data_call *next_call(const struct file_data *fd)
-{
-    bool is_first = true;
-    LIST_EACH(node, &fd->waiting)
-    {
-        struct data_call *call = CONTAINER_OF(node, struct data_call, node);
-        if (!is_held_up(fd, call) && (is_first || delegs_overtakes(call)) && delegs_may_run(call))
-            return call;
-        is_first = false;
-    }
-    return NULL;
-}
-
-void gate_check(struct file_data *fd)
-{
-    struct client_file *f = file_hold(fd->f);
-    for (struct data_call *call; (call = next_call(fd)) != NULL;)
-        run_waiting(call);
-    file_drop(f);
-}
-
-void gate_run(struct file_data *fd, uint8_t hold)
-{
-    struct client_file *f = file_hold(fd->f);
-    struct list all;
-    list_take_all(&all, &fd->waiting);
-    while (!list_empty(&all)) {
-        struct data_call *call = CONTAINER_OF(all.next, struct data_call, node);
-        bool writes = call->kind != CALL_READ && call->kind != CALL_SIZE;
-        if (is_held_up(fd, call) || (writes && hold != DELEG_MODE_WRITE)) {
-            list_remove(&call->node);
-            list_append(&fd->waiting, &call->node);
-        } else {
-            run_waiting(call);
-        }
-    }
-    file_drop(f);
-}
-
-void gate_close(struct file_data *fd)
-{
-    CHECK(!fd->gate_closed);
-    fd->gate_closed = true;
-}
-
-void gate_open(struct file_data *fd)
-{
-    struct client_file *f = file_hold(fd->f);
-    fd->gate_closed = false;
-    gate_check(fd);
-    delegs_check(f->c, f->inode);
-    file_drop(f);
-}
-
-static void end_call(struct data_call *call, int status)
-{
-    gate_refuse(call, status);
-    file_drop(call->f);
-    free(call);
-}
-
-void gate_fail(struct file_data *fd, int status)
-{
-    struct client_file *f = file_hold(fd->f);
-    bool may_pass = err_retry(status) != RETRY_NEVER;
-    uint64_t over_ms = loop_now_ms() + OVER_MS;
-    struct list all;
-    list_init(&all);
-    LIST_EACH(node, &fd->waiting)
-    {
-        const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
-        if (call->kind == CALL_FLUSH || (may_pass && call->deadline_ms > over_ms))
-            continue;
-        list_remove(node);
-        list_append(&all, node);
-    }
-    while (!list_empty(&all)) {
-        struct data_call *call = CONTAINER_OF(all.next, struct data_call, node);
-        list_remove(&call->node);
-        end_call(call, status);
-    }
-    file_drop(f);
-}
-
 void file_data_abandon(struct client_file *f, int status)
 {
     struct file_data *fd = f->data;
@@ -379,7 +202,7 @@ void file_data_abandon(struct client_file *f, int status)
     while (!list_empty(&waiting)) {
         struct data_call *call = CONTAINER_OF(waiting.next, struct data_call, node);
         list_remove(&call->node);
-        end_call(call, status);
+        gate_end_call(call, status);
     }
     if (!f->c->closing)
         write_send_others(f->c->data); /* there is room for what others write */
@@ -469,10 +292,48 @@ static void flush_handle(struct client_handle *h, enum flush_kind kind, client_d
     file_data_flush(h->file, kind, client_deadline(h->file->c), on_handle_flushed, hf);
 }
 
+static void on_closed_behind(void *arg, int status)
+{
+    struct client_file *f = arg;
+    (void)status; /* kept with file_fail, or it is tried again */
+    if (f->place)
+        queue_leave(f->c, f->place);
+    file_drop(f);
+}
+
+/* L20: what is under way, and what will be sent, is not given up while chunkservers are away. */
+static void promise(struct client_file *f)
+{
+    size_t cursor = 0;
+    f->is_promised = true;
+    for (struct map_entry *e; (e = map_next(&f->data->windows, &cursor)) != NULL;) {
+        struct window *w = e->value;
+        LIST_EACH(node, &w->requests)
+        CONTAINER_OF(node, struct write_request, node)->io.deadline_ms = queue_deadline();
+    }
+}
+
+/* Starts the flush of a private file, and returns true: close need not wait for it.
+ * Not for a file without a name: it may be gone at the leader before its last commit, which would
+ * be refused then. */
+static bool close_behind(struct client_handle *h)
+{
+    struct client_file *f = h->file;
+    struct client *c = f->c;
+    if (!queue_may_add(c) || !inode_is_private(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
+        f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
+        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
+        return false;
+    queue_place(c, &f->place);
+    promise(f);
+    file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_closed_behind, file_hold(f));
+    return true;
+}
+
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    if (!(h->flags & OPEN_WRITE) || write_behind_close(h)) {
+    if (!(h->flags & OPEN_WRITE) || close_behind(h)) {
         done(arg, 0);
         return;
     }
@@ -492,7 +353,7 @@ void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
                      client_done_fn *done, void *arg)
 {
-    bool waits = f->data && must_wait(f->data, CALL_FLUSH);
+    bool waits = f->data && gate_must_wait(f->data, CALL_FLUSH);
     if (!waits && !f->dirty && (kind == FLUSH_CLOSE || (!f->data && !unsynced_known(f)))) {
         done(arg, 0);
         return;

@@ -21,6 +21,7 @@
 #define CAIRN_CLIENT_FILE_DATA_H
 
 #include "client/chunk/chunk_io.h"
+#include "client/file/file.h"
 
 enum {
     WINDOW_SIZE = CHUNK_IO_BYTES_MAX,        /* requests never cross its bounds, so that a stream's
@@ -39,8 +40,6 @@ enum {
 
 struct client_data {
     struct client *c;
-    struct chunk_peers peers;
-    uint64_t next_op;
     uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
     unsigned piece_count;    /* of all files; bounded by PIECES_MAX */
     uint64_t flying_bytes;
@@ -219,7 +218,7 @@ uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms);
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg);
 
-/* ---- data.c: the gate ---- */
+/* ---- gate.c ---- */
 
 enum call_kind {
     CALL_READ = 1,
@@ -255,6 +254,10 @@ struct data_call {
 void gate_submit(struct data_call *call);
 /* Answers a call that will not run. */
 void gate_refuse(const struct data_call *call, int status);
+/* Refuses a call that was taken from fd->waiting, and frees it. */
+void gate_end_call(struct data_call *take_call, int status);
+/* True if a new call of this kind would wait behind others. */
+bool gate_must_wait(const struct file_data *fd, enum call_kind kind);
 /* One exclusive operation at a time; calls that come meanwhile wait in order. */
 void gate_close(struct file_data *fd);
 void gate_open(struct file_data *fd);

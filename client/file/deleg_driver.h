@@ -5,6 +5,7 @@
 #define CAIRN_CLIENT_FILE_DELEG_DRIVER_H
 
 #include "client/core/state.h"
+#include "client/core/upcalls.h"
 
 struct data_call;
 
@@ -57,7 +58,6 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* ---- for the session ---- */
 
-void delegs_recalled(struct client *c, uint64_t inode);
 /* All files are given back: another number, or we are not heard any more. */
 void delegs_recall_all(struct client *c, bool was_silent);
 bool delegs_hold_nothing(const struct client *c);

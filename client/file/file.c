@@ -1,17 +1,17 @@
 /* The table of files in use and their handles. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
 #include "client/core/queue.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/core/meta_op.h"
+#include "client/file/deleg_driver.h"
+#include "client/file/file.h"
 
 #include "common/base/banned.h"
 
 enum { UNTOLD_MAX = 65536 }; /* files; of more only the log tells */
-
-struct client_file *file_find(struct client *c, uint64_t inode)
-{
-    return map_get(&c->files, inode);
-}
 
 struct client_file *file_hold(struct client_file *f)
 {
@@ -35,6 +35,26 @@ struct client_file *file_get(struct client *c, uint64_t inode)
     map_init(&f->chunks, prng_next(&c->prng));
     CHECK(map_put(&c->files, inode, f) == NULL);
     return f;
+}
+
+static void finish_closed(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    (void)op, (void)status, (void)reply; /* else it is closed when the session ends */
+}
+
+/* Who takes no turns holds nothing that the leader could ask for. */
+static void file_closed(const struct client_file *f)
+{
+    struct client *c = f->c;
+    if (c->closing || c->session.state != SESSION_UP) {
+        return;
+    } else if (client_is_mount(c)) {
+        delegs_closed(f);
+    } else if (f->is_opened) {
+        struct meta_op *op = meta_op_new(c, finish_closed, NULL);
+        encode_meta_claim(&op->call.body, &(struct msg_meta_claim){.inode = f->inode});
+        meta_op_start(op, META_READ, MSG_meta_claim);
+    }
 }
 
 void file_drop(struct client_file *f)
@@ -233,7 +253,7 @@ struct client_handle *file_handle_create(struct client_file *f, const struct cli
     return h;
 }
 
-static void handle_free(struct client_handle *h)
+void file_handle_free(struct client_handle *h)
 {
     struct client_file *f = h->file;
     h->magic = 0;
@@ -268,26 +288,12 @@ void file_handle_drop(struct client_handle *h)
 {
     CHECK(h->uses > 0);
     if (--h->uses == 0 && h->released)
-        handle_free(h);
+        file_handle_free(h);
 }
 
 void flush_nobody_waits(void *arg, int status)
 {
     (void)arg, (void)status;
-}
-
-void client_release(struct client_handle *h)
-{
-    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct client_file *f = h->file;
-    CHECK(!h->released);
-    h->released = true;
-    list_remove(&h->node);
-    locks_release(h);
-    if (f->dirty && list_empty(&f->handles))
-        file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
-    if (h->uses == 0)
-        handle_free(h);
 }
 
 bool client_is_open(struct client *c, uint64_t inode)

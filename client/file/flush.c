@@ -5,9 +5,9 @@
  * in DATA wait, so that it ends and knows which size it commits. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
-#include "client/file/data.h"
 #include "client/core/queue.h"
+#include "client/file/data.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 

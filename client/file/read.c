@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 

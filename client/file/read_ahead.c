@@ -1,8 +1,10 @@
 /* Fetches from chunkservers: what reads need now, and what a sequential reader will need. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
 
 #include "common/base/banned.h"
 

@@ -2,9 +2,13 @@
  * get their place there, then the leader is told. The gate is closed meanwhile (D9). */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/core/meta_call.h"
+#include "client/file/attr.h"
 
 #include "common/base/banned.h"
 

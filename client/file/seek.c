@@ -2,8 +2,10 @@
  * a block has a CRC when it was ever written. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
 
 #include "common/base/banned.h"
 

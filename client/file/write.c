@@ -4,6 +4,8 @@
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 
+#include "client/core/clock.h"
+
 #include "common/base/banned.h"
 
 static void submit_write(const struct client_handle *h, struct data_call *call,

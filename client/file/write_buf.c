@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 

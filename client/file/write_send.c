@@ -1,9 +1,9 @@
 /* Sends buffered data: pieces become requests, within the limits in flight. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
-#include "client/file/data.h"
 #include "client/core/queue.h"
+#include "client/file/data.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 

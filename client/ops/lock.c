@@ -3,8 +3,11 @@
  * again. So who waits can always be interrupted, and holds nothing that he does not know of. */
 #include <stdlib.h>
 
-#include "common/base/xalloc.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
+
+#include "client/file/file.h"
+#include "client/ops/ops.h"
 
 #include "common/base/banned.h"
 

@@ -1,6 +1,6 @@
 /* Files are opened: from memory, or by the leader. */
-#include "common/base/xalloc.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -10,6 +10,9 @@
 #include "client/file/deleg_driver.h"
 #include "client/ops/open_ahead.h"
 #include "client/ops/write_behind.h"
+
+#include "client/core/clock.h"
+#include "client/ops/ops.h"
 
 #include "common/base/banned.h"
 
@@ -197,26 +200,6 @@ void client_open(struct client *c, const struct client_caller *who, uint64_t ino
 
 /* ---- close ---- */
 
-static void finish_closed(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    (void)op, (void)status, (void)reply; /* else it is closed when the session ends */
-}
-
-/* Who takes no turns holds nothing that the leader could ask for. */
-void file_closed(const struct client_file *f)
-{
-    struct client *c = f->c;
-    if (c->closing || c->session.state != SESSION_UP) {
-        return;
-    } else if (client_is_mount(c)) {
-        delegs_closed(f);
-    } else if (f->is_opened) {
-        struct meta_op *op = meta_op_new(c, finish_closed, NULL);
-        encode_meta_claim(&op->call.body, &(struct msg_meta_claim){.inode = f->inode});
-        meta_op_start(op, META_READ, MSG_meta_claim);
-    }
-}
-
 /* ---- create ---- */
 
 /* The directory stays as it is. */
@@ -288,4 +271,18 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
                                   .umask = who->umask,
                                   .number = is_nameless ? 0 : write_behind_number(c, parent)});
     meta_op_start(op, META_CHANGE, MSG_meta_create);
+}
+
+void client_release(struct client_handle *h)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct client_file *f = h->file;
+    CHECK(!h->released);
+    h->released = true;
+    list_remove(&h->node);
+    locks_release(h);
+    if (f->dirty && list_empty(&f->handles))
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
+    if (h->uses == 0)
+        file_handle_free(h);
 }

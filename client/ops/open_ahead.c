@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "common/base/xalloc.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/ops/ops.h"
 
 #include "common/base/banned.h"
 

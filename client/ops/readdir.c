@@ -6,6 +6,10 @@
 #include "client/ops/open_ahead.h"
 #include "client/ops/write_behind.h"
 
+#include "client/core/clock.h"
+#include "client/file/file.h"
+#include "client/ops/ops.h"
+
 #include "common/base/banned.h"
 
 /* ---- readlink ---- */
@@ -105,48 +109,4 @@ void meta_guess_list(struct client *c, uint64_t dir)
     op->parent = dir;
     encode_meta_readdir(&op->call.body, &m);
     meta_op_start(op, META_READ, MSG_meta_readdir);
-}
-
-/* ---- statfs, raw calls ---- */
-
-static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    struct msg_meta_statfs_r r = {0};
-    if (status == 0 && reply->code != MSG_meta_statfs_r)
-        status = -ERR_PROTOCOL;
-    if (status == 0)
-        status = decode_meta_statfs_r(reply->body, reply->version, &r);
-    struct client_statfs answer = {
-        .bytes_total = r.bytes_total,
-        .bytes_free = r.bytes_free,
-        .file_count = r.file_count,
-        .files_free = r.files_free,
-    };
-    op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
-}
-
-void client_statfs(struct client *c, client_statfs_fn *done, void *arg)
-{
-    struct meta_op *op = meta_op_new(c, finish_statfs, arg);
-    op->fn.statfs = done;
-    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){0});
-    meta_op_start(op, META_PLAIN, MSG_meta_statfs);
-}
-
-static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    if (reply && status == 0)
-        op->fn.reply(op->arg, 0, reply->code, reply->body, "");
-    else
-        op->fn.reply(op->arg, status, 0, slice_of(NULL, 0),
-                     reply ? reply->detail : err_text(status));
-}
-
-void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
-                        void *arg)
-{
-    struct meta_op *op = meta_op_new(c, finish_leader_call, arg);
-    op->fn.reply = done;
-    bytes_append(&op->call.body, body.data, body.size);
-    meta_op_start(op, META_PLAIN, code);
 }

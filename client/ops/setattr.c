@@ -1,10 +1,14 @@
 /* Changing attributes: what must be flushed first, and sizes through the data path. */
-#include "common/base/xalloc.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
 #include "client/ops/write_behind.h"
+
+#include "client/core/clock.h"
+#include "client/file/attr.h"
+#include "client/file/file.h"
 
 #include "common/base/banned.h"
 
@@ -19,58 +23,6 @@ struct setattr_steps {
     client_attr_fn *done;
     void *arg;
 };
-
-static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    struct msg_meta_entry_r entry;
-    status = meta_entry(reply, status, &entry);
-    if (status != 0) {
-        if (op->file && (op->flags & SETATTR_SIZE) != 0)
-            op->file->chunks_doubtful = true;
-        op->fn.attr(op->arg, status, NULL);
-        return;
-    }
-    if (op->file && (op->flags & SETATTR_SIZE) != 0)
-        file_chunks_cut(op->file, entry.attr.size);
-    meta_answer_attr(op, &entry.attr);
-}
-
-static void send_setattr(struct client *c, const struct client_caller *who, uint64_t inode,
-                         struct client_file *file, const struct client_setattr *set, bool by_handle,
-                         uint64_t deadline_ms, client_attr_fn *done, void *arg)
-{
-    struct meta_op *op = meta_op_new(c, finish_setattr, arg);
-    op->fn.attr = done;
-    op->inode = inode;
-    op->flags = set->valid;
-    op->file = file ? file_hold(file) : NULL;
-    encode_meta_setattr(&op->call.body, &(struct msg_meta_setattr){.caller = meta_caller(who),
-                                                                   .inode = inode,
-                                                                   .valid = set->valid,
-                                                                   .mode = set->mode,
-                                                                   .uid = set->uid,
-                                                                   .gid = set->gid,
-                                                                   .size = set->size,
-                                                                   .atime_ns = set->atime_ns,
-                                                                   .mtime_ns = set->mtime_ns,
-                                                                   .by_handle = by_handle});
-    op->call.deadline_ms = deadline_ms;
-    meta_op_start(op, META_CHANGE, MSG_meta_setattr);
-}
-
-void file_set_size(struct client_file *f, const struct client_caller *who, uint64_t size,
-                   bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg)
-{
-    struct client_setattr set = {.valid = SETATTR_SIZE, .size = size};
-    send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
-}
-
-void file_renew(struct client_file *f, const struct client_caller *who, bool by_handle,
-                uint64_t deadline_ms, client_attr_fn *done, void *arg)
-{
-    struct client_setattr set = {.valid = SETATTR_GENERATION};
-    send_setattr(f->c, who, f->inode, f, &set, by_handle, deadline_ms, done, arg);
-}
 
 static struct setattr_steps *steps_new(struct client *c, const struct client_caller *who,
                                        struct client_file *take_file, bool by_handle,
@@ -104,8 +56,8 @@ static void steps_end(struct setattr_steps *s, int status, const struct wire_att
 
 static void send_rest(struct setattr_steps *s)
 {
-    send_setattr(s->c, &s->who, s->file->inode, s->file, &s->set, s->by_handle, s->deadline_ms,
-                 s->done, s->arg);
+    file_send_setattr(s->c, &s->who, s->file->inode, s->file, &s->set, s->by_handle, s->deadline_ms,
+                      s->done, s->arg);
     steps_free(s);
 }
 
@@ -152,5 +104,5 @@ void client_setattr(struct client *c, const struct client_caller *who, uint64_t 
         file_data_flush(f, FLUSH_CLOSE, s->deadline_ms, on_flushed, s);
         return;
     }
-    send_setattr(c, who, inode, f, set, by_handle, client_deadline(c), done, arg);
+    file_send_setattr(c, who, inode, f, set, by_handle, client_deadline(c), done, arg);
 }

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "client/core/meta_op.h"
+#include "client/core/queue.h"
 #include "client/file/chunk_map.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
-#include "client/core/meta_op.h"
-#include "client/core/queue.h"
+
+#include "client/core/clock.h"
 
 #include "common/base/banned.h"
 
@@ -16,21 +18,11 @@ enum {
     MODE_BITS = 07777,
     SET_BITS = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME |
                SETATTR_ATIME_NOW | SETATTR_MTIME_NOW | SETATTR_KILL_SUID,
-    /* Bytes written behind closes. Who else looks waits for them; and they have no deadline, so
-     * they must not take all room of a file's requests. */
-    BEHIND_MAX = FILE_FLYING_MAX / 2,
-    BEHIND_PIECES_MAX = PIECES_MAX / 2,
     CALM_MS = 1000, /* after the second recall within this time: until all have their answers */
     VICTIM_BYTES = 1 << 30,
 };
 
 /* ---- numbers ---- */
-
-bool inode_is_private(const struct client *c, uint64_t inode)
-{
-    uint64_t number = number_of_inode(inode);
-    return number >= c->behind.from && number < c->behind.next;
-}
 
 static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *reply)
 {
@@ -88,12 +80,6 @@ uint64_t write_behind_number(struct client *c, uint64_t parent)
 
 /* ---- what may be done here ---- */
 
-static bool may_answer(const struct client *c)
-{
-    return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
-           client_lease_ms() < c->cache.until_ms && queue_has_room(c);
-}
-
 /* The leader makes nobody of root where the client was added with --squash-root. */
 static bool is_somebody_else(const struct client *c, const struct client_caller *who)
 {
@@ -105,7 +91,7 @@ static const struct wire_attr *dir_of(struct client *c, const struct client_call
                                       uint64_t parent)
 {
     const struct wire_attr *dir =
-        may_answer(c) && inode_is_private(c, parent) ? client_known_attr(c, parent) : NULL;
+        queue_may_add(c) && inode_is_private(c, parent) ? client_known_attr(c, parent) : NULL;
     bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && dir->extras == 0;
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
@@ -380,7 +366,7 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
                           const struct client_setattr *set, client_attr_fn *done, void *arg)
 {
     const struct wire_attr *known =
-        may_answer(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
+        queue_may_add(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
     struct client_file *f = file_find(c, inode);
     struct bytes body = {0};
     if (!known || known->nlink == 0 || needs_commit(c, f, set) || is_somebody_else(c, who) ||
@@ -457,43 +443,6 @@ bool write_behind_set_acl(struct client *c, const struct client_caller *who, uin
 }
 
 /* ---- close ---- */
-
-static void on_written(void *arg, int status)
-{
-    struct client_file *f = arg;
-    (void)status; /* kept with file_fail, or it is tried again */
-    if (f->place)
-        queue_leave(f->c, f->place);
-    file_drop(f);
-}
-
-/* L20: what is under way, and what will be sent, is not given up while chunkservers are away. */
-static void promise(struct client_file *f)
-{
-    size_t cursor = 0;
-    f->is_promised = true;
-    for (struct map_entry *e; (e = map_next(&f->data->windows, &cursor)) != NULL;) {
-        struct window *w = e->value;
-        LIST_EACH(node, &w->requests)
-        CONTAINER_OF(node, struct write_request, node)->io.deadline_ms = queue_deadline();
-    }
-}
-
-/* Not of a file without a name: it may be gone at the leader before its last commit, which would be
- * refused then. */
-bool write_behind_close(struct client_handle *h)
-{
-    struct client_file *f = h->file;
-    struct client *c = f->c;
-    if (!may_answer(c) || !inode_is_private(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
-        f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
-        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
-        return false;
-    queue_place(c, &f->place);
-    promise(f);
-    file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_written, file_hold(f));
-    return true;
-}
 
 /* ---- others ---- */
 

@@ -7,8 +7,6 @@
 
 #include "client/core/meta_op.h"
 
-/* It may be changed here first. */
-bool inode_is_private(const struct client *c, uint64_t inode);
 /* For an inode that the leader makes in `parent`, so that it is our own; 0 = it chooses one. */
 uint64_t write_behind_number(struct client *c, uint64_t parent);
 /* An answer tells of this inode, and something of it may have been changed here since: what we know
@@ -35,8 +33,6 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
  * True: it is done, and the caller answers. */
 bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
                           struct slice name, struct slice value, uint32_t flags);
-/* close: what was written goes out behind it. Nobody waits. */
-bool write_behind_close(struct client_handle *h);
 
 /* ---- the session ---- */
 

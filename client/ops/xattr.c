@@ -1,10 +1,13 @@
 /* Extended attributes. What a file has stands in its attributes, so most questions end here. */
-#include "common/base/xalloc.h"
 #include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
 
 #include <stdlib.h>
 
 #include "client/ops/write_behind.h"
+
+#include "client/core/clock.h"
+#include "client/file/file.h"
 
 #include "common/base/banned.h"
 

@@ -17,6 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client/api/range.h"
 #include "common/wire/types.h"
 
 enum {
@@ -45,10 +46,6 @@ enum deleg_duty {
     DELEG_INVAL, /* have the kernel drop deleg_ranges; then deleg_invalidated */
     DELEG_RUN,   /* run all calls that wait and need no more than `hold` */
     DELEG_WRITE_OUT, /* until nothing is dirty; then deleg_written */
-};
-
-struct deleg_range {
-    uint64_t from, end;
 };
 
 struct deleg {

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "client/api/client.h"
+#include "client/api/page_cache.h"
 
 enum { CLOSE_MS = 60000 };
 

@@ -6,6 +6,8 @@
 
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "client/core/clock.h"
+#include "client/file/attr.h"
 
 enum { FILES = 4096 };
 

@@ -3,6 +3,9 @@
 #include <string.h>
 
 #include "tests/unit/client/data_fixture.h"
+#include "client/file/file.h"
+#include "client/core/clock.h"
+#include "client/core/table.h"
 
 static const struct client_caller root;
 

@@ -2,6 +2,7 @@
  * (docs/internals/coherence.md, "Contents of files"). */
 #include "client/file/deleg_driver.h"
 #include "tests/unit/client/data_fixture.h"
+#include "client/file/file.h"
 
 enum { WAIT_MS = 5, WAITS_MAX = 2000 };
 

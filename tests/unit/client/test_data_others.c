@@ -2,6 +2,7 @@
  * other client is the fake cluster. */
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
+#include "client/core/clock.h"
 
 static const struct client_caller root;
 

@@ -1,6 +1,7 @@
 /* L12: locks as a client takes them: waiting, giving up, what is unlocked without being asked for,
  * and what is lost with the session. */
 #include "tests/unit/client/fixture.h"
+#include "client/file/file.h"
 
 enum { MOMENT_MS = 50 };
 

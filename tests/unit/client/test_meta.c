@@ -1,5 +1,6 @@
 /* Names, attributes and open files of a client against a fake metaserver. */
 #include "tests/unit/client/fixture.h"
+#include "client/file/file.h"
 
 #include <string.h>
 #include <sys/stat.h>

@@ -8,6 +8,8 @@
 
 #include "client/api/blocking.h"
 #include "tests/unit/client/fixture.h"
+#include "client/core/clock.h"
+#include "client/core/table.h"
 
 /* The session lives by its keep-alives alone. */
 static void keeps_alive(void)

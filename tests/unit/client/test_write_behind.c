@@ -5,6 +5,8 @@
 
 #include "client/ops/write_behind.h"
 #include "client/core/queue.h"
+#include "client/file/file.h"
+#include "client/core/clock.h"
 
 enum { WAITS_MAX = 5000 };
 

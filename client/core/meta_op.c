@@ -1,0 +1,186 @@
+/* What all operations on metadata share: the request, its reply, and what the cache learns from
+ * them. */
+#include "client/core/meta_op.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/core/upcalls.h"
+
+#include "common/base/banned.h"
+
+struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void *arg,
+                                  struct slice name, struct slice new_name)
+{
+    CHECK_OBJ(c, CLIENT_MAGIC);
+    struct meta_op *op = xcalloc(1, sizeof *op + name.size + new_name.size);
+    op->c = c;
+    op->finish = finish;
+    op->arg = arg;
+    if (name.size != 0)
+        memcpy(op->text, name.data, name.size);
+    if (new_name.size != 0)
+        memcpy(op->text + name.size, new_name.data, new_name.size);
+    op->name = slice_of(op->text, name.size);
+    op->new_name = slice_of(op->text + name.size, new_name.size);
+    return op;
+}
+
+struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg)
+{
+    return meta_op_new_named(c, finish, arg, slice_of(NULL, 0), slice_of(NULL, 0));
+}
+
+/* Before a change leaves: others may see it before we hear of it, so what it changes is not known
+ * until then. (Of its directories only the names: who walks through one needs its mode.) */
+static void change_name(struct client *c, uint64_t parent, struct slice name)
+{
+    uint64_t inode = 0;
+    if (parent == 0)
+        return;
+    if (attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_KNOWN)
+        attr_cache_change(&c->cache, inode);
+    attr_cache_name_change(&c->cache, parent, name);
+}
+
+/* What the answer says about a directory that was named in the request. When a change of ours may
+ * have happened and nothing is leased, times and links of the directory are not known, nor is the
+ * name. */
+static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool may_have_changed)
+{
+    struct attr_cache *cache = &op->c->cache;
+    if (dir != 0 && op->leased_at != 0)
+        attr_cache_lease(cache, dir);
+    else if (dir != 0 && may_have_changed) {
+        attr_cache_change(cache, dir);
+        attr_cache_name_put(cache, dir, name, 0, 0);
+    }
+}
+
+void meta_op_free(struct meta_op *op)
+{
+    if (op->file)
+        file_drop(op->file);
+    free(op);
+}
+
+static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
+{
+    struct meta_op *op = CONTAINER_OF(call, struct meta_op, call);
+    struct client *c = op->c;
+    bool is_refused = reply && reply->is_remote && reply->status != 0;
+    bool is_leased = reply && reply->is_leased && op->c->session.leased != 0;
+    op->leased_at = is_leased ? op->asked_at : 0;
+    answer_dir(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
+    answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
+    op->finish(op, status, reply);
+    meta_op_free(op);
+    opens_go_on(c);
+}
+
+static bool removes(struct list *calls, uint64_t inode)
+{
+    LIST_EACH(node, calls)
+    {
+        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+        bool may_remove = call->code == MSG_meta_unlink || call->code == MSG_meta_rename;
+        if (may_remove && CONTAINER_OF(call, struct meta_op, call)->inode == inode)
+            return true;
+    }
+    return false;
+}
+
+bool meta_is_removing(struct client *c, uint64_t inode)
+{
+    return removes(&c->calls.started[META_CHANGE], inode) ||
+           removes(&c->calls.queued[META_CHANGE], inode);
+}
+
+void meta_op_fail(struct meta_op *op, int status)
+{
+    bytes_release(&op->call.body);
+    on_call(&op->call, status, NULL);
+}
+
+void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code)
+{
+    struct client *c = op->c;
+    if (kind == META_CHANGE) {
+        if (op->inode != 0)
+            attr_cache_change(&c->cache, op->inode);
+        change_name(c, op->parent, op->name);
+        change_name(c, op->new_parent, op->new_name);
+    }
+    op->asked_at = c->cache.moment;
+    op->reclaims = c->session.reclaims;
+    op->private_from = c->behind.from;
+    op->private_next = c->behind.next;
+    meta_call_start(&op->call, c, kind, code, on_call);
+}
+
+struct wire_caller meta_caller(const struct client_caller *who)
+{
+    return (struct wire_caller){
+        .uid = who->uid,
+        .gid = who->gid,
+        .groups = slice_of(who->groups, who->group_count * sizeof *who->groups),
+        .flags = who->flags,
+    };
+}
+
+int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry)
+{
+    if (status != 0)
+        return status;
+    if (reply->code != MSG_meta_entry_r)
+        return -ERR_PROTOCOL;
+    status = decode_meta_entry_r(reply->body, reply->version, ret_entry);
+    return status == 0 && ret_entry->attr.inode == 0 ? -ERR_PROTOCOL : status;
+}
+
+/* ---- statfs, raw calls ---- */
+
+static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_statfs_r r = {0};
+    if (status == 0 && reply->code != MSG_meta_statfs_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_statfs_r(reply->body, reply->version, &r);
+    struct client_statfs answer = {
+        .bytes_total = r.bytes_total,
+        .bytes_free = r.bytes_free,
+        .file_count = r.file_count,
+        .files_free = r.files_free,
+    };
+    op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
+}
+
+void client_statfs(struct client *c, client_statfs_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_statfs, arg);
+    op->fn.statfs = done;
+    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){0});
+    meta_op_start(op, META_PLAIN, MSG_meta_statfs);
+}
+
+static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    if (reply && status == 0)
+        op->fn.reply(op->arg, 0, reply->code, reply->body, "");
+    else
+        op->fn.reply(op->arg, status, 0, slice_of(NULL, 0),
+                     reply ? reply->detail : err_text(status));
+}
+
+void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
+                        void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_leader_call, arg);
+    op->fn.reply = done;
+    bytes_append(&op->call.body, body.data, body.size);
+    meta_op_start(op, META_PLAIN, code);
+}

@@ -1,0 +1,51 @@
+/* Small functions on struct client that every room needs. */
+#include "client/core/state.h"
+
+#include "common/base/banned.h"
+
+bool client_is_squashed(const struct client *c)
+{
+    return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
+}
+
+bool client_is_read_only(const struct client *c)
+{
+    return (c->session.rights & CLIENT_READ_ONLY) != 0;
+}
+
+void client_tell(const struct client *c, const struct client_news *news)
+{
+    if (c->news && !c->closing)
+        c->news(c->news_arg, news);
+}
+
+void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address)
+{
+    bool is_relayed = event == RPC_ROUTE_RELAYED;
+    if (event != RPC_ROUTE_SILENT)
+        client_tell(c, &(struct client_news){.event = is_relayed ? CLIENT_RELAYED : CLIENT_DIRECT,
+                                             .address = address});
+}
+
+bool session_may_open(const struct client *c, uint64_t inode)
+{
+    return c->files.count < c->session.files_max || (inode != 0 && map_get(&c->files, inode));
+}
+
+void session_want_reclaim(struct client *c)
+{
+    c->session.reclaim_wanted = true;
+    if (c->session.state == SESSION_UP && !c->session.alive_sent)
+        loop_timer_start_ms(&c->session.timer, 0);
+}
+
+bool inode_is_private(const struct client *c, uint64_t inode)
+{
+    uint64_t number = number_of_inode(inode);
+    return number >= c->behind.from && number < c->behind.next;
+}
+
+struct client_file *file_find(struct client *c, uint64_t inode)
+{
+    return map_get(&c->files, inode);
+}

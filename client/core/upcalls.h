@@ -1,0 +1,41 @@
+/* The only calls from a lower room of the client to a higher one. Each reports an event that the
+ * lower room sees first, or asks one fact about a file. Do not add to them: move the code. */
+#ifndef CAIRN_CLIENT_CORE_UPCALLS_H
+#define CAIRN_CLIENT_CORE_UPCALLS_H
+
+#include "client/core/state.h"
+
+/* ---- to client.c and session.c ---- */
+
+/* Session or table came up during client_create. */
+void client_progress(struct client *c);
+/* A server said ERR_NO_SESSION to a request of this session: replaces it once. */
+void session_lost(struct client *c, uint64_t session);
+/* See client_on_over. */
+void session_end_for_good(struct client *c, int status, const char *why);
+
+/* ---- to ops/ ---- */
+
+/* A reply has come: opens that waited for the removal of their file continue. */
+void opens_go_on(struct client *c);
+
+/* ---- to file/ ---- */
+
+/* Returns a reference; the last one frees the file. */
+void file_drop(struct client_file *f);
+/* Something of it is lost that programs believe to be there: every handle of the file reports it,
+ * until its next sync. When none of them syncs, the next program that syncs the file is told. */
+void file_lost(struct client *c, uint64_t inode, int status);
+/* How long each copy of that chunk must be: the end of the last acknowledged write, committed or of
+ * this client. 0 for a chunk that the map does not have. */
+uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t generation);
+/* The leader recalls the delegation of this file. */
+void delegs_recalled(struct client *c, uint64_t inode);
+
+/* ---- to chunk/ ---- */
+
+/* A newer table is here: what is under way to a server that is down there, or no longer the one to
+ * ask, is taken back and sent again at once. */
+void chunk_io_table_changed(struct client *c);
+
+#endif

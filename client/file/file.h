@@ -1,0 +1,125 @@
+/* Open files and their handles, for the rooms above. The structs are in core/state.h. On the
+ * client's loop. */
+#ifndef CAIRN_CLIENT_FILE_FILE_H
+#define CAIRN_CLIENT_FILE_FILE_H
+
+#include "client/core/state.h"
+#include "client/core/upcalls.h"
+
+/* ---- file.c, chunk_map.c ---- */
+
+/* Finds or makes; both give a reference that file_drop returns. */
+struct client_file *file_get(struct client *c, uint64_t inode);
+struct client_file *file_hold(struct client_file *f);
+/* Calls `visit` for each file of the client. All of them are held first, so `visit` may run
+ * callbacks that close files. */
+void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg);
+/* The size as this client sees it. */
+static inline uint64_t file_size(const struct client_file *f)
+{
+    return f->dirty_end > f->attr.size ? f->dirty_end : f->attr.size;
+}
+/* Keeps the newer of the known attributes and these; also tells the attribute cache. leased_at as
+ * in attr_cache_put. */
+void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at);
+/* Copies `attr` with this client's own unflushed size and time laid over it. */
+void file_overlay(struct client *c, struct wire_attr *attr);
+/* The slot of a chunk. True and its generation when it exists (committed, or made here); false = a
+ * hole: it reads as zeros without asking anyone (D8). Only when chunks_loaded. */
+bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation);
+/* A write up to `end` of the chunk was acknowledged. */
+void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
+/* A client that takes no turns can hear of a change before it knows its chunks. */
+bool file_map_is_old(const struct client_file *f);
+/* It exists, and a truncate or a dead writer may have left bytes in it behind the file's end. A
+ * chunk of the file's present generation has only what was written since. */
+bool file_chunk_was_cut(const struct client_file *f, uint32_t index);
+/* The data path made the chunk: reads find it from now on. Its generation is attr.chunk_generation.
+ */
+void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation);
+/* A chunk that was made here is none of the file's: its generation is too old. No effect on one
+ * that the metadata knows. */
+void file_chunk_unmade(struct client_file *f, uint32_t index);
+/* Forgets the slots and lengths behind `size`: an own truncate. */
+void file_chunks_cut(struct client_file *f, uint64_t size);
+struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
+                                         uint32_t flags);
+/* 0 when it was opened for one of these; -ERR_BAD_HANDLE, or -ERR_IO when it is lost. */
+int file_handle_check(const struct client_handle *h, uint32_t flags);
+/* Somebody may change its contents through this client: open for writing, or not finished. */
+bool file_may_write(const struct client_file *f);
+/* Or is about to be. */
+bool file_has_writer(const struct client_file *f);
+/* Keeps the handle's memory over client_release, for a flush under way. */
+void file_handle_hold(struct client_handle *h);
+void file_handle_drop(struct client_handle *h);
+/* Frees a released handle that no flush uses, and drops its file. */
+void file_handle_free(struct client_handle *h);
+/* Says that data of it is lost. */
+void file_tell_dropped(const struct client_file *f, int status);
+/* The same of data that could not be written. */
+void file_fail(struct client_file *f, int status);
+/* The error that no sync of this handle has reported yet, or 0. `is_sync`: also what happened
+ * before it was opened, and it counts as reported now. */
+int file_take_error(struct client_handle *h, bool is_sync);
+/* A write was accepted: the file is dirty up to `end`. Sets time and writer. */
+void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t offset,
+                uint64_t end);
+/* Flushed and committed: nothing of it is only here any more. */
+void file_cleaned(struct client_file *f);
+/* Whoever caches pages of it elsewhere must drop them. */
+void file_discard_pages(struct client_file *f);
+
+/* ---- chunk_map.c: requests to the leader ---- */
+struct client_slot {
+    uint32_t index, generation;
+    uint32_t blocks; /* that have data */
+    uint32_t length; /* file_chunk_length */
+    bool is_touched; /* nothing else is told of it */
+};
+/* meta_commit in the name of the file's last writer: the size becomes at least size_min (0 =
+ * unchanged), mtime_ns (INT64_MIN = the leader's time), chunks made or written to. Call after all
+ * replicas acknowledged the data. `slots` are borrowed for the call. The file is held until `done`.
+ */
+void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
+                 const struct client_slot *slots, unsigned count, uint64_t deadline_ms,
+                 client_done_fn *done, void *arg);
+/* Fetches attributes and the whole chunk map again: for a file that was not opened (truncate by
+ * path), or when a chunkserver says that a chunk is gone: it may have moved to another table. Slots
+ * made here and not committed stay. Then chunks_loaded. */
+void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg);
+
+/* ---- data.c ---- */
+void client_data_create(struct client *c);  /* sets c->data */
+void client_data_destroy(struct client *c); /* no file is dirty any more */
+/* The file goes: frees file->data (may be NULL). Never dirty. */
+void file_data_release(struct client_file *f);
+enum flush_kind { FLUSH_CLOSE, FLUSH_FSYNC, FLUSH_FDATASYNC };
+/* client_flush without a handle: `done` gets the status of this flush; errors are also kept with
+ * file_fail. Holds the file itself. */
+void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
+                     client_done_fn *done, void *arg);
+/* As its `done` (file.c): there is no hurry. An error is kept with file_fail, or told by
+ * client_close. */
+void flush_nobody_waits(void *arg, int status);
+/* The session is lost: unflushed data is dropped (the caller has set the error), requests in flight
+ * are abandoned, waiting callbacks end with `status`, the file is clean. */
+void file_data_abandon(struct client_file *f, int status);
+/* A change of its contents is under way or waits. */
+bool file_data_is_busy(const struct client_file *f);
+/* Data fetched ahead of reads is no longer right. */
+void file_data_forget_read(struct client_file *f);
+/* Chunks that were made here and are not committed are none of the file's. */
+void file_data_forget_made(struct client_file *f);
+/* client_truncate without a handle. by_handle as in meta_setattr. */
+void file_data_truncate(struct client_file *f, const struct client_caller *who, uint64_t size,
+                        bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg);
+
+/* ---- atime.c ---- */
+void read_times_init(struct client *c);
+void read_times_release(struct client *c);
+/* Now, not in a second. */
+void read_times_tell(struct client *c);
+void read_times_overlay(const struct client *c, struct wire_attr *attr);
+
+#endif

@@ -1,0 +1,34 @@
+/* What the operations offer to each other and to the session. Their public functions are in
+ * client/api/client.h. On the client's loop. */
+#ifndef CAIRN_CLIENT_OPS_OPS_H
+#define CAIRN_CLIENT_OPS_OPS_H
+
+#include "client/core/state.h"
+
+/* ---- open.c ---- */
+
+/* client_open that is no sign of what programs do. */
+void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
+               client_open_fn *done, void *arg);
+
+/* ---- readdir.c ---- */
+
+/* Fetches a part of the directory's list for the cache, if attr_cache_guess says so.
+ */
+void meta_guess_list(struct client *c, uint64_t dir);
+
+/* ---- lock.c ---- */
+
+/* The session has ended, and with it all locks: whoever has this file open must not go on as if he
+ * had one. */
+void locks_lost(struct client_file *f);
+/* The handle goes, and what was locked by it. */
+void locks_release(const struct client_handle *h);
+void client_locks_cancel(struct client *c);
+
+/* ---- replicas.c ---- */
+
+/* The client is closing: ends the changes of copies that wait for their job. */
+void client_changes_cancel(struct client *c);
+
+#endif
