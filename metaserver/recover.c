@@ -3,7 +3,8 @@
  * Appends to its log a configuration of itself alone. What it does not hold of what was
  * acknowledged is lost, and what it holds that never was becomes true. The others must never come
  * back with their old directories: they would be a second cluster of the same name. Without the
- * confirmation it only tells what the directory holds, in the lines that tools/recover.c reads. */
+ * confirmation it only tells what the directory holds, in the lines that tools/host/recover.c
+ * reads. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "config.h"
-#include "tools/commands.h"
+#include "tools/cmd/commands.h"
 
 #define DIRECTORY_OPTION                                                                \
     {                                                                                   \

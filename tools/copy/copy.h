@@ -8,10 +8,10 @@
 #define CAIRN_TOOLS_COPY_COPY_H
 
 #include "common/base/map.h"
+#include "tools/cluster/temporary.h"
 #include "tools/copy/filter.h"
 #include "tools/copy/shares.h"
 #include "tools/copy/side.h"
-#include "tools/temporary.h"
 
 enum {
     COPY_AT_ONCE = 256, /* files; 1,024 were no faster */

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_COPY_ENDS_H
 #define CAIRN_TOOLS_COPY_ENDS_H
 
-#include "tools/place.h"
+#include "tools/cluster/path.h"
 
 /* A name in a directory; "" = the directory itself. */
 struct end {

@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
+#include "tools/cli/text.h"
 #include "tools/copy/copy.h"
-#include "tools/text.h"
 
 #include "common/base/banned.h"
 

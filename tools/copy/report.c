@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/text.h"
+#include "tools/cli/text.h"
 
 #include "common/base/banned.h"
 

@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
 #include "tools/copy/report.h"
 #include "tools/copy/stream.h"
-#include "tools/json.h"
-#include "tools/text.h"
 
 enum {
     TICK_MS = 100,

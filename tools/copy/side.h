@@ -6,11 +6,11 @@
 #ifndef CAIRN_TOOLS_COPY_SIDE_H
 #define CAIRN_TOOLS_COPY_SIDE_H
 
+#include "client/api/client.h"
 #include "common/base/buf.h"
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/list.h"
-#include "client/api/client.h"
 #include "tools/copy/entry.h"
 #include "tools/copy/task.h"
 #include "tools/copy/xattrs.h"

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "config.h"
-#include "tools/json.h"
-#include "tools/text.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
 
 #define OPTION_LINES                                                                          \
     {                                                                                         \

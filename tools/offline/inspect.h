@@ -3,9 +3,9 @@
 #ifndef CAIRN_TOOLS_OFFLINE_INSPECT_H
 #define CAIRN_TOOLS_OFFLINE_INSPECT_H
 
-#include "metaserver/store/checkpoint_store.h"
 #include "metaserver/fs/fs_check.h"
-#include "tools/command.h"
+#include "metaserver/store/checkpoint_store.h"
+#include "tools/cli/command.h"
 
 /* Exit codes: EXIT_GOOD for sound, EXIT_ERROR for findings, EXIT_USAGE for all else. */
 

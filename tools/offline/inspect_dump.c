@@ -9,9 +9,9 @@
 
 #include "common/base/map.h"
 #include "metaserver/fs/dump.h"
-#include "tools/dump_json.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
+#include "tools/report/dump_json.h"
 
 struct dump {
     struct fs_dump_head head;

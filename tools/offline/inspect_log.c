@@ -11,13 +11,13 @@
 #include "common/base/xalloc.h"
 #include "common/wire/codec.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/raft/raft.h"
 #include "metaserver/store/log_files.h"
 #include "metaserver/store/log_recover.h"
 #include "metaserver/store/log_vote.h"
-#include "metaserver/raft/raft.h"
-#include "tools/json.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
 #include "tools/offline/inspect.h"
-#include "tools/text.h"
 
 enum { LOOKS_MAX = 5, PAUSE_US = 200000 };
 

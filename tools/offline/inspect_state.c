@@ -11,10 +11,10 @@
 
 #include "common/base/check.h"
 #include "metaserver/fs/fs.h"
-#include "tools/json.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
-#include "tools/text.h"
 
 enum { FILES_MAX = 64, CHECKPOINT_FILE_NAME_MAX = 256, LETTERS = 256 };
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/command.h"
+#include "tools/cli/command.h"
 
 #include "common/base/banned.h"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/dev_cluster.h"
+#include "tools/host/dev_cluster.h"
 
 #include "common/base/banned.h"
 

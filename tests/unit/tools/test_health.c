@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/health.h"
+#include "tools/report/health.h"
 
 #include "common/base/banned.h"
 

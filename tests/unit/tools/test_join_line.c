@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/join_line.h"
+#include "tools/host/join_line.h"
 
 static struct key server;
 static const struct uuid *client; /* whom the next lines are for; NULL: they make servers */

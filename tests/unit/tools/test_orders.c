@@ -9,7 +9,7 @@
 #include "common/wire/codec.h"
 #include "tests/unit/tools/fake_leader.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/commands.h"
+#include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/recover.h"
+#include "tools/host/recover.h"
 
 #include "common/base/banned.h"
 

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/place.h"
-#include "tools/text.h"
+#include "tools/cluster/path.h"
+#include "tools/cli/text.h"
 
 #include "common/base/banned.h"
 

@@ -1,0 +1,294 @@
+/* Where a path of the command line is. */
+#define _GNU_SOURCE
+#include "tools/cluster/path.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX])
+{
+    size_t size = strlen(dir);
+    bool slash = size == 0 || dir[size - 1] != '/';
+    int length = snprintf(ret_path, PATH_MAX, "%s%s%s", dir, slash ? "/" : "", name);
+    return length > 0 && length < PATH_MAX ? 0 : -ERR_NAME_TOO_LONG;
+}
+
+bool place_is_dots(const char *word)
+{
+    const char *path = strncmp(word, "cairn:", 6) == 0 ? word + 6 : word;
+    size_t size = strlen(path), dots = 0;
+    while (size > 0 && path[size - 1] == '/')
+        size--;
+    while (dots < size && path[size - 1 - dots] == '.')
+        dots++;
+    return (dots == 1 || dots == 2) && (dots == size || path[size - 1 - dots] == '/');
+}
+
+bool place_wants_dir(const char *word)
+{
+    size_t size = strlen(word);
+    return size > 0 && word[size - 1] == '/';
+}
+
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name)
+{
+    size_t size = strlen(path);
+    while (size > 0 && path[size - 1] == '/')
+        size--;
+    size_t at = size;
+    while (at > 0 && path[at - 1] != '/')
+        at--;
+    if (size == at || size >= PATH_MAX || place_is_dots(path))
+        return -ERR_INVALID;
+    memcpy(ret_dir, path, size);
+    ret_dir[size] = '\0';
+    *ret_name = ret_dir + at;
+    if (at > 0)
+        ret_dir[at - 1] = '\0';
+    return 0;
+}
+
+/* A directory that is mounted a second time (mount --bind) has its file system's device, too, but a
+ * mount of its own; kernels before 5.8 do not tell it. */
+struct mount_id {
+    uint64_t mount, inode;
+    uint32_t major, minor;
+};
+
+static bool mount_of(const char *path, struct mount_id *ret)
+{
+    struct statx x = {0};
+    if (statx(AT_FDCWD, path, 0, STATX_INO | STATX_MNT_ID, &x) != 0)
+        return false;
+    *ret = (struct mount_id){.mount = x.stx_mask & STATX_MNT_ID ? x.stx_mnt_id : 0,
+                             .inode = x.stx_ino,
+                             .major = x.stx_dev_major,
+                             .minor = x.stx_dev_minor};
+    return true;
+}
+
+/* The part of an absolute path behind the root of its mount, which is the root of the cluster. */
+static int strip_mount(const char *real, char ret_path[PATH_MAX])
+{
+    char above[PATH_MAX];
+    struct mount_id here, there;
+    size_t root = strlen(real);
+    (void)snprintf(above, sizeof above, "%s", real);
+    if (!mount_of(real, &here))
+        return err_from_errno(errno);
+    for (;;) {
+        char *slash = strrchr(above, '/');
+        if (!slash)
+            break;
+        *slash = '\0';
+        if (!mount_of(*above ? above : "/", &there) || there.mount != here.mount ||
+            there.major != here.major || there.minor != here.minor)
+            break;
+        here.inode = there.inode;
+        root = strlen(above);
+    }
+    if (here.inode != ROOT_INODE)
+        return -ERR_CROSS_DEVICE;
+    (void)snprintf(ret_path, PATH_MAX, "%s", real[root] ? real + root : "/");
+    return 0;
+}
+
+/* The directory that holds the last name, which may be missing yet, or a link that is meant itself.
+ */
+static bool dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
+                   char ret_real[PATH_MAX])
+{
+    if (place_split(text, dir, ret_name) != 0)
+        return false;
+    bool is_bare = *ret_name == dir; /* there is nothing in front of the name */
+    return realpath(is_bare ? "." : *dir ? dir : "/", ret_real) != NULL;
+}
+
+int place_parse(const char *text, struct place *ret_place)
+{
+    char real[PATH_MAX], dir[PATH_MAX], inside[PATH_MAX];
+    const char *name = NULL;
+    struct stat st, above;
+    *ret_place = (struct place){.is_remote = strncmp(text, "cairn:", 6) == 0};
+    if (ret_place->is_remote) {
+        int size = snprintf(ret_place->path, PATH_MAX, "%s%s", text[6] == '/' ? "" : "/", text + 6);
+        return size < PATH_MAX ? 0 : -ERR_NAME_TOO_LONG;
+    }
+    if (snprintf(ret_place->path, PATH_MAX, "%s", text) >= PATH_MAX)
+        return -ERR_NAME_TOO_LONG;
+    /* The root of the mount, and names like "..", have no directory inside that could tell. */
+    bool is_there = lstat(text, &st) == 0;
+    if (is_there && !S_ISLNK(st.st_mode) && realpath(text, real) &&
+        cluster_of_path(real, ret_place->cluster) == 0) {
+        ret_place->is_remote = true;
+        return strip_mount(real, ret_place->path);
+    }
+    /* Links, devices and what may not be read have no attributes to tell. */
+    if (!dir_of(text, &name, dir, real) || cluster_of_path(real, ret_place->cluster) != 0 ||
+        (is_there && (stat(real, &above) != 0 || above.st_dev != st.st_dev))) {
+        *ret_place->cluster = '\0';
+        return 0;
+    }
+    ret_place->is_remote = true;
+    int status = strip_mount(real, inside);
+    return status == 0 ? place_join(inside, name, ret_place->path) : status;
+}
+
+/* ---- links in the cluster ---- */
+
+enum { LINKS_MAX = 40 }; /* as the kernel */
+
+static int link_meaning(struct blocking_client *b, const char *cluster, const char *link,
+                        uint64_t inode, char ret_path[PATH_MAX])
+{
+    char dir[PATH_MAX];
+    const char *name;
+    struct bytes text = {0};
+    struct place place = {0};
+    int status = blocking_readlink(b, caller_self(), inode, &text);
+    bytes_append(&text, "", 1);
+    const char *target = (const char *)text.data;
+    if (status == 0 && *target == '/') {
+        status = place_parse(target, &place);
+        if (status == 0 && (!place.is_remote || strcmp(place.cluster, cluster) != 0))
+            status = -ERR_CROSS_DEVICE;
+        if (status == 0)
+            (void)snprintf(ret_path, PATH_MAX, "%s", place.path);
+    } else if (status == 0) {
+        status = place_split(link, dir, &name);
+        if (status == 0)
+            status = place_join(dir, target, ret_path);
+    }
+    bytes_release(&text);
+    return status;
+}
+
+int place_follow(struct blocking_client *b, const char *cluster, const char *path,
+                 char ret_path[PATH_MAX], struct wire_attr *ret_attr)
+{
+    char at[PATH_MAX], next[PATH_MAX];
+    struct wire_attr attr;
+    (void)snprintf(at, sizeof at, "%s", path);
+    for (int links = 0; links <= LINKS_MAX; links++) {
+        int status = blocking_resolve(b, caller_self(), at, &attr);
+        if (status == 0 && !S_ISLNK(attr.mode)) {
+            (void)snprintf(ret_path, PATH_MAX, "%s", at);
+            *ret_attr = attr;
+            return 0;
+        }
+        if (status == 0)
+            status = link_meaning(b, cluster, at, attr.inode, next);
+        if (status != 0)
+            return status;
+        (void)snprintf(at, sizeof at, "%s", next);
+    }
+    return -ERR_LOOP;
+}
+
+/* ---- the places of a command ---- */
+
+static int say_two_clusters(const struct arguments *a, unsigned one, const char *one_cluster,
+                            unsigned other, const char *other_cluster)
+{
+    return complain_text(EXIT_USAGE,
+                         "%s is in the cluster %s, but %s in %s\n  name them in two commands",
+                         a->words[one], one_cluster, a->words[other], other_cluster);
+}
+
+static int find_cluster(const struct arguments *a, unsigned first, const struct place *places,
+                        char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    enum { NONE = UINT32_MAX };
+    char named[CLUSTER_TEXT_MAX];
+    unsigned mounted = NONE, plain = NONE;
+    for (unsigned i = 0; i < a->word_count - first; i++) {
+        if (!places[i].is_remote)
+            continue;
+        if (!*places[i].cluster)
+            plain = i;
+        else if (mounted == NONE)
+            mounted = i;
+        else if (strcmp(places[i].cluster, places[mounted].cluster) != 0)
+            return say_two_clusters(a, first + mounted, places[mounted].cluster, first + i,
+                                    places[i].cluster);
+    }
+    *ret_cluster = '\0';
+    if (mounted == NONE)
+        return plain == NONE ? EXIT_GOOD : cluster_of(a, ret_cluster);
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", places[mounted].cluster);
+    if (plain != NONE && cluster_find(a, named) && strcmp(named, ret_cluster) != 0)
+        return say_two_clusters(a, first + mounted, ret_cluster, first + plain, named);
+    return EXIT_GOOD;
+}
+
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    int code = EXIT_GOOD;
+    for (unsigned i = first; i < a->word_count && code == EXIT_GOOD; i++) {
+        int status = place_parse(a->words[i], &places[i - first]);
+        if (status == -ERR_CROSS_DEVICE)
+            code = complain_text(EXIT_USAGE,
+                                 "%s: only a part of a cluster is mounted there\n  write "
+                                 "cairn:/PATH, from the root of the cluster, with --cluster",
+                                 a->words[i]);
+        else if (status != 0)
+            code = complain(status, "%s", a->words[i]);
+    }
+    if (code == EXIT_GOOD)
+        code = find_cluster(a, first, places, ret_cluster);
+    if (code == EXIT_GOOD)
+        *ret_places = places;
+    else
+        free(places);
+    return code;
+}
+
+int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)
+{
+    char cluster[CLUSTER_TEXT_MAX] = "";
+    struct blocking_client *b = NULL;
+    struct place *places;
+    int code = places_parse(a, first, &places, cluster), worst = code;
+    if (code != EXIT_GOOD)
+        return code;
+    if (*cluster)
+        worst = connect_to(cluster, &b);
+    for (unsigned i = first; i < a->word_count && (b || !*cluster); i++) {
+        if (places[i - first].is_remote)
+            code = each(arg, b, places[i - first].path);
+        else
+            code = complain_text(
+                EXIT_USAGE, "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                a->words[i]);
+        worst = code != EXIT_GOOD ? code : worst;
+    }
+    free(places);
+    int status = b ? blocking_stop(b) : 0;
+    return worst == EXIT_GOOD && status != 0 ? complain(status, "closing") : worst;
+}
+
+const struct client_caller *caller_self(void)
+{
+    static struct client_caller caller;
+    if (!caller.groups) {
+        int count = getgroups(0, NULL);
+        gid_t *groups = xcalloc((size_t)(count > 0 ? count : 0) + 1, sizeof *groups);
+        count = getgroups(count, groups);
+        caller.uid = geteuid();
+        caller.gid = getegid();
+        caller.group_count = count > 0 ? (unsigned)count : 0;
+        caller.groups = groups;
+        caller.umask = umask(0);
+        (void)umask((mode_t)caller.umask);
+    }
+    return &caller;
+}

@@ -1,0 +1,44 @@
+/* Where a path of the command line is: in the cluster (past the mount) or on this machine. */
+#ifndef CAIRN_TOOLS_CLUSTER_PATH_H
+#define CAIRN_TOOLS_CLUSTER_PATH_H
+
+#include <limits.h>
+
+#include "tools/cluster/connect.h"
+
+struct place {
+    bool is_remote;
+    char path[PATH_MAX]; /* remote: from the root of the cluster, "/a/b"; local: as it was given */
+    char cluster[CLUSTER_TEXT_MAX]; /* of the mount that it lies in; "" for "cairn:/a/b" */
+};
+
+/* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
+ * links in the directories of a mounted path are followed by the kernel. -ERR_CROSS_DEVICE: only a
+ * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not
+ * known. */
+int place_parse(const char *text, struct place *ret_place);
+/* Whether the last name of a word is "." or "..": no entry that could be made, moved or removed. */
+bool place_is_dots(const char *word);
+/* Whether it ends in "/": then only a directory can be meant. */
+bool place_wants_dir(const char *word);
+/* Splits the last name off a remote path. "/" has none, nor have "/a/." and "/a/..": -ERR_INVALID.
+ */
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name);
+/* Appends "/name"; -ERR_NAME_TOO_LONG. */
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
+/* What a path in the cluster means when links at its end are followed. An absolute link is followed
+ * where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. */
+int place_follow(struct blocking_client *b, const char *cluster, const char *path,
+                 char ret_path[PATH_MAX], struct wire_attr *ret_attr);
+/* All places that the words from `first` on name, on the heap, and the one cluster that the remote
+ * ones mean: that of the mount they lie in, else the one of cluster_of. Of words that mean
+ * different clusters none is touched. Prints why, and returns an exit code. */
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX]);
+/* Runs `each` on those words, all of which must be in the cluster; the worst exit code counts. */
+typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
+int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
+/* The caller of all requests: this process. */
+const struct client_caller *caller_self(void);
+
+#endif

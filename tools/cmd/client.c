@@ -1,0 +1,292 @@
+/* cairn client: hosts with a key of their own. */
+#include <jansson.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/net/loop.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/member.h"
+#include "tools/cluster/path.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/join_line.h"
+
+enum { KNOWN_MS = 5000, POLL_US = 50000 };
+
+struct clients {
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *client;
+    struct bytes bytes; /* what `list` points into */
+    struct msg_client_list_r list;
+};
+
+static int fetch(struct clients *c, struct err_text *why)
+{
+    struct bytes body = {0};
+    encode_client_list(&body, &(struct msg_client_list){0});
+    int status = admin_ask(c->client, MSG_client_list, &body, MSG_client_list_r, &c->bytes, why);
+    return status ? status : decode_client_list_r(bytes_slice(&c->bytes), WIRE_VERSION, &c->list);
+}
+
+/* To be ended in any case. */
+static int begin(const struct arguments *a, struct clients *c)
+{
+    struct err_text why = {""};
+    *c = (struct clients){.client = NULL};
+    int code = cluster_of(a, c->cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(c->cluster, &c->client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = fetch(c, &why);
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+static int end(struct clients *c, int code)
+{
+    bytes_release(&c->bytes);
+    if (c->client)
+        (void)blocking_stop(c->client);
+    return code;
+}
+
+static bool find(const struct clients *c, const char *name, struct rec_client_info *ret)
+{
+    struct slice cursor = c->list.clients.raw;
+    while (rec_client_info_next(&cursor, ret))
+        if (slice_equal(ret->name, slice_str(name)))
+            return true;
+    return false;
+}
+
+static const char *rights_text(uint8_t rights, char ret_text[TABLE_CELL_MAX])
+{
+    (void)snprintf(ret_text, TABLE_CELL_MAX, "files%s%s%s",
+                   rights & CLIENT_READ_ONLY ? " for reading" : "",
+                   rights & CLIENT_ADMIN ? " and cluster" : "",
+                   rights & CLIENT_SQUASH_ROOT ? ", root is nobody" : "");
+    return ret_text;
+}
+
+/* ---- add ---- */
+
+static int print_line(const struct clients *c, const struct msg_client_add_r *r, const char *name,
+                      bool prints_key)
+{
+    struct members all;
+    struct err_text why = {""};
+    int status = members_fetch(c->cluster, &all, &why);
+    struct client_cluster line = {.key = all.key};
+    for (unsigned i = 0; status == 0 && i < all.count && i < CLIENT_ADDRESSES_MAX; i++)
+        (void)snprintf(line.address[line.count++], CLIENT_ADDRESS_SIZE, "%s", all.items[i].address);
+    if (status == 0 && !prints_key) {
+        (void)join_line_print(&line, &r->client, name);
+    } else if (status == 0) {
+        struct key key = key_of_client(&line.key, &r->client);
+        join_line_print_key(&line, &key);
+        (void)putchar('\n');
+    }
+    members_release(&all);
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+/* Where the one directory of a client is, or will be. */
+static int find_dir(const struct clients *c, const char *path, struct msg_client_add *ret)
+{
+    struct blocking_client *files;
+    struct wire_attr parent;
+    char above[PATH_MAX];
+    size_t size = strlen(path);
+    while (size > 1 && path[size - 1] == '/')
+        size--;
+    size_t at = size;
+    while (at > 0 && path[at - 1] != '/')
+        at--;
+    bool is_plain = !place_is_dots(path); /* S22: it stands in tables */
+    for (size_t i = 0; i < size; i++)
+        is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
+    if (path[0] != '/' || at == size || size >= sizeof above || !is_plain)
+        return complain_text(EXIT_USAGE, "--only names a directory of the cluster: /backup");
+    (void)snprintf(above, sizeof above, "%.*s", (int)at, path);
+    int code = connect_to(c->cluster, &files);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = blocking_resolve(files, caller_self(), above, &parent);
+    (void)blocking_stop(files);
+    ret->path = slice_of(path, size);
+    ret->parent = parent.inode;
+    ret->dir = slice_of(path + at, size - at);
+    return status ? complain(status, "%s", above) : EXIT_GOOD;
+}
+
+static int complain_add(int status, const char *name, const char *only, const struct err_text *why)
+{
+    if (status == -ERR_INVALID)
+        return complain_text(EXIT_USAGE, "%s: a name has letters, digits, '.', '-' and '_'", name);
+    if (status == -ERR_NOT_EMPTY)
+        return complain_text(
+            EXIT_REFUSED,
+            "%s has files in it, or attributes\n  name a directory that is not there "
+            "yet, and mv the files into it",
+            only);
+    if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)
+        return complain_text(EXIT_REFUSED, "%s lies in the directory of another client", only);
+    return complain_text((enum exit_code)exit_of(status), "%s", why->text);
+}
+
+static int add(const struct arguments *a, struct clients *c)
+{
+    const char *name = a->words[0], *only = option_text(a, "only");
+    uint8_t rights = (option_given(a, "read-only") ? CLIENT_READ_ONLY : 0) |
+                     (option_given(a, "admin") ? CLIENT_ADMIN : 0) |
+                     (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0);
+    char texts[TABLE_CELL_MAX], path[PATH_MAX]; /* as the cluster has them */
+    struct bytes body = {0}, out = {0};
+    struct msg_client_add_r r;
+    struct msg_client_add ask = {
+        .client = key_client_make(), .name = slice_str(name), .rights = rights};
+    struct err_text why = {""};
+    struct rec_client_info known;
+    bool is_known = find(c, name, &known);
+    if (only && (rights & CLIENT_ADMIN))
+        return complain_text(EXIT_USAGE,
+                             "who changes the cluster has all of it: --only or --admin");
+    int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    encode_client_add(&body, &ask);
+    int status = admin_ask(c->client, MSG_client_add, &body, MSG_client_add_r, &out, &why);
+    if (status == 0)
+        status = decode_client_add_r(bytes_slice(&out), WIRE_VERSION, &r);
+    bool is_other = status == 0 && ((r.rights != rights && rights != 0) ||
+                                    (only && !slice_equal(r.path, ask.path)));
+    (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
+                   status == 0 ? (const char *)r.path.data : "");
+    bytes_release(&out);
+    if (status != 0)
+        return complain_add(status, name, only, &why);
+    if (is_other)
+        return complain_text(EXIT_REFUSED,
+                             "%s is there, with other rights: %s%s%s\n  to change them: cairn "
+                             "client rm %s, then the same command again",
+                             name, rights_text(r.rights, texts), *path ? " in " : "", path, name);
+    if (is_known)
+        (void)fprintf(stderr, "%s is known, with its rights: %s\n", name,
+                      rights_text(r.rights, texts));
+    return print_line(c, &r, name, option_given(a, "print-key"));
+}
+
+int command_client_add(const struct arguments *a)
+{
+    struct clients c;
+    int code = begin(a, &c);
+    return end(&c, code == EXIT_GOOD ? add(a, &c) : code);
+}
+
+/* ---- rm ---- */
+
+static int take_away(struct clients *c, const char *name)
+{
+    struct rec_client_info one;
+    struct bytes body = {0};
+    struct err_text why = {""};
+    uint64_t begun_ms = loop_now_ms();
+    char took[TEXT_SIZE];
+    if (!find(c, name, &one))
+        return complain_text(EXIT_NOT_FOUND, "no client is called %s\n  try: cairn client ls",
+                             name);
+    encode_client_remove(&body, &(struct msg_client_remove){.client = one.client});
+    int status = admin_do(c->client, MSG_client_remove, &body, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", name, why.text);
+    uint32_t sessions = one.sessions;
+    while ((status = fetch(c, &why)) == 0 && c->list.targets_told < c->list.targets &&
+           loop_now_ms() < begun_ms + KNOWN_MS)
+        (void)usleep(POLL_US);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s is out, but: %s", name, why.text);
+    (void)printf("%s is out: %u %s ended, %u of %u %s (%s)\n", name, sessions,
+                 text_plural(sessions, "session", "sessions"), c->list.targets_told,
+                 c->list.targets,
+                 text_plural(c->list.targets, "chunkserver knows", "chunkservers know"),
+                 text_duration(loop_now_ms() - begun_ms, took));
+    return EXIT_GOOD;
+}
+
+int command_client_rm(const struct arguments *a)
+{
+    struct clients c;
+    int code = begin(a, &c);
+    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
+        code = take_away(&c, a->words[i]);
+    return end(&c, code);
+}
+
+/* ---- ls ---- */
+
+static void print_table(const struct clients *c)
+{
+    static const char *const head[] = {"NAME", "MAY USE", "DIRECTORY", "SESSIONS", "SEEN"};
+    struct slice cursor = c->list.clients.raw;
+    struct rec_client_info one;
+    struct text_table table;
+    int64_t now_s = (int64_t)time(NULL);
+    text_table_init(&table, 5);
+    text_table_row(&table, head);
+    while (rec_client_info_next(&cursor, &one)) {
+        char name[TABLE_CELL_MAX], path[TABLE_CELL_MAX], sessions[TEXT_SIZE];
+        char rights[TABLE_CELL_MAX];
+        char seen[TEXT_SIZE] = "never";
+        int64_t ago_s = now_s - one.seen_ns / 1000000000;
+        (void)snprintf(name, sizeof name, "%.*s", (int)(one.name.size % sizeof name),
+                       (const char *)one.name.data);
+        if (one.sessions > 0)
+            (void)snprintf(seen, sizeof seen, "now");
+        else if (one.seen_ns != 0)
+            (void)text_duration(ago_s > 0 ? (uint64_t)ago_s * 1000 : 0, seen);
+        (void)snprintf(path, sizeof path, "%.*s",
+                       (int)(one.path.size < sizeof path ? one.path.size : sizeof path - 1),
+                       one.path.size ? (const char *)one.path.data : "/");
+        const char *row[] = {name, rights_text(one.rights, rights), one.path.size ? path : "all",
+                             text_count(one.sessions, sessions), seen};
+        text_table_row(&table, row);
+    }
+    text_table_print(&table);
+    text_table_release(&table);
+}
+
+static json_t *as_json(const struct clients *c)
+{
+    struct slice cursor = c->list.clients.raw;
+    struct rec_client_info one;
+    json_t *list = json_array();
+    while (rec_client_info_next(&cursor, &one)) {
+        char id[UUID_TEXT_SIZE];
+        uuid_format(&one.client, id);
+        json_array_append_new(
+            list, json_pack("{s:o s:s s:o s:b s:b s:b s:i s:o s:o}", "name",
+                            json_of_slice(one.name), "id", id, "only", json_of_slice(one.path),
+                            "read_only", (one.rights & CLIENT_READ_ONLY) != 0, "admin",
+                            (one.rights & CLIENT_ADMIN) != 0, "squash_root",
+                            (one.rights & CLIENT_SQUASH_ROOT) != 0, "sessions", (int)one.sessions,
+                            "added_s", json_of_number((uint64_t)one.added_ns / 1000000000),
+                            "seen_s", json_of_number((uint64_t)one.seen_ns / 1000000000)));
+    }
+    return list;
+}
+
+int command_client_ls(const struct arguments *a)
+{
+    struct clients c;
+    bool json = a->is_json;
+    int code = begin(a, &c);
+    if (code == EXIT_GOOD && json)
+        json_print(as_json(&c));
+    else if (code == EXIT_GOOD)
+        print_table(&c);
+    return end(&c, code);
+}

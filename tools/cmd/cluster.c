@@ -1,0 +1,400 @@
+/* cairn cluster init, token, join: clusters on several machines. */
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "common/net/loop.h"
+#include "tools/cluster/connect.h"
+#include "tools/cluster/member.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/host_enter.h"
+#include "tools/host/join_line.h"
+
+#include "common/base/banned.h"
+
+enum { SHORT_ID = 8 };
+
+/* ---- what all of them need ---- */
+
+static int find_host(const struct arguments *a, const char *toward, const char **disks,
+                     struct host *ret_host)
+{
+    struct err_text why = {""};
+    *ret_host = (struct host){.disks = disks};
+    (void)umask(022); /* the daemons are another user, and read what is made here */
+    for (unsigned i = 0; i < a->repeated_count; i++) {
+        const char *disk = a->repeated[i].value;
+        if (disk[0] != '/' || access(disk, W_OK) != 0)
+            return complain_text(EXIT_NOT_FOUND,
+                                 "--disk %s: name the directory where it is mounted", disk);
+        disks[ret_host->disk_count++] = disk;
+    }
+    int status = host_find(option_text(a, "address"), toward, ret_host, &why);
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+static void short_id(const struct key *key, char ret_text[UUID_TEXT_SIZE])
+{
+    uuid_format(&key->cluster, ret_text);
+    ret_text[SHORT_ID] = '\0';
+}
+
+/* Where the metaservers are now; the file of this machine may be older. */
+static int fetch_list(struct client_cluster *ret_cluster, struct err_text *why)
+{
+    struct members all;
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, why);
+    if (status == 0) {
+        *ret_cluster = (struct client_cluster){.key = all.key};
+        for (unsigned i = 0; i < all.count && i < CLIENT_ADDRESSES_MAX; i++)
+            (void)snprintf(ret_cluster->address[ret_cluster->count++], CLIENT_ADDRESS_SIZE, "%s",
+                           all.items[i].address);
+    }
+    members_release(&all);
+    return status;
+}
+
+/* ---- init ---- */
+
+/* The files of the first server. The key is last: with it the cluster exists. */
+static int found(const struct host *h, struct key *ret_key)
+{
+    struct err_text why = {""};
+    struct client_cluster cluster = {.count = 1, .key = key_make()};
+    host_at(h, HOST_META_PORT, cluster.address[0]);
+    int status = host_write_meta(h, 1, false, &why);
+    if (status == 0)
+        status = host_write_list(h, &cluster, &why);
+    if (status == 0)
+        status = host_take_key(h, &cluster.key, &why);
+    *ret_key = cluster.key;
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+/* An earlier run may have been broken off, or a port was in use. */
+static bool was_founded_here(const struct host *h)
+{
+    char own[CLIENT_ADDRESS_SIZE];
+    struct client_cluster cluster;
+    host_at(h, HOST_META_PORT, own);
+    return host_has_cluster() && client_cluster_parse(CLIENT_DIR_DEFAULT, &cluster, NULL) == 0 &&
+           cluster.count == 1 && strcmp(cluster.address[0], own) == 0;
+}
+
+static int refuse_member(const struct key *key)
+{
+    char id[UUID_TEXT_SIZE];
+    short_id(key, id);
+    return complain_text(EXIT_REFUSED,
+                         "this machine belongs to cluster %s already\n  to see it: sudo cairn "
+                         "status\n  for another server: sudo cairn token",
+                         id);
+}
+
+int command_cluster_init(const struct arguments *a)
+{
+    const char *disks[REPEATED_MAX];
+    struct host h;
+    struct key key;
+    struct client_cluster cluster;
+    struct err_text why = {""};
+    int code = find_host(a, NULL, disks, &h);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = host_key(&key, &why);
+    if (status == 0 && !was_founded_here(&h))
+        return refuse_member(&key);
+    if (status == -ERR_NO_ENTRY)
+        code = found(&h, &key);
+    else if (status != 0)
+        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (code != EXIT_GOOD)
+        return code;
+    enter_say("key", KEY_FILE_DEFAULT);
+    status = host_start(&h, DEV_META, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    code = enter_metadata(&h, &key);
+    if (code == EXIT_GOOD && (status = host_write_chunk(&h, &why)) != 0)
+        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (code == EXIT_GOOD)
+        code = enter_chunks(&h, &key);
+    if (code == EXIT_GOOD)
+        code = fetch_list(&cluster, &why) == 0 ? join_line_print(&cluster, NULL, NULL)
+                                               : complain_text(EXIT_NO_LEADER, "%s", why.text);
+    return code;
+}
+
+int command_token(const struct arguments *a)
+{
+    struct client_cluster cluster;
+    struct err_text why = {""};
+    (void)a;
+    int status = fetch_list(&cluster, &why);
+    if (status == 0 && !key_is_server(&cluster.key))
+        status = err_set(ERR_REFUSED, &why, "this host has the key of a client");
+    return status == 0 ? join_line_print(&cluster, NULL, NULL)
+                       : complain_text((enum exit_code)exit_of(status),
+                                       "no line can be made here: %s\n  on a server of the "
+                                       "cluster: sudo cairn token",
+                                       why.text);
+}
+
+/* ---- join ---- */
+
+/* The word is blanked, because `ps` shows it to everybody (S14). */
+static int read_line(const char *word, struct client_cluster *ret_cluster, struct uuid *ret_client)
+{
+    char line[JOIN_LINE_SIZE] = "";
+    struct err_text why = {""};
+    bool is_input = strcmp(word, "-") == 0;
+    if (is_input && !fgets(line, sizeof line, stdin))
+        return complain_text(EXIT_USAGE, "no line on standard input");
+    int status = join_line_read(is_input ? line : word, ret_cluster, ret_client, &why);
+    OPENSSL_cleanse(line, sizeof line);
+    if (!is_input)
+        OPENSSL_cleanse((char *)(uintptr_t)word, strlen(word));
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+static int own_has_files(const struct host *h, bool *ret_has_files)
+{
+    struct blocking_client *client;
+    struct err_text why = {""};
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    struct rec_target_status t;
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = status_fetch(client, &bytes, &s, &why);
+    if (status != 0) {
+        code = complain(status, "no status of this machine's own cluster (%s)", why.text);
+    } else {
+        struct slice cursor = s.targets.raw;
+        *ret_has_files = s.file_count > 0 || s.metas.count > 1;
+        while (rec_target_status_next(&cursor, &t))
+            *ret_has_files |= t.address.size < strlen(h->address) ||
+                              memcmp(t.address.data, h->address, strlen(h->address)) != 0;
+    }
+    bytes_release(&bytes);
+    (void)blocking_stop(client);
+    return code;
+}
+
+/* S24: somebody typed `cluster init` on each machine. */
+static int give_up_own(const struct host *h, const struct key *own)
+{
+    char id[UUID_TEXT_SIZE];
+    struct err_text why = {""};
+    bool has_files = true;
+    short_id(own, id);
+    if (!host_has_cluster())
+        return complain_text(EXIT_REFUSED,
+                             "this machine has the key of another cluster, %s\n  if it is needed "
+                             "no more: sudo rm " KEY_FILE_DEFAULT,
+                             id);
+    int code = own_has_files(h, &has_files);
+    if (code != EXIT_GOOD)
+        return complain_text((enum exit_code)code,
+                             "this machine belongs to cluster %s, and it cannot be seen whether "
+                             "that has files\n  start it: its services",
+                             id);
+    if (has_files)
+        return complain_text(EXIT_REFUSED,
+                             "this machine belongs to cluster %s, which has files or other "
+                             "servers; nothing was changed\n  to see it: sudo cairn status",
+                             id);
+    int status = host_set_aside(h, id, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    enter_say("given up",
+              "this machine's own cluster %s had no files; its directories are kept as *.%s", id,
+              id);
+    return EXIT_GOOD;
+}
+
+static int ask_key(const struct client_cluster *line, struct key *ret_key, char *ret_from)
+{
+    struct bytes body = {0}, answer = {0};
+    struct err_text why = {""};
+    struct msg_join_r r;
+    int status = -ERR_UNREACHABLE;
+    encode_join(&body, &(struct msg_join){0});
+    for (unsigned i = 0; status != 0 && i < line->count; i++) {
+        bytes_clear(&answer);
+        status = member_ask(&line->key, line->address[i], MSG_join, bytes_slice(&body),
+                            MEMBER_ASK_MS, MSG_join_r, &answer, &why);
+        (void)snprintf(ret_from, CLIENT_ADDRESS_SIZE, "%s", line->address[i]);
+    }
+    if (status == 0)
+        status = decode_join_r(bytes_slice(&answer), WIRE_VERSION, &r);
+    if (status == 0) {
+        char text[KEY_TEXT_SIZE];
+        (void)snprintf(text, sizeof text, "%.*s", (int)r.key.size, (const char *)r.key.data);
+        status = key_parse(text, ret_key, &why);
+        OPENSSL_cleanse(text, sizeof text);
+    }
+    bytes_release(&body);
+    bytes_release(&answer);
+    return status == 0 ? EXIT_GOOD
+                       : complain_text((enum exit_code)exit_of(status),
+                                       "%s does not let this machine join: %s\n  is a metaserver "
+                                       "up there, and its port open?",
+                                       ret_from, why.text);
+}
+
+/* The list of this machine, which may be newer than the line, and what the line adds. */
+static int put_list(const struct host *h, const struct client_cluster *line, bool is_known,
+                    struct err_text *why)
+{
+    struct client_cluster all;
+    if (!is_known || client_cluster_parse(CLIENT_DIR_DEFAULT, &all, NULL) != 0)
+        all.count = 0;
+    for (unsigned i = 0; i < line->count; i++) {
+        unsigned at = 0;
+        while (at < all.count && strcmp(all.address[at], line->address[i]) != 0)
+            at++;
+        if (at == all.count && at < CLIENT_ADDRESSES_MAX)
+            memcpy(all.address[all.count++], line->address[i], CLIENT_ADDRESS_SIZE);
+    }
+    return host_write_list(h, &all, why);
+}
+
+/* `is_known`: it is here already, and this command was broken off, or the key copied by hand. */
+static int take_key(const struct host *h, const struct client_cluster *line, bool is_known,
+                    struct key *key)
+{
+    char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
+    struct err_text why = {""};
+    int code = is_known ? EXIT_GOOD : ask_key(line, key, from);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = put_list(h, line, is_known, &why);
+    if (status == 0)
+        status = host_take_key(h, key, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    short_id(key, id);
+    enter_say("key", "%s%s, cluster %s", is_known ? KEY_FILE_DEFAULT : "from ", from, id);
+    return EXIT_GOOD;
+}
+
+/* ---- join, as a client ---- */
+
+/* What is here of an earlier run, or of a client that was taken away, is no obstacle. */
+static int take_client_key(const struct client_cluster *line, const struct uuid *client,
+                           const char *dir)
+{
+    char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
+    struct err_text why = {""};
+    struct key key;
+    int status = host_key(&key, &why);
+    bool is_ours = false;
+    if (status == 0) {
+        short_id(&key, id);
+        is_ours = memcmp(&key.client, client, sizeof key.client) == 0 &&
+                  memcmp(&key.mark, &line->key.mark, sizeof key.mark) == 0;
+        if (memcmp(&key.cluster, &line->key.cluster, sizeof key.cluster) != 0)
+            return complain_text(EXIT_REFUSED,
+                                 "this machine has the key of another cluster, %s\n  if it is "
+                                 "needed no more: sudo rm " KEY_FILE_DEFAULT,
+                                 id);
+        if (key_is_server(&key))
+            return complain_text(EXIT_REFUSED,
+                                 "this machine is a server of the cluster, and can do all that a "
+                                 "client can\n  try: sudo cairn mount " CLIENT_DIR_DEFAULT
+                                 " DIRECTORY");
+        /* It would go on with the rights of that one. */
+        if (memcmp(&key.client, client, sizeof key.client) != 0 && dir_has_cairn(dir))
+            return complain_text(
+                EXIT_REFUSED,
+                "%s is mounted with the key of another client\n  first: sudo cairn "
+                "umount %s, then the same command again",
+                dir, dir);
+    } else if (status != -ERR_NO_ENTRY) {
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    }
+    int code = is_ours ? EXIT_GOOD : ask_key(line, &key, from);
+    if (code != EXIT_GOOD)
+        return code;
+    status = put_list(NULL, line, is_ours, &why);
+    if (status == 0)
+        status = host_take_key(NULL, &key, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    short_id(&key, id);
+    enter_say("key", "%s%s, cluster %s", is_ours ? KEY_FILE_DEFAULT : "from ", from, id);
+    return EXIT_GOOD;
+}
+
+static int join_as_client(const struct client_cluster *line, const struct uuid *client,
+                          const char *dir)
+{
+    struct err_text why = {""};
+    struct statvfs st;
+    bool at_boot = false;
+    if (!dir || dir[0] != '/')
+        return complain_text(EXIT_USAGE, "this line is for a client: where shall the files be?\n  "
+                                         "try: sudo cairn join LINE /mnt/cairn");
+    if (geteuid() != 0)
+        return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
+    int code = take_client_key(line, client, dir);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = host_mount(dir, &at_boot, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    bool is_read_only = statvfs(dir, &st) == 0 && (st.f_flag & ST_RDONLY) != 0;
+    enter_say("mounted", "%s%s%s", dir, is_read_only ? "   for reading only" : "",
+              at_boot ? "   again at each boot (/etc/fstab)" : "");
+    return EXIT_GOOD;
+}
+
+int command_join(const struct arguments *a)
+{
+    const char *disks[REPEATED_MAX];
+    struct client_cluster line = {.count = 0};
+    struct host h;
+    struct key key;
+    struct uuid client;
+    struct err_text why = {""};
+    int code = read_line(a->words[0], &line, &client);
+    if (code == EXIT_GOOD && uuid_is_custom(&client))
+        return join_as_client(&line, &client, a->word_count > 1 ? a->words[1] : NULL);
+    if (code == EXIT_GOOD && a->word_count > 1)
+        return complain_text(EXIT_USAGE, "this line is for a server, which is mounted nowhere\n  "
+                                         "for a client: sudo cairn client add NAME, on a server");
+    if (code == EXIT_GOOD)
+        code = find_host(a, line.address[0], disks, &h);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = host_key(&key, &why);
+    bool is_own = status == 0 && memcmp(&key.cluster, &line.key.cluster, sizeof key.cluster) == 0 &&
+                  key_is_server(&key);
+    /* S16: it may have been changed while this machine was away. */
+    bool is_known = is_own && memcmp(&key.mark, &line.key.mark, sizeof key.mark) == 0;
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (status == 0 && !is_own)
+        code = give_up_own(&h, &key);
+    if (code == EXIT_GOOD)
+        code = take_key(&h, &line, is_known, &key);
+    if (code == EXIT_GOOD)
+        code = enter_metadata(&h, &key);
+    if (code == EXIT_GOOD)
+        code = enter_check_name(&h);
+    if (code != EXIT_GOOD)
+        return code;
+    status = fetch_list(&line, &why);
+    if (status == 0)
+        status = host_write_list(&h, &line, &why);
+    if (status == 0)
+        status = host_write_chunk(&h, &why);
+    return status == 0 ? enter_chunks(&h, &key)
+                       : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+}

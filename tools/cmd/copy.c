@@ -1,0 +1,139 @@
+/* cairn cp and cairn sync: what their words and options mean. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/conf.h"
+#include "common/base/xalloc.h"
+#include "tools/cmd/commands.h"
+#include "tools/copy/plan.h"
+
+#include "common/base/banned.h"
+
+/* ---- options ---- */
+
+static int read_lines(struct filter *f, const char *path, const char *option)
+{
+    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    char *line = NULL;
+    size_t capacity = 0;
+    if (!file)
+        return complain(err_from_errno(errno), "--%s %s", option, path);
+    for (ssize_t size; (size = getline(&line, &capacity, file)) > 0;) {
+        if (line[size - 1] == '\n')
+            line[size - 1] = '\0';
+        if (strcmp(option, "files-from") == 0)
+            filter_name(f, line);
+        else if (*line && *line != '#')
+            filter_add(f, line, false);
+    }
+    free(line);
+    bool is_bad = ferror(file);
+    if (file != stdin)
+        (void)fclose(file);
+    if (strcmp(option, "files-from") == 0)
+        f->has_names = true; /* an empty list names nothing */
+    return is_bad ? complain(-ERR_IO, "--%s %s", option, path) : EXIT_GOOD;
+}
+
+static int take_filter(const struct arguments *a, struct filter *f)
+{
+    int code = EXIT_GOOD;
+    for (unsigned i = 0; i < a->repeated_count && code == EXIT_GOOD; i++) {
+        const struct option_repeated *one = &a->repeated[i];
+        if (strcmp(one->name, "exclude-from") == 0 || strcmp(one->name, "files-from") == 0)
+            code = read_lines(f, one->value, one->name);
+        else
+            filter_add(f, one->value, strcmp(one->name, "include") == 0);
+    }
+    filter_ready(f);
+    return code;
+}
+
+static int take_options(const struct arguments *a, bool mirrors, struct run *run)
+{
+    struct copy_options *o = &run->options;
+    struct err_text why;
+    const char *rate = option_text(a, "bwlimit");
+    *o = (struct copy_options){
+        .mirrors = mirrors,
+        .dry_run = option_given(a, "dry-run"),
+        .checksum = option_given(a, "checksum"),
+        .verify = option_given(a, "verify"),
+        .verbose = option_given(a, "verbose"),
+        .quiet = option_given(a, "quiet"),
+        .ignore_existing = !mirrors && option_given(a, "ignore-existing"),
+        .update = !mirrors && option_given(a, "update"),
+        .delete_excluded = mirrors && option_given(a, "delete-excluded"),
+        .max_delete = COPY_HALF,
+    };
+
+    if (option_number(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX, &o->at_once, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    run->is_json = a->is_json;
+    if (rate && conf_parse_size(rate, &o->bytes_per_second, &why) != 0)
+        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
+    if (mirrors && option_given(a, "max-delete") &&
+        conf_parse_number(option_text(a, "max-delete"), &o->max_delete, &why) != 0)
+        return complain_text(EXIT_USAGE, "--max-delete: %s", why.text);
+    return take_filter(a, &o->filter);
+}
+
+/* ---- */
+
+static int run_planned(struct plan *p, const char *cluster, bool mirrors)
+{
+    int code = connect_copying(cluster, &p->ends.client);
+    if (code != EXIT_GOOD)
+        return code;
+    p->ends.cluster = cluster;
+    code = mirrors ? plan_sync(p) : plan_cp(p);
+    if (p->run.count > 0 && (!mirrors || code == EXIT_GOOD)) {
+        int worse = run_copy(p->ends.client, &p->run);
+        /* What could not be found is one name of several. */
+        code = code != EXIT_GOOD && worse == EXIT_GOOD ? EXIT_PARTIAL
+               : worse != EXIT_GOOD                    ? worse
+                                                       : code;
+    }
+    /* Each file that got its name was synced. An error that is left is of one that was given up. */
+    (void)blocking_stop(p->ends.client);
+    return code;
+}
+
+static int run_command(const struct arguments *a, bool mirrors)
+{
+    char cluster[CLUSTER_TEXT_MAX] = "";
+    struct plan p = {.a = a,
+                     .recursive = mirrors || option_given(a, "recursive"),
+                     .run = {.stream_from = -1, .stream_to = -1}};
+    bool is_remote = false;
+    int code = run_check_limit();
+    if (code == EXIT_GOOD)
+        code = take_options(a, mirrors, &p.run);
+    if (code == EXIT_GOOD)
+        code = places_parse(a, 0, &p.places, cluster);
+    for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
+        is_remote |= p.places[i].is_remote;
+    if (code == EXIT_GOOD && !is_remote)
+        code = complain_text(EXIT_USAGE, "neither side is in a cluster\n  write cairn:/PATH or a "
+                                         "path inside a mount");
+    if (code == EXIT_GOOD) {
+        p.run.tops = xcalloc(a->word_count + 1, sizeof *p.run.tops);
+        code = run_planned(&p, cluster, mirrors);
+    }
+    free(p.run.tops);
+    free(p.places);
+    filter_release(&p.run.options.filter);
+    run_end_by_signal();
+    return code;
+}
+
+int command_cp(const struct arguments *a)
+{
+    return run_command(a, false);
+}
+
+int command_sync(const struct arguments *a)
+{
+    return run_command(a, true);
+}

@@ -1,0 +1,390 @@
+/* cairn ls, stat, cat, mkdir, mv: past the mount. */
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/path.h"
+#include "tools/cluster/temporary.h"
+#include "tools/cmd/commands.h"
+
+enum { PIECE_SIZE = 4 << 20 };
+
+typedef int path_fn(struct blocking_client *b, const struct arguments *a, const char *path);
+
+struct each {
+    const struct arguments *a;
+    path_fn *run;
+};
+
+static int run_each(void *arg, struct blocking_client *b, const char *path)
+{
+    const struct each *e = arg;
+    return e->run(b, e->a, path);
+}
+
+static int for_each(const struct arguments *a, path_fn *run)
+{
+    return places_each(a, 0, run_each, &(struct each){a, run});
+}
+
+static struct slice name_of(const char *name)
+{
+    return slice_str(name);
+}
+
+/* The directory that holds the last name of `path`. */
+static int parent_of(struct blocking_client *b, const char *path, char dir[PATH_MAX],
+                     const char **ret_name, struct wire_attr *ret_parent)
+{
+    int status = place_split(path, dir, ret_name);
+    return status != 0 ? status : blocking_resolve(b, caller_self(), dir, ret_parent);
+}
+
+/* ---- ls ---- */
+
+struct names {
+    struct entry {
+        char *name;
+        struct wire_attr attr;
+    } * items;
+    size_t count, capacity;
+};
+
+static void take_name(void *arg, const struct client_dirent *d)
+{
+    struct names *n = arg;
+    char *name = xstrndup((const char *)d->name.data, d->name.size);
+    if (temporary_is(name)) { /* a copy that is not complete */
+        free(name);
+        return;
+    }
+    if (n->count == n->capacity) {
+        n->capacity = n->capacity ? n->capacity * 2 : 64;
+        n->items = xrealloc(n->items, n->capacity * sizeof *n->items);
+    }
+    n->items[n->count].name = name;
+    n->items[n->count++].attr = d->attr;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    return strcmp(x->name, y->name);
+}
+
+static void names_release(struct names *n)
+{
+    for (size_t i = 0; i < n->count; i++)
+        free(n->items[i].name);
+    free(n->items);
+}
+
+static int read_names(struct blocking_client *b, uint64_t inode, struct names *n)
+{
+    uint64_t cursor = 0;
+    bool end = false;
+    int status = 0;
+    while (status == 0 && !end)
+        status = blocking_readdir(b, caller_self(), inode, &cursor, take_name, n, &end);
+    if (n->count)
+        qsort(n->items, n->count, sizeof *n->items, compare_names);
+    return status;
+}
+
+static void mode_text(uint32_t mode, char ret[11])
+{
+    static const char letters[] = "?pc?d?b?-?l?s???";
+    static const char rwx[] = "rwxrwxrwx";
+    ret[0] = letters[mode >> 12 & 15];
+    for (int i = 0; i < 9; i++)
+        ret[1 + i] = mode & 0400u >> i ? rwx[i] : '-';
+    if (mode & 04000)
+        ret[3] = mode & 0100 ? 's' : 'S';
+    if (mode & 02000)
+        ret[6] = mode & 0010 ? 's' : 'S';
+    if (mode & 01000)
+        ret[9] = mode & 0001 ? 't' : 'T';
+    ret[10] = '\0';
+}
+
+static void time_text(int64_t ns, char ret[32])
+{
+    time_t seconds = (time_t)(ns / 1000000000);
+    struct tm parts;
+    (void)localtime_r(&seconds, &parts);
+    (void)strftime(ret, 32, "%Y-%m-%d %H:%M:%S", &parts);
+}
+
+static json_t *attr_json(const char *path, const struct wire_attr *t)
+{
+    return json_pack("{s:o s:I s:i s:i s:i s:i s:I s:I s:I s:i}", "path", json_of_text(path),
+                     "inode", (json_int_t)t->inode, "mode", (int)t->mode, "nlink", (int)t->nlink,
+                     "uid", (int)t->uid, "gid", (int)t->gid, "size", (json_int_t)t->size,
+                     "mtime_ns", (json_int_t)t->mtime_ns, "ctime_ns", (json_int_t)t->ctime_ns,
+                     "replicas", (int)t->copies);
+}
+
+struct listing {
+    const struct arguments *a;
+    bool is_json; /* an object on each line: a tree may be larger than the memory */
+};
+
+static void print_entry(const struct listing *l, const char *dir, const char *name,
+                        const struct wire_attr *attr)
+{
+    char mode[11], when[32];
+    if (l->is_json) {
+        size_t size = strlen(dir) + strlen(name) + 2;
+        char *path = xmalloc(size);
+        bool slash = *dir && dir[strlen(dir) - 1] != '/';
+        (void)snprintf(path, size, "%s%s%s", dir, slash ? "/" : "", name);
+        json_print_line(attr_json(path, attr));
+        free(path);
+        return;
+    }
+    if (!option_given(l->a, "long")) {
+        (void)printf("%s\n", name);
+        return;
+    }
+    mode_text(attr->mode, mode);
+    time_text(attr->mtime_ns, when);
+    (void)printf("%s %3u %5u %5u %12llu %s %s\n", mode, attr->nlink, attr->uid, attr->gid,
+                 (unsigned long long)attr->size, when, name);
+}
+
+/* A directory that is still to be listed; a tree may be deeper than any path may be long. */
+struct dir {
+    struct dir *next;
+    uint64_t inode;
+    char path[];
+};
+
+static void add_dir(struct dir **first, const char *above, const char *name, uint64_t inode)
+{
+    size_t size = strlen(above), more = strlen(name);
+    struct dir *f = xmalloc(sizeof *f + size + more + 2);
+    bool slash = size > 0 && *name && above[size - 1] != '/';
+    (void)snprintf(f->path, size + more + 2, "%s%s%s", above, slash ? "/" : "", name);
+    f->inode = inode;
+    f->next = *first;
+    *first = f;
+}
+
+static int list_dir(struct blocking_client *b, const struct listing *l, const struct dir *f,
+                    struct dir **below)
+{
+    struct names n = {0};
+    int code = EXIT_GOOD, status = read_names(b, f->inode, &n);
+    if (status != 0)
+        code = complain(status, "cannot list %s", f->path);
+    for (size_t i = 0; i < n.count; i++)
+        print_entry(l, f->path, n.items[i].name, &n.items[i].attr);
+    for (size_t i = n.count; option_given(l->a, "recursive") && i-- > 0;)
+        if (S_ISDIR(n.items[i].attr.mode))
+            add_dir(below, f->path, n.items[i].name, n.items[i].attr.inode);
+    names_release(&n);
+    return code;
+}
+
+static int list_tree(struct blocking_client *b, const struct listing *l, const char *path,
+                     uint64_t inode)
+{
+    struct dir *todo = NULL;
+    int code = EXIT_GOOD;
+    add_dir(&todo, path, "", inode);
+    for (bool is_first = true; todo; is_first = false) {
+        struct dir *f = todo;
+        todo = f->next;
+        if (!is_first && !l->is_json)
+            (void)printf("\n%s:\n", f->path);
+        int worse = list_dir(b, l, f, &todo);
+        code = worse != EXIT_GOOD ? worse : code;
+        free(f);
+    }
+    return code;
+}
+
+static int list_one(void *arg, struct blocking_client *b, const char *path)
+{
+    const struct listing *l = arg;
+    struct wire_attr attr;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    if (status != 0)
+        return complain(status, "%s", path);
+    if (!S_ISDIR(attr.mode)) {
+        print_entry(l, "", path, &attr);
+        return EXIT_GOOD;
+    }
+    if (l->a->word_count > 1 && !l->is_json)
+        (void)printf("%s:\n", path);
+    return list_tree(b, l, path, attr.inode);
+}
+
+int command_ls(const struct arguments *a)
+{
+    struct listing l = {.a = a};
+    l.is_json = a->is_json;
+    return places_each(a, 0, list_one, &l);
+}
+
+/* ---- stat ---- */
+
+static int stat_one(struct blocking_client *b, const struct arguments *a, const char *path)
+{
+    struct wire_attr t;
+    char mode[11], when[32];
+    bool json = a->is_json;
+    int status = blocking_resolve(b, caller_self(), path, &t);
+    if (status != 0)
+        return complain(status, "%s", path);
+    if (json) {
+        json_print_line(attr_json(path, &t));
+        return EXIT_GOOD;
+    }
+    mode_text(t.mode, mode);
+    time_text(t.mtime_ns, when);
+    (void)printf("  File: %s\n  Size: %llu   Inode: %llu   Links: %u   Replicas: %u\nAccess: "
+                 "(%04o/%s)   Uid: %u   Gid: %u\nModify: %s\n",
+                 path, (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink, t.copies,
+                 t.mode & 07777, mode, t.uid, t.gid, when);
+    return EXIT_GOOD;
+}
+
+int command_stat(const struct arguments *a)
+{
+    return for_each(a, stat_one);
+}
+
+/* ---- cat ---- */
+
+static int write_all(const uint8_t *data, size_t size)
+{
+    while (size > 0) {
+        ssize_t written = write(STDOUT_FILENO, data, size);
+        if (written < 0 && errno != EINTR)
+            return err_from_errno(errno);
+        if (written > 0) {
+            data += written;
+            size -= (size_t)written;
+        }
+    }
+    return 0;
+}
+
+static int cat_one(struct blocking_client *b, const struct arguments *a, const char *path)
+{
+    struct wire_attr attr;
+    struct client_opened opened;
+    (void)a;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    if (status == 0)
+        status = S_ISDIR(attr.mode)
+                     ? -ERR_IS_DIR
+                     : blocking_open(b, caller_self(), attr.inode, OPEN_READ, &opened);
+    if (status != 0)
+        return complain(status, "%s", path);
+    uint8_t *data = xmalloc(PIECE_SIZE);
+    size_t size = 1;
+    for (uint64_t at = 0; status == 0 && size > 0; at += size) {
+        status = blocking_read(b, opened.handle, at, data, PIECE_SIZE, &size);
+        if (status == 0)
+            status = write_all(data, size);
+    }
+    free(data);
+    (void)blocking_release(b, opened.handle);
+    return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
+}
+
+int command_cat(const struct arguments *a)
+{
+    return for_each(a, cat_one);
+}
+
+/* ---- mkdir ---- */
+
+static int mkdir_one(struct blocking_client *b, const struct arguments *a, const char *path)
+{
+    char dir[PATH_MAX];
+    const char *name;
+    struct wire_attr parent, there;
+    bool parents = option_given(a, "parents");
+    if (parents && blocking_resolve(b, caller_self(), path, &there) == 0 && S_ISDIR(there.mode))
+        return EXIT_GOOD;
+    int status = parent_of(b, path, dir, &name, &parent);
+    if (status == -ERR_NO_ENTRY && parents) {
+        int code = mkdir_one(b, a, *dir ? dir : "/");
+        if (code != EXIT_GOOD)
+            return code;
+        status = parent_of(b, path, dir, &name, &parent);
+    }
+    if (status == 0)
+        status = blocking_mkdir(b, caller_self(), parent.inode, name_of(name), 0777, NULL);
+    return status == 0 ? EXIT_GOOD : complain(status, "cannot make %s", path);
+}
+
+int command_mkdir(const struct arguments *a)
+{
+    return for_each(a, mkdir_one);
+}
+
+/* ---- mv ---- */
+
+static int move(struct blocking_client *b, const char *cluster, const char *from, const char *to,
+                bool wants_dir)
+{
+    char from_dir[PATH_MAX], to_dir[PATH_MAX], inside[PATH_MAX], real[PATH_MAX];
+    const char *from_name, *to_name;
+    struct wire_attr from_parent, to_parent, moved, there;
+    int status = parent_of(b, from, from_dir, &from_name, &from_parent);
+    if (status != 0)
+        return status;
+    if (place_follow(b, cluster, to, real, &there) == 0 && S_ISDIR(there.mode)) {
+        status = place_join(real, from_name, inside);
+        to = inside;
+    } else if (wants_dir) { /* else one file after the other would be moved onto this name */
+        status = blocking_lookup(b, caller_self(), from_parent.inode, name_of(from_name), &moved);
+        if (status == 0 && !S_ISDIR(moved.mode))
+            status = -ERR_NOT_DIR;
+    }
+    if (status == 0)
+        status = parent_of(b, to, to_dir, &to_name, &to_parent);
+    if (status == 0)
+        status = blocking_rename(b, caller_self(), from_parent.inode, name_of(from_name),
+                                 to_parent.inode, name_of(to_name), 0, NULL);
+    return status;
+}
+
+int command_mv(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *b;
+    struct place *places;
+    int code = places_parse(a, 0, &places, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    if (!places[0].is_remote || !places[1].is_remote)
+        code = complain_text(EXIT_USAGE, "both paths must be in the cluster\n"
+                                         "  to bring files in or out: cairn cp");
+    if (code == EXIT_GOOD)
+        code = connect_to(cluster, &b);
+    if (code == EXIT_GOOD) {
+        bool wants_dir = place_wants_dir(a->words[1]);
+        int status = move(b, cluster, places[0].path, places[1].path, wants_dir);
+        (void)blocking_stop(b);
+        if (status == -ERR_NOT_DIR && wants_dir)
+            code = complain_text(EXIT_ERROR, "%s is no directory\n  to make it: cairn mkdir %s",
+                                 a->words[1], a->words[1]);
+        else if (status != 0)
+            code = complain(status, "cannot move %s to %s", a->words[0], a->words[1]);
+    }
+    free(places);
+    return code;
+}

@@ -1,0 +1,245 @@
+/* cairn key change: all hosts get another key while they run. The servers are told from here; each
+ * client gets its own with an answer of the leader (docs/guide/security.md). */
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/net/loop.h"
+#include "tools/cli/confirm.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/connect.h"
+#include "tools/cluster/member.h"
+#include "tools/cmd/commands.h"
+
+enum {
+    WRITE_MS = 10000,
+    CLIENTS_MS = 40000, /* the session of a killed client ends after 30 s */
+    POLL_US = 50000,
+};
+
+#define GOES_ON "both keys open, so nobody is shut out\n  the same command again goes on"
+
+struct change {
+    struct client_cluster cluster;
+    struct keys keys; /* the new one, and the one before */
+    struct blocking_client *client;
+    struct bytes bytes; /* what `status` points into */
+    struct msg_status_r status;
+};
+
+/* ---- the servers ---- */
+
+struct server {
+    char name[64], address[CLIENT_ADDRESS_SIZE];
+    uint8_t role;
+    bool is_up;
+};
+
+/* The metaservers, then the disks; `metas` and `targets` begin as the lists of the status. */
+static bool next_server(struct slice *metas, struct slice *targets, struct server *ret)
+{
+    struct rec_meta_status m;
+    struct rec_target_status t;
+    struct slice address;
+    if (rec_meta_status_next(metas, &m)) {
+        *ret = (struct server){.role = ROLE_META, .is_up = m.up};
+        (void)snprintf(ret->name, sizeof ret->name, "m%u", m.node);
+        address = m.address;
+    } else if (rec_target_status_next(targets, &t)) {
+        *ret = (struct server){.role = ROLE_CHUNK, .is_up = t.state == TARGET_UP};
+        (void)snprintf(ret->name, sizeof ret->name, "%.*s", (int)t.name.size,
+                       (const char *)t.name.data);
+        address = t.address;
+    } else {
+        return false;
+    }
+    (void)snprintf(ret->address, sizeof ret->address, "%.*s", (int)address.size,
+                   (const char *)address.data);
+    return true;
+}
+
+/* Until it has written them down. */
+static int give(const struct server *s, const struct keys *keys, struct err_text *why)
+{
+    char text[KEYS_TEXT_SIZE];
+    bool has_two = !uuid_is_zero(&keys->second.mark), is_first = has_two;
+    const struct key *by = has_two ? &keys->second : &keys->first;
+    uint64_t end_ms = loop_now_ms() + WRITE_MS;
+    int status;
+    keys_format(keys, text);
+    do {
+        status = server_take_keys(by, s->address, s->role, text, is_first, why);
+        if (status == -ERR_WRONG_CLUSTER && by != &keys->first) { /* the change has ended there */
+            by = &keys->first;
+            status = -ERR_BUSY;
+        } else if (status == -ERR_BUSY) {
+            is_first = false;
+            (void)usleep(POLL_US);
+        }
+    } while (status == -ERR_BUSY && loop_now_ms() < end_ms);
+    OPENSSL_cleanse(text, sizeof text);
+    return status;
+}
+
+static int show_servers(const struct change *c)
+{
+    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct server s;
+    unsigned disks = 0, away = 0;
+    (void)printf("Connected, and will get the new key:\n");
+    while (next_server(&metas, &targets, &s)) {
+        disks += s.role == ROLE_CHUNK;
+        away += s.role == ROLE_CHUNK && !s.is_up;
+        if (s.is_up)
+            (void)printf("  %-8s %s\n", s.name, s.address);
+    }
+    (void)printf("  and the clients of: cairn client ls\n");
+    metas = c->status.metas.raw;
+    targets = c->status.targets.raw;
+    while (next_server(&metas, &targets, &s))
+        if (!s.is_up)
+            (void)printf("Away, and may have to join again (sudo cairn token): %s %s\n", s.name,
+                         s.address);
+    (void)fflush(stdout);
+    return away * 2 > disks
+               ? complain_text(EXIT_REFUSED, "nothing was changed: most disks are away, and their "
+                                             "servers would be shut out\n  start them first")
+               : EXIT_GOOD;
+}
+
+/* Both keys to everybody. */
+static int begin(const struct change *c)
+{
+    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct server s;
+    struct key own;
+    while (next_server(&metas, &targets, &s)) {
+        struct err_text why = {""};
+        int status = give(&s, &c->keys, &why);
+        if (status != 0 && s.is_up)
+            return complain_text((enum exit_code)exit_of(status),
+                                 "%s (%s) does not take the new key: %s\n  " GOES_ON, s.name,
+                                 s.address, why.text[0] ? why.text : err_text(status));
+    }
+    if (key_read(c->cluster.key_file, &own, NULL) != 0 ||
+        memcmp(&own, &c->keys.first, sizeof own) != 0)
+        return complain_text(
+            EXIT_REFUSED,
+            "%s has not changed: no server of this machine keeps its key there\n  " GOES_ON
+            ", on a machine whose servers run",
+            c->cluster.key_file);
+    return EXIT_GOOD;
+}
+
+/* Who does not answer now hears of it from the next server that it calls. */
+static int end(const struct change *c)
+{
+    const struct keys keys = {.first = c->keys.first};
+    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct server s;
+    while (next_server(&metas, &targets, &s)) {
+        struct err_text why = {""};
+        int status = give(&s, &keys, &why);
+        if (status != 0 && s.is_up)
+            (void)fprintf(stderr, "%s (%s) does not answer; when it does, it ends the old key\n",
+                          s.name, s.address);
+    }
+    return EXIT_GOOD;
+}
+
+/* ---- the clients ---- */
+
+/* One that was not connected at the beginning gets its key when the command is typed again. Only a
+ * person can say that nobody waits for it. */
+static int wait_for_clients(struct change *c, bool asks)
+{
+    uint64_t end_ms = loop_now_ms() + CLIENTS_MS;
+    struct bytes bytes = {0};
+    struct msg_status_r now;
+    struct err_text why = {""};
+    char question[160];
+    int status;
+    do {
+        (void)usleep(POLL_US);
+        bytes_clear(&bytes);
+        status = status_fetch(c->client, &bytes, &now, &why);
+    } while (status == 0 && now.term == c->status.term && now.clients_behind > 0 &&
+             loop_now_ms() < end_ms);
+    bytes_release(&bytes);
+    if (status != 0)
+        return complain(status, "no leader answers (%s): " GOES_ON, why.text);
+    if (now.term != c->status.term)
+        return complain_text(
+            EXIT_NO_LEADER,
+            "the leader has changed, and clients get their keys from one: " GOES_ON);
+    if (now.clients_behind == 0)
+        return EXIT_GOOD;
+    const char *lack = text_plural(now.clients_behind, "mount or tool of a client lacks its",
+                                   "mounts or tools of clients lack their");
+    (void)snprintf(question, sizeof question,
+                   "%u %s new key, and would have to join again. End the old one?",
+                   now.clients_behind, lack);
+    return asks && confirm_on_terminal(question)
+               ? EXIT_GOOD
+               : complain_text(EXIT_REFUSED, "%u %s new key: " GOES_ON, now.clients_behind, lack);
+}
+
+/* ---- the command ---- */
+
+/* What an earlier run has begun goes on. */
+static int find_keys(struct change *c, const char *cluster)
+{
+    struct err_text why = {""};
+    int status = client_cluster_parse(cluster, &c->cluster, &why);
+    if (status == 0)
+        status = keys_read(c->cluster.key_file, &c->keys, &why);
+    if (status == 0 && !key_is_server(&c->keys.first))
+        status = err_set(ERR_REFUSED, &why, "only a server can change the key");
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (uuid_is_zero(&c->keys.second.mark))
+        c->keys = (struct keys){.first = key_make_next(&c->keys.first), .second = c->keys.first};
+    return EXIT_GOOD;
+}
+
+static int change(struct change *c, bool is_sure)
+{
+    struct err_text why = {""};
+    char took[TEXT_SIZE];
+    int status = status_fetch(c->client, &c->bytes, &c->status, &why);
+    if (status != 0)
+        return complain(status, "no status of the cluster (%s)", why.text);
+    int code = show_servers(c);
+    if (code == EXIT_GOOD)
+        code = confirm_or_refuse(is_sure, "Are all of them yours? Who is connected gets the key.");
+    uint64_t begun_ms = loop_now_ms();
+    if (code == EXIT_GOOD)
+        code = begin(c);
+    if (code == EXIT_GOOD)
+        code = wait_for_clients(c, !is_sure);
+    if (code == EXIT_GOOD)
+        code = end(c);
+    if (code == EXIT_GOOD)
+        (void)printf("The key is changed: the old one opens nothing any more (%s)\n",
+                     text_duration(loop_now_ms() - begun_ms, took));
+    return code;
+}
+
+int command_key_change(const struct arguments *a)
+{
+    struct change c = {.client = NULL};
+    char cluster[CLUSTER_TEXT_MAX];
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = find_keys(&c, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &c.client);
+    if (code == EXIT_GOOD)
+        code = change(&c, option_given(a, "yes"));
+    bytes_release(&c.bytes);
+    if (c.client)
+        (void)blocking_stop(c.client);
+    OPENSSL_cleanse(&c.keys, sizeof c.keys);
+    return code;
+}

@@ -1,0 +1,61 @@
+/* cairn meta add, remove. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/cli/text.h"
+#include "tools/cluster/connect.h"
+#include "tools/cluster/member.h"
+#include "tools/cluster/meta_change.h"
+#include "tools/cmd/commands.h"
+
+enum {
+    ADD_WAIT_S = 600, /* default; a checkpoint of ten million files takes some seconds */
+};
+
+/* "m4=host:port", "4=host:port". */
+static bool parse_member(const char *word, uint32_t *ret_node, const char **ret_address)
+{
+    const char *digits = word + (word[0] == 'm');
+    char *end;
+    unsigned long node = strtoul(digits, &end, 10);
+    if (end == digits || node == 0 || node > 1000 || (*end != '=' && *end != '\0'))
+        return false;
+    *ret_node = (uint32_t)node;
+    *ret_address = *end ? end + 1 : end;
+    return true;
+}
+
+int command_meta_add(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct err_text why = {""};
+    const char *address;
+    uint32_t node;
+    unsigned wait_s;
+    if (option_number(a, "timeout", ADD_WAIT_S, 1, 86400, &wait_s, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    if (!parse_member(a->words[0], &node, &address) || !strchr(address, ':'))
+        return complain_text(EXIT_USAGE,
+                             "'%.60s' is not NUMBER=host:port\n  try: cairn meta add "
+                             "4=10.0.0.4:7001",
+                             a->words[0]);
+    int code = cluster_of(a, cluster);
+    return code == EXIT_GOOD ? meta_add(cluster, node, address, wait_s) : code;
+}
+
+int command_meta_remove(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct err_text why = {""};
+    const char *rest;
+    uint32_t node;
+    unsigned wait_s;
+    if (option_number(a, "timeout", REMOVE_WAIT_S, 1, 3600, &wait_s, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    if (!parse_member(a->words[0], &node, &rest) || *rest)
+        return complain_text(EXIT_USAGE, "'%.60s' is no metaserver\n  try: cairn meta remove m2",
+                             a->words[0]);
+    int code = cluster_of(a, cluster);
+    return code == EXIT_GOOD ? meta_remove(cluster, node, wait_s) : code;
+}

@@ -1,0 +1,67 @@
+/* cairn mount, cairn umount. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/dev_cluster.h"
+
+int command_mount(const struct arguments *a)
+{
+    char program[DEV_PATH_MAX + 64];
+    const char *options = option_text(a, "options");
+    dev_program_path(DEV_MOUNT, program);
+    (void)execlp(program, "cairn-mount", a->words[0], a->words[1], options ? "-o" : (char *)NULL,
+                 options, (char *)NULL);
+    return complain_text(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno));
+}
+
+/* The process of the mount may be killed as soon as the unmount has returned, with its container
+ * (L29). fuse/umount.fuse.cairn does the same where this program is not installed. */
+static int write_out(const char *dir)
+{
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) /* it is dead, or another user's */
+        return complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
+                             strerror(errno));
+    int error = fsync(fd) == 0 ? 0 : errno;
+    (void)close(fd);
+    if (error == 0)
+        return EXIT_GOOD;
+    return complain_text(EXIT_ERROR,
+                         "the last changes in %s are lost, or not written yet: %s\n  it stays "
+                         "mounted: check its log and the files, then try again, or: cairn umount "
+                         "--force",
+                         dir, strerror(error));
+}
+
+int command_umount(const struct arguments *a)
+{
+    const char *dir = a->words[0];
+    char type[32];
+    int flags = option_given(a, "force") ? MNT_DETACH | UMOUNT_NOFOLLOW : UMOUNT_NOFOLLOW;
+    if (!dir_mount_type(dir, type, sizeof type))
+        return complain_text(EXIT_NOTHING, "%s is not mounted", dir);
+    if (!dir_has_cairn(dir))
+        return complain_text(EXIT_REFUSED,
+                             "%s is a mount of %s, not of Cairn\n  if it shall go: umount %s", dir,
+                             type, dir);
+    if (!option_given(a, "force") && write_out(dir) != EXIT_GOOD)
+        return EXIT_ERROR;
+    if (geteuid() == 0) {
+        if (umount2(dir, flags) == 0)
+            return EXIT_GOOD;
+        return complain_text(
+            EXIT_ERROR, "cannot unmount %s: %s%s", dir, strerror(errno),
+            errno == EBUSY ? "\n  files are open there; close them, or: cairn umount --force" : "");
+    }
+    (void)execlp("fusermount3", "fusermount3", "-u", option_given(a, "force") ? "-z" : "--", dir,
+                 (char *)NULL);
+    return complain_text(EXIT_ERROR, "cannot run fusermount3: %s", strerror(errno));
+}

@@ -1,0 +1,230 @@
+/* cairn replicas: how many copies directories and files have, and changing it. What is there
+ * already is changed by a job of the service, which goes on without this process. */
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/xalloc.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/path.h"
+#include "tools/cmd/commands.h"
+#include "tools/report/job_text.h"
+#include "tools/report/job_wait.h"
+
+enum {
+    COPIES_MOST = 5,
+    MOMENT_MS = 3000, /* small files are done in it */
+};
+
+/* ---- set ---- */
+
+struct change {
+    uint8_t copies;
+    bool is_recursive, is_waiting;
+    uint64_t rate;
+};
+
+static void say_set(const char *path, const struct wire_attr *before, uint8_t copies)
+{
+    (void)printf("%s: replicas %u -> %u%s\n", path, before->copies, copies,
+                 S_ISDIR(before->mode) ? " for new files" : "");
+}
+
+static int start_job(struct blocking_client *b, const struct change *c, const char *path,
+                     const struct wire_attr *attr, uint32_t *ret_job)
+{
+    char user[40];
+    struct bytes body = {0}, out = {0};
+    struct msg_job_start_r reply;
+    struct err_text why = {""};
+    size_t size = strlen(path), cut = size > JOB_WAIT_PATH_MAX ? size - JOB_WAIT_PATH_MAX : 0;
+    admin_user(user, sizeof user);
+    encode_job_start(&body, &(struct msg_job_start){.kind = JOB_COPIES,
+                                                    .rate_max = c->rate,
+                                                    .by = slice_str(user),
+                                                    .inode = attr->inode,
+                                                    .copies = c->copies,
+                                                    .recursive = c->is_recursive,
+                                                    .uid = caller_self()->uid,
+                                                    .path = slice_str(path + cut)});
+    int status = admin_ask(b, MSG_job_start, &body, MSG_job_start_r, &out, &why);
+    if (status == 0)
+        status = decode_job_start_r(bytes_slice(&out), WIRE_VERSION, &reply);
+    if (status == 0)
+        *ret_job = reply.job;
+    bytes_release(&out);
+    if (status == -ERR_LIMIT)
+        return complain_text(EXIT_REFUSED, "%s: too many jobs%s run at a time\n  try: cairn job ls",
+                             path, caller_self()->uid ? " of yours, or of all users," : "");
+    return status == 0 ? EXIT_GOOD
+                       : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+}
+
+/* Data that is there, and what is in a directory, takes a job; all else changes at once. A file
+ * that is being written waits in a job, too. */
+static int set_path(struct blocking_client *b, const struct change *c, const char *path)
+{
+    struct wire_attr attr;
+    struct err_text why = {""};
+    uint32_t job = 0;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    if (status != 0)
+        return complain(status, "%s", path);
+    bool needs_job = S_ISDIR(attr.mode) && c->is_recursive;
+    if (!needs_job)
+        status = blocking_set_copies(b, caller_self(), attr.inode, c->copies, &why);
+    needs_job = needs_job || status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN;
+    if (status != 0 && !needs_job)
+        return why.text[0]
+                   ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
+                   : complain(status, "%s", path);
+    int code = needs_job ? start_job(b, c, path, &attr, &job) : EXIT_GOOD;
+    if (code == EXIT_GOOD && (S_ISDIR(attr.mode) || !needs_job))
+        say_set(path, &attr, c->copies);
+    if (code != EXIT_GOOD || !needs_job)
+        return code;
+    (void)fflush(stdout);
+    struct job_wait wait = {.client = b,
+                            .job = job,
+                            .kind = JOB_COPIES,
+                            .path = path,
+                            .copies = c->copies,
+                            .patience_ms = c->is_waiting ? 0 : MOMENT_MS};
+    return job_wait(&wait);
+}
+
+static int set_each(void *arg, struct blocking_client *b, const char *path)
+{
+    return set_path(b, arg, path);
+}
+
+int command_replicas_set(const struct arguments *a)
+{
+    struct change c = {.is_recursive = option_given(a, "recursive"),
+                       .is_waiting = option_given(a, "wait")};
+    struct err_text why = {""};
+    const char *number = a->words[0], *rate = option_text(a, "bwlimit");
+    if (number[0] < '1' || number[0] > '0' + COPIES_MOST || number[1] != 0)
+        return complain_text(EXIT_USAGE, "%s is no number of replicas: 1 to %d", number,
+                             COPIES_MOST);
+    c.copies = (uint8_t)(number[0] - '0');
+    if (rate && rate_parse(rate, &c.rate, &why) != 0)
+        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
+    return places_each(a, 1, set_each, &c);
+}
+
+/* ---- get ---- */
+
+struct view {
+    struct text_table table;
+    json_t *list; /* NULL: the table */
+};
+
+/* The highest directory from which the number can have come: on the way to it all have the same. */
+static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
+                       char ret_origin[PATH_MAX])
+{
+    struct wire_attr attr;
+    int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
+    size_t at = 0, origin = attr.copies == copies ? 0 : SIZE_MAX;
+    while (status == 0) {
+        at += strspn(path + at, "/");
+        size_t size = strcspn(path + at, "/");
+        if (size == 0)
+            break;
+        status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + at, size), &attr);
+        at += size;
+        if (attr.copies != copies)
+            origin = SIZE_MAX;
+        else if (origin == SIZE_MAX)
+            origin = at;
+    }
+    if (origin == SIZE_MAX)
+        origin = at;
+    (void)snprintf(ret_origin, PATH_MAX, "%.*s", origin ? (int)origin : 1, origin ? path : "/");
+    return status;
+}
+
+static int get_places(struct blocking_client *b, const struct wire_attr *attr,
+                      struct client_places *ret)
+{
+    struct client_opened opened;
+    *ret = (struct client_places){.copies = attr->copies};
+    if (!S_ISREG(attr->mode))
+        return 0;
+    int status = blocking_open(b, caller_self(), attr->inode, OPEN_READ, &opened);
+    if (status != 0)
+        return status;
+    status = blocking_places(b, opened.handle, ret);
+    (void)blocking_release(b, opened.handle);
+    return status;
+}
+
+static void add_table(struct view *v, const char *path, const char *origin,
+                      const struct client_places *p)
+{
+    char copies[TEXT_SIZE], now[TEXT_SIZE] = "-", servers[TABLE_CELL_MAX] = "-";
+    size_t used = 0;
+    (void)snprintf(copies, sizeof copies, "%u", p->copies);
+    if (p->chunk_count > 0)
+        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, p->copies);
+    for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
+        used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
+                                 p->servers[i]);
+    text_table_row(&v->table, (const char *const[]){path, copies, origin, now, servers});
+}
+
+static void add_json(struct view *v, const char *path, const char *origin,
+                     const struct client_places *p)
+{
+    json_t *servers = json_array();
+    for (unsigned i = 0; i < p->server_count; i++)
+        (void)json_array_append_new(servers, json_of_text(p->servers[i]));
+    json_t *row = json_pack("{s:o s:i s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
+                            (int)p->copies, "from", json_of_text(origin), "replicas_now",
+                            p->chunk_count ? json_integer(p->copies_now) : json_null(), "chunks",
+                            (int)p->chunk_count, "servers", servers);
+    (void)json_array_append_new(v->list, row);
+}
+
+static int get_each(void *arg, struct blocking_client *b, const char *path)
+{
+    struct view *v = arg;
+    struct wire_attr attr;
+    char origin[PATH_MAX];
+    struct client_places *p = xmalloc(sizeof *p);
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    if (status == 0)
+        status = get_places(b, &attr, p);
+    if (status == 0)
+        status = find_origin(b, path, attr.copies, origin);
+    if (status == 0 && v->list)
+        add_json(v, path, origin, p);
+    else if (status == 0)
+        add_table(v, path, origin, p);
+    free(p);
+    return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
+}
+
+int command_replicas_get(const struct arguments *a)
+{
+    struct view v = {.list = NULL};
+    bool json = a->is_json;
+    v.list = json ? json_array() : NULL;
+    text_table_init(&v.table, 5);
+    text_table_row(&v.table, (const char *const[]){"PATH", "REPLICAS", "FROM", "NOW", "SERVERS"});
+    int code = places_each(a, 0, get_each, &v);
+    if (json) {
+        (void)json_dumpf(v.list, stdout, 0);
+        (void)putchar('\n');
+        json_decref(v.list);
+    } else if (v.table.rows > 1) {
+        text_table_print(&v.table);
+    }
+    text_table_release(&v.table);
+    return code;
+}

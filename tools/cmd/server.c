@@ -1,0 +1,489 @@
+/* cairn server maintenance, activate, remove, forget; target remove, forget, accept: what an
+ * operator wants of chunkservers and their disks. */
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/conf.h"
+#include "tools/cli/confirm.h"
+#include "tools/cluster/admin.h"
+#include "tools/cmd/commands.h"
+#include "tools/report/job_text.h"
+#include "tools/report/server_text.h"
+
+enum { MAINTENANCE_MS = 30 * 60 * 1000 };
+
+struct order {
+    struct blocking_client *client;
+    struct bytes bytes;
+    struct msg_status_r status;
+    struct target_set set;
+    const char *noun; /* "server" or "target", as the command is */
+};
+
+static void order_release(struct order *o)
+{
+    bytes_release(&o->bytes);
+    (void)blocking_stop(o->client);
+}
+
+/* Connects and finds the targets that the words mean. Released by the caller when it is EXIT_GOOD.
+ */
+static int order_begin(const struct arguments *a, bool exact, struct order *ret_order)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct order o = {.noun = exact ? "target" : "server"};
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &o.client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = status_fetch(o.client, &o.bytes, &o.status, &why);
+    if (status != 0) {
+        code = complain(status, "no status of the cluster (%s)", why.text);
+    } else {
+        status = targets_choose(&o.status, a->words, a->word_count, exact, &o.set, &why);
+        if (status != 0)
+            code = complain_text((enum exit_code)exit_of(status), "%s\n  try: cairn %s ls",
+                                 why.text, o.noun);
+    }
+    if (code == EXIT_GOOD)
+        *ret_order = o;
+    else
+        order_release(&o);
+    return code;
+}
+
+static int set_admin(const struct order *o, enum target_admin admin, uint64_t for_ms,
+                     struct err_text *why)
+{
+    struct bytes body = {0};
+    encode_target_admin(&body, &(struct msg_target_admin){.targets = target_refs(&o->set),
+                                                          .admin = (uint8_t)admin,
+                                                          .for_ms = for_ms});
+    return admin_do(o->client, MSG_target_admin, &body, why);
+}
+
+/* A drain that runs is that job's. */
+static int admin_refused(const struct order *o, int status, const char *what,
+                         const struct err_text *said)
+{
+    char name[JOB_NAME_MAX];
+    struct err_text why = {""};
+    struct drain_found drain = {0};
+    if (status == -ERR_REFUSED)
+        (void)admin_drain_of(o->client, &o->status, &o->set, DRAIN_ANY, &drain, &why);
+    if (drain.job)
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is being drained by %s\n  first: cairn job "
+                             "cancel %s     (nothing is lost)",
+                             o->set.text, job_name(JOB_DRAIN, drain.job, name), name);
+    return complain_text((enum exit_code)exit_of(status), "%s cannot %s: %s", o->set.text, what,
+                         said->text);
+}
+
+/* ---- maintenance, activate ---- */
+
+static int read_for(const struct arguments *a, uint64_t *ret_ms)
+{
+    const char *text = option_text(a, "for");
+    struct err_text why = {""};
+    *ret_ms = MAINTENANCE_MS;
+    if (!text)
+        return EXIT_GOOD;
+    if (option_given(a, "end"))
+        return complain_text(EXIT_USAGE, "--for and --end exclude each other");
+    if (strcmp(text, "0") == 0) {
+        *ret_ms = 0;
+        return EXIT_GOOD;
+    }
+    if (conf_parse_time(text, ret_ms, &why) != 0 || *ret_ms == 0)
+        return complain_text(EXIT_USAGE, "--for: %s\n  try: --for 30m, or --for 0: until --end",
+                             why.text[0] ? why.text : "no time at all");
+    return EXIT_GOOD;
+}
+
+static unsigned count_in(const struct order *o, enum target_admin admin)
+{
+    struct rec_target_status t;
+    unsigned count = 0;
+    for (unsigned i = 0; i < o->set.count; i++)
+        count += target_find(&o->status, o->set.refs[i].target, &t) && t.admin == admin;
+    return count;
+}
+
+/* One that is drained would be filled again. */
+static struct target_set only_in(const struct order *o, enum target_admin admin)
+{
+    struct target_set set = o->set;
+    struct rec_target_status t;
+    set.count = 0;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t) && t.admin == admin)
+            set.refs[set.count++] = o->set.refs[i];
+    return set;
+}
+
+static int end_maintenance(struct order *o)
+{
+    struct err_text why = {""};
+    unsigned draining = count_in(o, TARGET_DRAINING);
+    o->set = only_in(o, TARGET_MAINTENANCE);
+    if (o->set.count == 0)
+        return complain_text(EXIT_NOTHING,
+                             "%s is not in maintenance: nothing to end\n"
+                             "  try: cairn server ls",
+                             o->set.text);
+    int status = set_admin(o, TARGET_ACTIVE, 0, &why);
+    if (status != 0)
+        return admin_refused(o, status, "leave maintenance", &why);
+    (void)printf("%s is active again%s\n", o->set.text,
+                 draining ? ", but for what is being drained" : "");
+    return EXIT_GOOD;
+}
+
+static bool any_is_up(const struct order *o);
+
+/* Nobody shall switch off the last good copy because another server is away already. */
+static int warn_of_last_copies(const struct order *o, const struct arguments *a)
+{
+    char count[TEXT_SIZE];
+    if (o->status.shards_last_copy == 0 || !any_is_up(o))
+        return EXIT_GOOD;
+    (void)fprintf(stderr,
+                  "%s %s one good copy only at present, since other servers are away. If "
+                  "it is on %s, %s files cannot be read or written meanwhile.\n",
+                  text_count(o->status.shards_last_copy, count),
+                  text_plural(o->status.shards_last_copy, "shard has", "shards have"), o->set.text,
+                  text_plural(o->status.shards_last_copy, "its", "their"));
+    return confirm_or_refuse(option_given(a, "yes"), "go on?");
+}
+
+static int begin_maintenance(struct order *o, uint64_t for_ms)
+{
+    struct err_text why = {""};
+    char text[TEXT_SIZE];
+    if (targets_drop_predecessors(&o->status, &o->set) > 0)
+        (void)printf(
+            "the dead disk that had the name before is left out: its copies are made anew\n");
+    int status = count_in(o, TARGET_DRAINING) ? -ERR_REFUSED
+                                              : set_admin(o, TARGET_MAINTENANCE, for_ms, &why);
+    if (status != 0)
+        return admin_refused(o, status, "go into maintenance",
+                             why.text[0] ? &why
+                                         : &(struct err_text){"it is drained, and would be filled "
+                                                              "again; remove or activate it"});
+    (void)printf("%s is in maintenance%s%s: its copies are not made anew elsewhere meanwhile\n"
+                 "end it: cairn server maintenance %s --end\n",
+                 o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
+                 o->set.text);
+    return EXIT_GOOD;
+}
+
+int command_server_maintenance(const struct arguments *a)
+{
+    struct order o;
+    uint64_t for_ms;
+    int code = read_for(a, &for_ms);
+    if (code == EXIT_GOOD)
+        code = order_begin(a, false, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    if (!option_given(a, "end") && count_in(&o, TARGET_DRAINING) == 0)
+        code = warn_of_last_copies(&o, a);
+    if (code == EXIT_GOOD)
+        code = option_given(a, "end") ? end_maintenance(&o) : begin_maintenance(&o, for_ms);
+    order_release(&o);
+    return code;
+}
+
+int command_server_activate(const struct arguments *a)
+{
+    struct order o;
+    struct err_text why = {""};
+    int code = order_begin(a, false, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = set_admin(&o, TARGET_ACTIVE, 0, &why);
+    if (status == 0)
+        (void)printf("%s is active: it may hold copies again\n", o.set.text);
+    else
+        code = admin_refused(&o, status, "be made active", &why);
+    order_release(&o);
+    return code;
+}
+
+/* ---- remove, forget ---- */
+
+/* How many shards need them, as the leader counts. */
+static uint64_t slots_of(const struct order *o)
+{
+    uint64_t slots = 0;
+    struct rec_target_status t;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t))
+            slots += t.slots;
+    return slots;
+}
+
+static bool any_is_up(const struct order *o)
+{
+    struct rec_target_status t;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t) && t.state == TARGET_UP &&
+            t.slots > 0)
+            return true;
+    return false;
+}
+
+static const char *gone_thing(const struct order *o)
+{
+    return strcmp(o->noun, "target") == 0 ? "disk" : "machine";
+}
+
+/* Another drain, or giving it up, would undo the one that runs. */
+static int remove_too_early(const struct order *o, const struct drain_found *drain)
+{
+    char name[JOB_NAME_MAX];
+    (void)job_name(JOB_DRAIN, drain->job, name);
+    if (drain->is_paused)
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is being drained by %s, which is paused\n"
+                             "  first: cairn job resume %s",
+                             o->set.text, name, name);
+    return complain_text(EXIT_REFUSED,
+                         "refused: %s is being drained by %s, which ends by itself: wait for that\n"
+                         "  see it: cairn job show %s",
+                         o->set.text, name, name);
+}
+
+static int remove_refused(const struct order *o, const struct err_text *said)
+{
+    char count[TEXT_SIZE], holds[sizeof said->text], forget[2 * TARGETS_TEXT_MAX] = "";
+    struct err_text why = {""};
+    struct drain_found drain = {0};
+    bool is_told = strcmp(said->text, err_text(-ERR_REFUSED)) != 0;
+    (void)admin_drain_of(o->client, &o->status, &o->set, DRAIN_ANY, &drain, &why);
+    if (drain.job)
+        return remove_too_early(o, &drain);
+    if (slots_of(o) == 0)
+        return complain_text(EXIT_REFUSED, "refused: %s", said->text);
+    (void)snprintf(holds, sizeof holds, "%.120s still holds copies of %s %s", o->set.text,
+                   text_count(slots_of(o), count), text_plural(slots_of(o), "shard", "shards"));
+    if (!any_is_up(o))
+        (void)snprintf(forget, sizeof forget,
+                       "     or, if the %s is gone for ever:  cairn %s forget %s --data-loss",
+                       gone_thing(o), o->noun, o->set.text);
+    return complain_text(EXIT_REFUSED, "refused: %s\n  cairn %s drain %s%s",
+                         is_told ? said->text : holds, o->noun, o->set.text, forget);
+}
+
+static int remove_them(const struct arguments *a, bool exact)
+{
+    struct order o;
+    struct err_text why = {""};
+    int code = order_begin(a, exact, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    char gone[GONE_TEXT_MAX];
+    unsigned successors = targets_drop_successors(&o.status, &o.set);
+    int status = targets_remove(o.client, &o.set, false, &why);
+    if (status == 0) /* a successor may use the same directory */
+        (void)printf("%s%s\n", gone_text(&o.set, successors, "removed", gone),
+                     successors ? "" : "; its directory is of no more use");
+    else if (status == -ERR_REFUSED)
+        code = remove_refused(&o, &why);
+    else
+        code = complain_text((enum exit_code)exit_of(status), "%s cannot be removed: %s",
+                             o.set.text, why.text);
+    order_release(&o);
+    return code;
+}
+
+int command_server_remove(const struct arguments *a)
+{
+    return remove_them(a, false);
+}
+
+int command_target_remove(const struct arguments *a)
+{
+    return remove_them(a, true);
+}
+
+/* Shards of which they have the last good copy. */
+static int count_last_copies(const struct order *o, uint64_t *ret_shards, struct err_text *why)
+{
+    struct bytes bytes = {0};
+    struct msg_job_plan_r plan;
+    struct rec_job_check c;
+    int status = admin_plan(o->client, &o->set, &bytes, &plan, why);
+    struct slice cursor = status == 0 ? plan.checks.raw : slice_of(NULL, 0);
+    *ret_shards = 0;
+    while (rec_job_check_next(&cursor, &c))
+        if (c.check == JOB_CHECK_LAST_COPY)
+            *ret_shards = c.need;
+    bytes_release(&bytes);
+    return status;
+}
+
+/* What it means, before it is asked: how much is really lost. */
+static int warn_of_loss(const struct order *o)
+{
+    char slots[TEXT_SIZE], last[TEXT_SIZE];
+    struct err_text why = {""};
+    uint64_t shards = 0;
+    int status = count_last_copies(o, &shards, &why);
+    if (status != 0)
+        return complain_text(
+            (enum exit_code)exit_of(status),
+            "it cannot be told what would be lost: %s\n  try again, or look: cairn "
+            "status",
+            why.text);
+    (void)fprintf(stderr, "%s has copies of %s %s, of %s the last good one.\n", o->set.text,
+                  text_count(slots_of(o), slots), text_plural(slots_of(o), "shard", "shards"),
+                  text_count(shards, last));
+    if (shards)
+        (void)fprintf(stderr,
+                      "WHAT ONLY IT HOLDS IS LOST FOR EVER: older copies take its place where "
+                      "there are any, the rest reads as an error.\n");
+    if (o->status.shards_unavailable)
+        (void)fprintf(stderr,
+                      "%u %s good copies only on servers that are down: start one of "
+                      "these first, or be sure that another one returns.\n",
+                      o->status.shards_unavailable,
+                      text_plural(o->status.shards_unavailable, "shard has", "shards have"));
+    else if (!shards)
+        (void)fprintf(stderr, "Other servers have all of it, as far as the cluster knows.\n");
+    (void)fprintf(stderr, "Disks that are forgotten must not come back to this cluster.\n");
+    return EXIT_GOOD;
+}
+
+/* Of a server that is up a dead disk can be given up alone. */
+static int forget_refused(const struct order *o)
+{
+    char name[TARGET_NAME_MAX], dead[2 * TARGET_NAME_MAX] = "";
+    struct rec_target_status t;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t) && t.state != TARGET_UP)
+            (void)snprintf(dead, sizeof dead,
+                           "\n  only its dead disk: cairn target forget %s --data-loss",
+                           target_name(&o->status, t.target, name));
+    return complain_text(EXIT_REFUSED,
+                         "refused: %s is up, and can be emptied without any loss\n  cairn %s drain "
+                         "%s%s",
+                         o->set.text, o->noun, o->set.text, dead);
+}
+
+static int forget_them(const struct arguments *a, bool exact)
+{
+    struct order o;
+    struct err_text why = {""};
+    int code = order_begin(a, exact, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    char gone[GONE_TEXT_MAX];
+    unsigned successors = targets_drop_successors(&o.status, &o.set);
+    if (any_is_up(&o))
+        code = forget_refused(&o);
+    if (code == EXIT_GOOD)
+        code = warn_of_loss(&o);
+    if (code == EXIT_GOOD)
+        code = confirm_or_refuse(option_given(a, "yes"), "forget it?");
+    if (code == EXIT_GOOD) {
+        int status = targets_remove(o.client, &o.set, true, &why);
+        if (status == 0)
+            (void)printf("%s; what was shared with others is made anew by itself\n",
+                         gone_text(&o.set, successors, "forgotten", gone));
+        else
+            code = complain_text((enum exit_code)exit_of(status), "%s cannot be forgotten: %s",
+                                 o.set.text, why.text);
+    }
+    order_release(&o);
+    return code;
+}
+
+int command_server_forget(const struct arguments *a)
+{
+    if (option_given(a, "data-loss"))
+        return forget_them(a, false);
+    return complain_text(EXIT_USAGE,
+                         "forgetting a server that was not drained loses what only it holds\n"
+                         "  cairn server drain %s     or, if it is gone for ever:  cairn server "
+                         "forget %s --data-loss",
+                         a->words[0], a->words[0]);
+}
+
+int command_target_forget(const struct arguments *a)
+{
+    if (option_given(a, "data-loss"))
+        return forget_them(a, true);
+    return complain_text(EXIT_USAGE,
+                         "forgetting a disk that was not drained loses what only it holds\n"
+                         "  cairn target drain %s     or, if it is gone for ever:  cairn target "
+                         "forget %s --data-loss",
+                         a->words[0], a->words[0]);
+}
+
+/* ---- accept ---- */
+
+/* EXIT_GOOD: nothing waits for them, or the operator has agreed to the loss. */
+static int agree_to_accept(const struct order *o, const struct arguments *a, bool *ret_loses)
+{
+    struct rec_target_status t;
+    char count[TEXT_SIZE];
+    uint64_t shards = 0;
+    unsigned faults = 0;
+    for (unsigned i = 0; i < o->set.count; i++)
+        if (target_find(&o->status, o->set.refs[i].target, &t)) {
+            shards += t.slots_went_back;
+            faults |= t.faults;
+        }
+    *ret_loses = shards > 0;
+    if (!faults)
+        return complain_text(EXIT_NOTHING, "there is no warning about %s: nothing to accept",
+                             o->set.text);
+    if (shards == 0)
+        return EXIT_GOOD;
+    if (!option_given(a, "data-loss"))
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is an older state of itself, and no other copy of %s "
+                             "%s has been compared with it\n"
+                             "  start the other servers, or put the right disk back\n"
+                             "  or, if both are gone for ever:  cairn target accept %s --data-loss",
+                             o->set.text, text_count(shards, count),
+                             text_plural(shards, "shard", "shards"), o->set.text);
+    (void)fprintf(stderr,
+                  "%s %s on with the newest copies that are up. WHAT WAS WRITTEN SINCE IS "
+                  "LOST: files read with their old contents, or as an error.\n",
+                  text_count(shards, count), text_plural(shards, "shard goes", "shards go"));
+    return confirm_or_refuse(option_given(a, "yes"), "accept that?");
+}
+
+int command_target_accept(const struct arguments *a)
+{
+    struct order o;
+    struct err_text why = {""};
+    struct bytes body = {0};
+    bool loses;
+    int code = order_begin(a, true, &o);
+    if (code != EXIT_GOOD)
+        return code;
+    code = agree_to_accept(&o, a, &loses);
+    if (code == EXIT_GOOD) {
+        encode_target_accept(
+            &body, &(struct msg_target_accept){.targets = target_refs(&o.set), .data_loss = loses});
+        int status = admin_do(o.client, MSG_target_accept, &body, &why);
+        if (status == 0)
+            (void)printf("%s is accepted as it is\n", o.set.text);
+        else if (status == -ERR_REFUSED)
+            code = complain_text(EXIT_REFUSED,
+                                 "refused: %s is still being compared with the other copies, or is "
+                                 "down\n  try again later; see: cairn health",
+                                 o.set.text);
+        else
+            code = complain_text((enum exit_code)exit_of(status), "%s cannot be accepted: %s",
+                                 o.set.text, why.text);
+    }
+    order_release(&o);
+    return code;
+}

@@ -1,0 +1,425 @@
+/* This machine as a server: files, directories, daemons. */
+#include "tools/host/host.h"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <pwd.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "common/net/sock.h"
+#include "tools/host/launch.h"
+
+#define FILES CLIENT_DIR_DEFAULT
+#define DATA  "/var/lib/cairn"
+#define LIST  DATA "/metaservers"
+#define KEY   DATA "/key" /* the daemons may not write in /etc */
+
+extern char **environ;
+
+enum { TEXT_MAX = 32 << 10, STOP_LIMIT_MS = 60000 };
+
+static const char *const programs[] = {"cairn-metaserver", "cairn-chunkserver"};
+static const char *const configs[] = {FILES "/metaserver.conf", FILES "/chunkserver.conf"};
+
+/* ---- addresses ---- */
+
+/* Without its port; an IPv6 address keeps its brackets. */
+static void take_host(const struct sock_address *address, char ret_text[HOST_ADDRESS_SIZE])
+{
+    char text[SOCK_TEXT_SIZE];
+    sock_format(address, text);
+    char *colon = strrchr(text, ':');
+    (void)snprintf(ret_text, HOST_ADDRESS_SIZE, "%.*s", (int)(colon ? colon - text : 0), text);
+}
+
+static bool find_by_route(const char *toward, char ret_text[HOST_ADDRESS_SIZE])
+{
+    struct sock_address here;
+    bool is_found = sock_toward(toward, &here) == 0 && !sock_is_loopback(&here);
+    if (is_found)
+        take_host(&here, ret_text);
+    return is_found;
+}
+
+static bool find_first(char ret_text[HOST_ADDRESS_SIZE])
+{
+    struct ifaddrs *list = NULL;
+    bool is_found = false;
+    if (getifaddrs(&list) != 0)
+        return false;
+    for (const struct ifaddrs *at = list; at && !is_found; at = at->ifa_next) {
+        struct sock_address address = {.size = sizeof(struct sockaddr_in)};
+        if (!at->ifa_addr || at->ifa_addr->sa_family != AF_INET || !(at->ifa_flags & IFF_UP))
+            continue;
+        memcpy(&address.storage, at->ifa_addr, sizeof(struct sockaddr_in));
+        is_found = !sock_is_loopback(&address);
+        if (is_found)
+            take_host(&address, ret_text);
+    }
+    freeifaddrs(list);
+    return is_found;
+}
+
+/* Before the cluster hears of it: a metaserver at an address where nobody is stays in its list. The
+ * own name is often that of loopback (/etc/hosts). */
+static int check_own(const struct host *h, struct err_text *why)
+{
+    char text[CLIENT_ADDRESS_SIZE];
+    struct sock_address address;
+    struct err_text problem = {""};
+    int fd = -1;
+    host_at(h, HOST_META_PORT, text);
+    int status = sock_check(text, why);
+    if (status != 0 || !h->is_named)
+        return status;
+    host_at(h, 0, text); /* any port */
+    status = sock_parse(text, &address, &problem);
+    if (status == 0 && (sock_is_loopback(&address) || sock_is_wildcard(&address)))
+        status = err_set(ERR_CONFIG, &problem, "others do not reach this machine there");
+    if (status == 0)
+        status = sock_listen(&address, &fd, &problem);
+    if (fd >= 0)
+        (void)close(fd);
+    return status == 0 ? 0
+                       : err_set(ERR_CONFIG, why, "--address %.100s: %.100s\n  see: ip address",
+                                 h->address, problem.text);
+}
+
+int host_find(const char *wanted, const char *toward, struct host *ret_host, struct err_text *why)
+{
+    struct host *h = ret_host;
+    const struct passwd *user = getpwnam("cairn");
+    h->user = user ? user->pw_uid : 0;
+    h->group = user ? user->pw_gid : 0;
+    if (geteuid() != 0)
+        return err_set(ERR_PERMISSION, why, "this needs root: sudo cairn ...");
+    if (gethostname(h->name, sizeof h->name) != 0)
+        return err_set(ERR_IO, why, "this machine has no name: %s", strerror(errno));
+    h->name[sizeof h->name - 1] = '\0';
+    h->name[strcspn(h->name, ".")] = '\0';
+    h->is_named = wanted != NULL;
+    if (wanted)
+        (void)snprintf(h->address, sizeof h->address, "%s", wanted);
+    /* 192.0.2.1 is nobody (RFC 5737): it asks for the way out. */
+    else if (!find_by_route(toward ? toward : "192.0.2.1:1", h->address) &&
+             (toward || !find_first(h->address)))
+        return err_set(ERR_CONFIG, why,
+                       "this machine has no address at which others reach it; name one: --address");
+    return check_own(h, why);
+}
+
+void host_at(const struct host *h, unsigned port, char ret_text[CLIENT_ADDRESS_SIZE])
+{
+    (void)snprintf(ret_text, CLIENT_ADDRESS_SIZE, "%s:%u", h->address, port);
+}
+
+/* ---- files ---- */
+
+static int make_dir(const struct host *h, const char *path, mode_t mode, struct err_text *why)
+{
+    if (mkdir(path, mode) == 0 ? chown(path, h->user, h->group) == 0 : errno == EEXIST)
+        return 0;
+    return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", path, strerror(errno));
+}
+
+static int make_files(struct err_text *why)
+{
+    if (mkdir(FILES, 0755) == 0 || errno == EEXIST)
+        return 0;
+    return err_set(ERR_IO, why, "cannot make " FILES ": %s", strerror(errno));
+}
+
+static int link_to(const char *where, const char *path, struct err_text *why)
+{
+    (void)unlink(path);
+    if (symlink(where, path) == 0)
+        return 0;
+    return err_set(ERR_IO, why, "cannot make %s: %s", path, strerror(errno));
+}
+
+int host_key(struct key *ret_key, struct err_text *why)
+{
+    return key_read(KEY_FILE_DEFAULT, ret_key, why);
+}
+
+int host_take_key(const struct host *h, const struct key *key, struct err_text *why)
+{
+    const char *path = h ? KEY : KEY_FILE_DEFAULT;
+    struct key there;
+    int status = make_files(why);
+    if (status == 0 && h)
+        status = make_dir(h, DATA, 0755, why);
+    bool is_there = key_read(path, &there, NULL) == 0 && memcmp(&there, key, sizeof there) == 0;
+    if (status == 0 && !is_there) {
+        (void)rename(path, h ? KEY ".before" : FILES "/key.before");
+        status = key_write(path, key, why);
+    }
+    if (status != 0 || !h)
+        return status;
+    /* Also when an earlier command was broken off. */
+    if (chown(KEY, h->user, h->group) != 0)
+        return err_set(ERR_IO, why, "cannot give " KEY " to the daemons: %s", strerror(errno));
+    return link_to(KEY, KEY_FILE_DEFAULT, why);
+}
+
+int host_write_list(const struct host *h, const struct client_cluster *cluster,
+                    struct err_text *why)
+{
+    char text[TEXT_MAX] = "";
+    size_t at = 0;
+    for (unsigned i = 0; i < cluster->count; i++)
+        at += (size_t)snprintf(text + at, sizeof text - at, "%s\n", cluster->address[i]);
+    int status = make_files(why);
+    if (status == 0 && h)
+        status = make_dir(h, DATA, 0755, why);
+    if (status == 0)
+        status = dir_put_file(h ? LIST : FILES "/metaservers", text, why);
+    return status != 0 || !h ? status : link_to(LIST, FILES "/metaservers", why);
+}
+
+static int put_config(enum dev_kind kind, const char *text, struct err_text *why)
+{
+    int status = make_files(why);
+    return status ? status : dir_put_file(configs[kind], text, why);
+}
+
+/* "" when there is none. */
+static void read_config(enum dev_kind kind, char ret_text[TEXT_MAX])
+{
+    int fd = open(configs[kind], O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd < 0 ? 0 : read(fd, ret_text, TEXT_MAX - 1);
+    if (fd >= 0)
+        (void)close(fd);
+    ret_text[size > 0 ? size : 0] = '\0';
+}
+
+/* *ret_joins: it does not begin a cluster when its directory is missing. */
+static unsigned read_meta(bool *ret_joins)
+{
+    char text[TEXT_MAX];
+    read_config(DEV_META, text);
+    const char *id = strstr(text, "\nid = ");
+    *ret_joins = strstr(text, "\njoin = yes\n") != NULL;
+    return id ? (unsigned)strtoul(id + 6, NULL, 10) : 0;
+}
+
+unsigned host_meta_number(void)
+{
+    bool joins;
+    return read_meta(&joins);
+}
+
+int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why)
+{
+    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE];
+    bool joined;
+    if (joins && read_meta(&joined) == number && joined)
+        return 0; /* somebody may have added options to it since */
+    host_at(h, HOST_META_PORT, listen);
+    /* One disk more than here: the first write waits for another server. */
+    (void)snprintf(text, sizeof text,
+                   "; see cairn-metaserver --help\n[node]\nid = %u\ndata = " DATA
+                   "/m%u\njoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n",
+                   number, number, joins ? "yes" : "no", listen,
+                   (h->disk_count ? h->disk_count : 1) + 1);
+    int status = make_dir(h, DATA, 0755, why);
+    return status ? status : put_config(DEV_META, text, why);
+}
+
+/* A directory below the mount point: when the disk is not mounted, it is missing. */
+static void chunk_dir(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
+{
+    const char *disk = h->disk_count ? h->disks[index] : "";
+    size_t size = strlen(disk);
+    while (size > 0 && disk[size - 1] == '/')
+        size--;
+    if (h->disk_count == 0)
+        (void)snprintf(ret_path, HOST_PATH_MAX, DATA "/chunks");
+    else
+        (void)snprintf(ret_path, HOST_PATH_MAX, "%.*s/cairn", (int)size, disk);
+}
+
+bool host_has_cluster(void)
+{
+    return access(configs[DEV_META], F_OK) == 0;
+}
+
+/* Whether the configuration names all disks of this command. If not, and none of those that it
+ * names was ever used, it is of a command that failed. Else -ERR_REFUSED. */
+static int find_disks(const struct host *h, bool *ret_named, struct err_text *why)
+{
+    char text[TEXT_MAX], path[HOST_PATH_MAX], line[HOST_PATH_MAX + 8];
+    bool is_used = false;
+    read_config(DEV_CHUNK, text);
+    *ret_named = *text != '\0';
+    for (unsigned i = 0; i < h->disk_count; i++) {
+        chunk_dir(h, i, path);
+        (void)snprintf(line, sizeof line, " = %s\n", path);
+        *ret_named = *ret_named && strstr(text, line);
+    }
+    for (const char *at = text; !*ret_named && (at = strstr(at, " = /")); at += 3) {
+        (void)snprintf(line, sizeof line, "%.*s/label", (int)strcspn(at + 3, "\n"), at + 3);
+        is_used = is_used || access(line, F_OK) == 0;
+    }
+    return is_used
+               ? err_set(ERR_REFUSED, why,
+                         "this server has other disks already; they are in %s\n  to add one: see "
+                         "\"a disk shall be added\" in docs/guide/operations.md",
+                         configs[DEV_CHUNK])
+               : 0;
+}
+
+int host_write_chunk(const struct host *h, struct err_text *why)
+{
+    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], path[HOST_PATH_MAX];
+    bool is_named;
+    int status = find_disks(h, &is_named, why);
+    if (status != 0 || is_named)
+        return status;
+    status = make_dir(h, DATA, 0755, why);
+    /* Then another address after a start of the machine does no harm. */
+    bool is_v6 = h->address[0] == '[';
+    if (h->is_named)
+        host_at(h, HOST_CHUNK_PORT, listen);
+    else
+        (void)snprintf(listen, sizeof listen, "%s:%d", is_v6 ? "[::]" : "0.0.0.0", HOST_CHUNK_PORT);
+    size_t at = (size_t)snprintf(text, sizeof text,
+                                 "; see cairn-chunkserver --help\n[net]\nlisten = %s\nmetaservers "
+                                 "= " LIST "\n[node]\nname = %s\n",
+                                 listen, h->name);
+    for (unsigned i = 0; status == 0 && i < (h->disk_count ? h->disk_count : 1); i++) {
+        chunk_dir(h, i, path);
+        status = make_dir(h, path, 0750, why);
+        if (h->disk_count < 2)
+            at += (size_t)snprintf(text + at, sizeof text - at, "data = %s\n", path);
+        else
+            at += (size_t)snprintf(text + at, sizeof text - at, "%s%u = %s\n",
+                                   i ? "" : "[targets]\n", i + 1, path);
+        if (status == 0 && at >= sizeof text)
+            status = err_set(ERR_LIMIT, why, "too many disks");
+    }
+    return status ? status : put_config(DEV_CHUNK, text, why);
+}
+
+bool host_has_chunks(const struct host *h)
+{
+    char path[HOST_PATH_MAX], label[HOST_PATH_MAX + 8];
+    chunk_dir(h, 0, path);
+    (void)snprintf(label, sizeof label, "%s/label", path);
+    return access(label, F_OK) == 0;
+}
+
+/* ---- daemons ---- */
+
+static bool has_systemd(void)
+{
+    return access("/run/systemd/system", F_OK) == 0;
+}
+
+static bool run(const char *const *argv, bool is_silent)
+{
+    posix_spawn_file_actions_t files;
+    pid_t pid;
+    int status = 0;
+    (void)posix_spawn_file_actions_init(&files);
+    if (is_silent)
+        (void)posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    int error = posix_spawnp(&pid, argv[0], &files, NULL, (char *const *)(uintptr_t)argv, environ);
+    (void)posix_spawn_file_actions_destroy(&files);
+    return error == 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+static int systemctl(const char *verb, enum dev_kind kind, struct err_text *why)
+{
+    const char *const forgive[] = {"systemctl", "reset-failed", programs[kind], NULL};
+    const char *const argv[] = {"systemctl", "--quiet", verb, "--now", programs[kind], NULL};
+    /* One that has failed often would not be started. When it never ran, there is nothing to reset.
+     */
+    (void)run(forgive, true);
+    if (run(argv, false))
+        return 0;
+    return err_set(ERR_IO, why, "systemctl %s --now %s failed; see: journalctl -n 20 -u %s", verb,
+                   programs[kind], programs[kind]);
+}
+
+/* Without systemd. The texts belong to `ret`. */
+struct own_daemon {
+    struct launch launch;
+    char program[DEV_PATH_MAX + 64];
+    const char *argv[4];
+};
+
+static void describe(const struct host *h, enum dev_kind kind, struct own_daemon *ret)
+{
+    static const char *const logs[] = {DATA "/metaserver.log", DATA "/chunkserver.log"};
+    static const char *const pid_files[] = {DATA "/metaserver.pid", DATA "/chunkserver.pid"};
+    dev_program_path(kind, ret->program);
+    ret->argv[0] = programs[kind];
+    ret->argv[1] = "--config";
+    ret->argv[2] = configs[kind];
+    ret->argv[3] = NULL;
+    ret->launch = (struct launch){.name = programs[kind],
+                                  .program = ret->program,
+                                  .argv = ret->argv,
+                                  .mark = configs[kind],
+                                  .log = logs[kind],
+                                  .pid_file = pid_files[kind],
+                                  .user = h->user,
+                                  .group = h->group};
+}
+
+int host_start(const struct host *h, enum dev_kind kind, struct err_text *why)
+{
+    struct own_daemon d;
+    if (has_systemd())
+        return systemctl("enable", kind, why);
+    describe(h, kind, &d);
+    return launch_pid(&d.launch) ? 0 : launch_start(&d.launch, why);
+}
+
+int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why)
+{
+    struct own_daemon d;
+    if (has_systemd())
+        return systemctl("disable", kind, why);
+    describe(h, kind, &d);
+    return launch_stop(&d.launch, SIGTERM, STOP_LIMIT_MS, why);
+}
+
+static int set_aside(const char *path, const char *ending, struct err_text *why)
+{
+    char to[HOST_PATH_MAX + 64];
+    (void)snprintf(to, sizeof to, "%s.%s", path, ending);
+    if (rename(path, to) == 0 || errno == ENOENT)
+        return 0;
+    return err_set(ERR_IO, why, "cannot rename %.120s to %.120s: %s", path, to, strerror(errno));
+}
+
+int host_set_aside(const struct host *h, const char *ending, struct err_text *why)
+{
+    static const char *const names[] = {
+        DATA "/m1", DATA "/chunks",  FILES "/metaserver.conf", FILES "/chunkserver.conf", LIST,
+        KEY,        KEY_FILE_DEFAULT};
+    char path[HOST_PATH_MAX];
+    int status = host_stop(h, DEV_CHUNK, why);
+    if (status == 0)
+        status = host_stop(h, DEV_META, why);
+    for (unsigned i = 0; status == 0 && i < h->disk_count; i++) {
+        chunk_dir(h, i, path);
+        status = set_aside(path, ending, why);
+    }
+    for (unsigned i = 0; status == 0 && i < sizeof names / sizeof names[0]; i++)
+        status = set_aside(names[i], ending, why);
+    return status;
+}

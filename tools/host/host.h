@@ -1,0 +1,63 @@
+/* This machine as a server of a cluster: its files in /etc/cairn, its data below /var/lib/cairn or
+ * on disks, and its two daemons. Needs root. One thread; every function that can fail says why. */
+#ifndef CAIRN_TOOLS_HOST_HOST_H
+#define CAIRN_TOOLS_HOST_HOST_H
+
+#include "client/api/client.h"
+#include "tools/host/dev_cluster.h"
+
+enum {
+    HOST_ADDRESS_SIZE = 80,
+    HOST_PATH_MAX = 1024,
+    HOST_META_PORT = 7001,
+    HOST_CHUNK_PORT = 7101
+};
+
+struct host {
+    char name[65];                   /* of the chunkserver: the machine's */
+    char address[HOST_ADDRESS_SIZE]; /* where the others reach it, without a port: 10.0.0.11 */
+    bool is_named;                   /* by --address: it is listened on alone */
+    const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
+    unsigned disk_count;
+    uid_t user; /* who runs the daemons: "cairn" when there is such a user, else root */
+    gid_t group;
+};
+
+/* The address from which `toward` ("host:port") is reached; NULL: the one that leads out of this
+ * machine, or else its first one. `wanted` is taken as it is, when it is given. */
+int host_find(const char *wanted, const char *toward, struct host *ret_host, struct err_text *why);
+/* "10.0.0.11:7001" */
+void host_at(const struct host *h, unsigned port, char ret_text[CLIENT_ADDRESS_SIZE]);
+
+/* -ERR_NO_ENTRY: this machine is no server yet. */
+int host_key(struct key *ret_key, struct err_text *why);
+/* For the daemons alone, which may replace it. Of a client `h` is NULL, and it is root's. */
+int host_take_key(const struct host *h, const struct key *key, struct err_text *why);
+/* Of the metaservers, for the tools and the chunkserver, which keeps it up to date below its own
+ * directory. Of a client `h` is NULL, and the file in /etc/cairn is all. */
+int host_write_list(const struct host *h, const struct client_cluster *cluster,
+                    struct err_text *why);
+/* Configurations. What is there of the same server is left as it is: somebody may have added to it.
+ * `joins`: it waits to be added; else a directory that is missing begins a new cluster. */
+int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why);
+int host_write_chunk(const struct host *h, struct err_text *why);
+/* Of this machine's metaserver, by its configuration; 0 = there is none. */
+unsigned host_meta_number(void);
+/* Whether there is a metaserver's configuration. */
+bool host_has_cluster(void);
+/* Whether there is a chunkserver's data already. */
+bool host_has_chunks(const struct host *h);
+
+/* By systemd, and then at each boot; else as `cairn dev` does. DEV_META or DEV_CHUNK. */
+int host_start(const struct host *h, enum dev_kind kind, struct err_text *why);
+int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why);
+/* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */
+int host_set_aside(const struct host *h, const char *ending, struct err_text *why);
+
+/* ---- a client ---- */
+
+/* Mounts the cluster of /etc/cairn there, unless one is; the directory is made when it is missing.
+ * *ret_at_boot: a line of /etc/fstab does it from now on. */
+int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why);
+
+#endif

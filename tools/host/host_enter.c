@@ -1,0 +1,249 @@
+/* Starting the daemons of this machine, and waiting until the cluster has them. */
+#include "tools/host/host_enter.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/net/loop.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/connect.h"
+#include "tools/cluster/member.h"
+#include "tools/cluster/meta_change.h"
+#include "tools/cluster/targets.h"
+
+enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
+
+void enter_say(const char *what, const char *format, ...)
+{
+    va_list list;
+    va_start(list, format);
+    (void)printf(" \xe2\x9c\x93 %-9s ", what);
+    (void)vprintf(format, list);
+    (void)putchar('\n');
+    (void)fflush(stdout);
+    va_end(list);
+}
+
+/* S25: a firewall may let out what it does not let in. */
+static int check_route(const struct key *key, const char *from, uint8_t role, uint32_t node,
+                       const char *to)
+{
+    struct err_text why = {""};
+    uint64_t end = loop_now_ms() + ENTER_MS;
+    bool is_theirs = false;
+    int status;
+    while ((status = server_reaches(key, from, role, node, &is_theirs, &why)) == -ERR_NO_ENTRY &&
+           loop_now_ms() < end)
+        (void)usleep(POLL_US); /* it hears of new servers a little later */
+    if (status == 0)
+        return EXIT_GOOD;
+    if (!is_theirs)
+        return complain_text(EXIT_NO_LEADER,
+                             "this machine cannot reach %s: %s\n  open this port there, then the "
+                             "same command again",
+                             from, why.text);
+    return complain_text(EXIT_NO_LEADER,
+                         "%.*s cannot reach %s: %s\n  open this port here, then the same command "
+                         "again",
+                         (int)(strrchr(from, ':') - from), from, to, why.text);
+}
+
+/* ---- metadata ---- */
+
+/* *ret_votes: it does, or could now. */
+static int check_member(const struct key *key, uint32_t node, const char *address, bool *ret_votes)
+{
+    struct members all;
+    struct err_text why = {""};
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why), code = EXIT_GOOD;
+    if (status != 0 || !all.leader)
+        code = complain_text(EXIT_NO_LEADER, "no metaserver leads: %s\n  try: cairn meta ls",
+                             why.text);
+    else if (all.leader->node != node)
+        code = check_route(key, all.leader->address, ROLE_META, node, address);
+    *ret_votes = all.count >= META_WANTED || (all.leader && all.leader->node == node);
+    members_release(&all);
+    return code;
+}
+
+/* The address of a metaserver cannot be changed. When this machine has another one now, the dead
+ * member that it was is removed, and it becomes a new one. */
+static int leave_old_address(const struct host *h, const char *address)
+{
+    struct members all;
+    struct err_text why = {""};
+    uint32_t own = host_meta_number();
+    bool is_dead = false;
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why);
+    if (status != 0 || !all.leader) { /* ours may be what the others wait for */
+        members_release(&all);
+        if (own != 0)
+            (void)host_start(h, DEV_META, &why);
+        return EXIT_GOOD; /* meta_enlist waits for a leader */
+    }
+    for (unsigned i = 0; i < all.count; i++)
+        is_dead |= all.items[i].node == own && !all.items[i].is_up &&
+                   strcmp(all.items[i].address, address) != 0;
+    members_release(&all);
+    return is_dead ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S) : EXIT_GOOD;
+}
+
+int enter_metadata(const struct host *h, const struct key *key)
+{
+    char address[CLIENT_ADDRESS_SIZE];
+    struct err_text why = {""};
+    uint32_t node;
+    bool votes;
+    host_at(h, HOST_META_PORT, address);
+    int code = leave_old_address(h, address);
+    if (code != EXIT_GOOD)
+        return code;
+    /* Not the number of one that was removed: its directory and its configuration are still here.
+     */
+    int status =
+        meta_enlist(CLIENT_DIR_DEFAULT, address, META_WANTED, host_meta_number(), &node, &why);
+    if (status == 0 && node == 0)
+        return EXIT_GOOD;
+    if (status == 0)
+        status = host_write_meta(h, node, true, &why);
+    if (status == 0)
+        status = host_start(h, DEV_META, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    code = check_member(key, node, address, &votes);
+    if (code != EXIT_GOOD)
+        return code;
+    enter_say("metadata", "m%u  %s%s", node, address,
+              votes ? "" : "   votes as soon as there is a third");
+    return votes ? meta_promote_all(CLIENT_DIR_DEFAULT, VOTE_S) : EXIT_GOOD;
+}
+
+/* ---- chunks ---- */
+
+struct survey {
+    struct bytes bytes; /* what the rows point into */
+    unsigned up;
+    struct rec_target_status own[DEV_TARGETS_MAX], other; /* up; `other`: of another machine */
+    struct rec_target_status namesake;                    /* the same, with the name of this one */
+};
+
+static bool is_up(const struct rec_target_status *t)
+{
+    return t->state == TARGET_UP && t->heard_ms != UINT32_MAX;
+}
+
+/* "n2", or "n2.1" of one with several disks. */
+static bool is_named(struct slice target, const char *server)
+{
+    size_t size = strlen(server);
+    return target.size >= size && memcmp(target.data, server, size) == 0 &&
+           (target.size == size || target.data[size] == '.');
+}
+
+static int look(struct blocking_client *client, const struct host *h, struct survey *ret,
+                struct err_text *why)
+{
+    struct msg_status_r s;
+    struct rec_target_status t;
+    size_t size = strlen(h->address);
+    bytes_clear(&ret->bytes);
+    ret->up = 0;
+    ret->other = ret->namesake = (struct rec_target_status){.target = 0};
+    int status = status_fetch(client, &ret->bytes, &s, why);
+    struct slice cursor = status == 0 ? s.targets.raw : slice_of(NULL, 0);
+    while (status == 0 && rec_target_status_next(&cursor, &t)) {
+        bool is_own = t.address.size > size && memcmp(t.address.data, h->address, size) == 0 &&
+                      t.address.data[size] == ':';
+        if (is_up(&t) && !is_own && is_named(t.name, h->name))
+            ret->namesake = t;
+        if (is_up(&t) && !is_own)
+            ret->other = t;
+        else if (is_up(&t) && ret->up < DEV_TARGETS_MAX)
+            ret->own[ret->up++] = t;
+    }
+    return status;
+}
+
+int enter_check_name(const struct host *h)
+{
+    struct blocking_client *client;
+    struct survey s = {.up = 0};
+    struct err_text why = {""};
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = look(client, h, &s, &why);
+    if (status != 0)
+        code = complain(status, "no status of the cluster (%s)", why.text);
+    else if (s.namesake.target != 0)
+        code = complain_text(EXIT_REFUSED,
+                             "the server at %.*s is called %s, too\n  give this machine another "
+                             "name: hostnamectl hostname NAME; then the same command again",
+                             (int)s.namesake.address.size, (const char *)s.namesake.address.data,
+                             h->name);
+    bytes_release(&s.bytes);
+    (void)blocking_stop(client);
+    return code;
+}
+
+static int check_targets(const struct key *key, const struct survey *s)
+{
+    char from[CLIENT_ADDRESS_SIZE], to[CLIENT_ADDRESS_SIZE];
+    int code = EXIT_GOOD;
+    (void)snprintf(from, sizeof from, "%.*s", (int)s->other.address.size,
+                   (const char *)s->other.address.data);
+    for (unsigned i = 0; code == EXIT_GOOD && s->other.target != 0 && i < s->up; i++) {
+        (void)snprintf(to, sizeof to, "%.*s", (int)s->own[i].address.size,
+                       (const char *)s->own[i].address.data);
+        code = check_route(key, from, ROLE_CHUNK, s->own[i].target, to);
+    }
+    return code;
+}
+
+static void say_targets(const struct survey *s, bool goes_on)
+{
+    for (unsigned i = 0; i < s->up; i++) {
+        const struct rec_target_status *t = &s->own[i];
+        enter_say("chunks", "%.*s  %.*s%s", (int)t->name.size, (const char *)t->name.data,
+                  (int)t->address.size, (const char *)t->address.data,
+                  goes_on ? "   goes on with its data" : "");
+    }
+}
+
+int enter_chunks(const struct host *h, const struct key *key)
+{
+    struct blocking_client *client;
+    struct survey s = {.up = 0};
+    struct err_text why = {""};
+    unsigned wanted = h->disk_count ? h->disk_count : 1;
+    bool goes_on = host_has_chunks(h);
+    int status = host_start(h, DEV_CHUNK, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    uint64_t end = loop_now_ms() + ENTER_MS;
+    while ((status = look(client, h, &s, &why)) != 0 || s.up < wanted) {
+        if (loop_now_ms() > end)
+            break;
+        (void)usleep(POLL_US);
+    }
+    if (status != 0 || s.up < wanted)
+        code = complain_text(EXIT_NO_LEADER,
+                             "%u of %u %s served after %d s\n  see the log of "
+                             "cairn-chunkserver, then the same command again",
+                             s.up, wanted, text_plural(wanted, "disk is", "disks are"),
+                             ENTER_MS / 1000);
+    else
+        code = check_targets(key, &s);
+    if (code == EXIT_GOOD)
+        say_targets(&s, goes_on);
+    else
+        (void)host_stop(h, DEV_CHUNK, &why); /* no data comes to where nobody can read it */
+    bytes_release(&s.bytes);
+    (void)blocking_stop(client);
+    return code;
+}

@@ -1,0 +1,72 @@
+/* This machine as a client: its mount, now and at each boot. */
+#include <mntent.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "tools/host/host.h"
+
+#define TABLE "/etc/fstab"
+
+extern char **environ;
+
+static int run_mount(const char *dir, struct err_text *why)
+{
+    char program[DEV_PATH_MAX + 64];
+    const char *const argv[] = {"cairn-mount", CLIENT_DIR_DEFAULT, dir, NULL};
+    pid_t pid;
+    int status = 0;
+    dev_program_path(DEV_MOUNT, program);
+    int error = posix_spawnp(&pid, program, NULL, NULL, (char *const *)(uintptr_t)argv, environ);
+    if (error != 0)
+        return err_set(ERR_IO, why, "cannot run %.150s: %s\n  install the package cairn-client",
+                       program, strerror(error));
+    if (waitpid(pid, &status, 0) == pid && status == 0)
+        return 0;
+    return err_set(
+        ERR_IO, why,
+        "it is not mounted; the key is here, so next time: sudo cairn mount " CLIENT_DIR_DEFAULT
+        " %.150s",
+        dir);
+}
+
+/* Only where mount(8) knows what to do with the line. The cluster may boot at the same time. */
+static bool is_at_boot(const char *dir)
+{
+    struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_DIR_DEFAULT,
+                         .mnt_dir = (char *)(uintptr_t)dir,
+                         .mnt_type = (char *)(uintptr_t) "cairn",
+                         .mnt_opts = (char *)(uintptr_t) "_netdev,nofail,retry=80"};
+    const struct mntent *line;
+    bool is_there = false, is_good = true;
+    if (access("/sbin/mount.cairn", X_OK) != 0 && access("/usr/sbin/mount.cairn", X_OK) != 0)
+        return false;
+    FILE *table = setmntent(TABLE, "a+");
+    if (!table)
+        return false;
+    /* The last line may have been written without an end. */
+    if (fseek(table, -1, SEEK_END) == 0 && fgetc(table) != '\n')
+        is_good = fseek(table, 0, SEEK_END) == 0 && fputc('\n', table) != EOF;
+    rewind(table);
+    while (!is_there && (line = getmntent(table)))
+        if (strcmp(line->mnt_dir, dir) == 0) {
+            is_there = true;
+            is_good = strcmp(line->mnt_type, own.mnt_type) == 0;
+        }
+    if (!is_there && is_good)
+        is_good = addmntent(table, &own) == 0;
+    return endmntent(table) == 1 && is_good;
+}
+
+int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
+{
+    if (mkdir(dir, 0755) != 0 && errno != EEXIST)
+        return err_set(ERR_IO, why, "cannot make the directory %.180s: %s", dir, strerror(errno));
+    int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
+    *ret_at_boot = status == 0 && is_at_boot(dir);
+    return status;
+}

@@ -1,0 +1,501 @@
+/* What a status means for a person. */
+#include "tools/report/health.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/cli/text.h"
+#include "tools/report/job_text.h"
+
+const char *health_name(enum health health)
+{
+    static const char *const names[] = {"HEALTH_OK", "HEALTH_WARN", "HEALTH_ERR"};
+    return names[health];
+}
+
+/* The last ones give way to those that matter more. */
+static struct health_line *make_line(struct health_report *r, unsigned at)
+{
+    unsigned count = r->line_count - (r->dropped > 0);
+    if (count == HEALTH_LINES_MAX) {
+        r->dropped++;
+        struct health_line *last = &r->lines[HEALTH_LINES_MAX];
+        *last = (struct health_line){.health = r->health};
+        (void)snprintf(last->text, HEALTH_LINE_MAX,
+                       "and %u more; all servers and disks: cairn target ls", r->dropped);
+        r->line_count = HEALTH_LINES_MAX + 1;
+        if (at == HEALTH_LINES_MAX)
+            return NULL;
+        count--;
+    } else {
+        r->line_count++;
+    }
+    memmove(&r->lines[at + 1], &r->lines[at], (count - at) * sizeof r->lines[0]);
+    return &r->lines[at];
+}
+
+static void __attribute__((format(printf, 4, 0)))
+add_at(struct health_report *r, unsigned at, enum health health, const char *format, va_list args)
+{
+    if (health > r->health)
+        r->health = health;
+    struct health_line *line = make_line(r, at);
+    if (!line)
+        return;
+    line->health = health;
+    (void)vsnprintf(line->text, HEALTH_LINE_MAX, format, args);
+    line->code_size = (unsigned)strcspn(line->text, " ");
+}
+
+/* Of the whole cluster, its metaservers and jobs. */
+static void __attribute__((format(printf, 3, 4)))
+add(struct health_report *r, enum health health, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_at(r, r->cluster_lines, health, format, args);
+    va_end(args);
+    r->cluster_lines += r->cluster_lines < HEALTH_LINES_MAX;
+}
+
+/* Of one server or disk: there may be many. */
+static void __attribute__((format(printf, 3, 4)))
+add_single(struct health_report *r, enum health health, const char *format, ...)
+{
+    unsigned count = r->line_count - (r->dropped > 0);
+    va_list args;
+    va_start(args, format);
+    add_at(r, count, health, format, args);
+    va_end(args);
+}
+
+static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
+{
+    add(r, HEALTH_ERR,
+        "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: make room or replace the "
+        "disk, then: cairn meta checkpoint --node m%u",
+        node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
+}
+
+/* One that is low hands over; the cluster refuses when the leader is, or too many are. */
+static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
+                        struct health_report *r)
+{
+    static const char *const refused[] = {"the others serve meanwhile", "no new names are taken",
+                                          "only deleting works", "nothing can be changed"};
+    static const char *const states[] = {"", "low", "nearly full", "full"};
+    enum health health = s->space_level > SPACE_LOW ? HEALTH_ERR : HEALTH_WARN;
+    const char *effect = s->space_level <= SPACE_NONE ? refused[s->space_level] : "?";
+    char left[TEXT_SIZE];
+    int size = m->space_place.size > 80 ? 80 : (int)m->space_place.size;
+    if (m->space_level == SPACE_OK || m->space_level >= SPACE_UNHEARD)
+        return;
+    if (size == 0)
+        add(r, health,
+            "META_FULL  m%u: database_max is nearly reached: %s left, %s; set a larger one and "
+            "restart",
+            m->node, text_bytes(m->space_free, left), effect);
+    else
+        add(r, health, "META_DISK_%s  disk %s: %s left on m%u, %s; make room in %.*s",
+            m->space_level == SPACE_LOW ? "LOW" : "FULL", states[m->space_level],
+            text_bytes(m->space_free, left), m->node, effect, size,
+            (const char *)m->space_place.data);
+}
+
+static void judge_metas(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->metas.raw;
+    struct rec_meta_status m;
+    while (rec_meta_status_next(&cursor, &m)) {
+        r->metas += m.voter;
+        r->metas_up += m.voter && m.up;
+        if (!m.up)
+            add(r, HEALTH_WARN,
+                "META_DOWN  m%u (%.*s) does not answer; start it: cairn dev start, or its service",
+                m.node, (int)m.address.size, (const char *)m.address.data);
+        judge_space(s, &m, r);
+    }
+    if (s->checkpoint_error.size)
+        add_failed_checkpoint(r, s->leader, s->checkpoint_error);
+}
+
+/* It holds nothing: it was switched off, as was said that it may be. */
+static bool is_done_with(const struct rec_target_status *t)
+{
+    return t->admin == TARGET_DRAINING && t->slots == 0;
+}
+
+/* A dead server with many disks is one line. */
+static bool is_told(const struct msg_status_r *s, const struct rec_target_status *t)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status other;
+    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
+        if (other.state == TARGET_DOWN && !is_done_with(&other) &&
+            (other.admin == TARGET_MAINTENANCE) == (t->admin == TARGET_MAINTENANCE) &&
+            is_same_server(&other, t))
+            return true;
+    return false;
+}
+
+static void judge_maintenance(const struct rec_target_status *t, const char *name,
+                              struct health_report *r)
+{
+    char left[TEXT_SIZE];
+    if (t->admin_left_ms)
+        add_single(
+            r, HEALTH_OK,
+            "MAINTENANCE  %s is away; its copies wait for it for %s more, then they are made "
+            "anew",
+            name, text_duration(t->admin_left_ms, left));
+    else
+        add_single(
+            r, HEALTH_OK,
+            "MAINTENANCE  %s is away; its copies wait for it until: cairn server maintenance "
+            "%s --end",
+            name, name);
+}
+
+/* Of one that does not answer, or of which its server says nothing. */
+static void judge_absent(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
+{
+    const char *advice = s->vanished ? "" : ", or leave it: its copies are made anew";
+    char name[TARGET_NAME_MAX];
+    int address = (int)t->address.size;
+    bool is_disk = server_is_up(s, t);
+    if (is_done_with(t) || (!is_disk && is_told(s, t)))
+        return;
+    if (is_disk)
+        (void)target_name(s, t->target, name);
+    else
+        (void)server_name(s, t, name);
+    if (t->admin == TARGET_MAINTENANCE)
+        judge_maintenance(t, name, r);
+    else if (is_disk)
+        add_single(r, HEALTH_WARN,
+                   "DISK_DOWN  %s is away, its server (%.*s) is up: mount the disk%s; if it was "
+                   "replaced: cairn target remove %s",
+                   name, address, (const char *)t->address.data, advice, name);
+    else
+        add_single(r, HEALTH_WARN, "SERVER_DOWN  %s (%.*s) does not answer; start it%s", name,
+                   address, (const char *)t->address.data, advice);
+}
+
+static void add_figures(const struct rec_target_status *t, struct health_report *r)
+{
+    r->targets++;
+    r->targets_up += t->state == TARGET_UP;
+    struct wire_figures figures = t->figures;
+    if (t->state != TARGET_UP)
+        figures.lost_chunks = 0; /* now others are the heads */
+    figures_add(&r->figures, &figures);
+}
+
+static void count_servers(const struct msg_status_r *s, struct health_report *r)
+{
+    struct server_row *rows = servers_of(s, &r->servers);
+    for (unsigned i = 0; i < r->servers; i++)
+        r->servers_up += rows[i].targets_up > 0;
+    free(rows);
+}
+
+/* Returns whether somebody is away on purpose, and nobody else is. */
+static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    unsigned away = 0, on_purpose = 0;
+    while (rec_target_status_next(&cursor, &t)) {
+        add_figures(&t, r);
+        away += t.state != TARGET_UP;
+        on_purpose += t.state != TARGET_UP && t.state != TARGET_FAILED &&
+                      (t.admin == TARGET_MAINTENANCE || (t.admin && t.slots == 0));
+    }
+    return on_purpose > 0 && away == on_purpose;
+}
+
+/* Copies whose server is gone, and no other may take them. */
+static bool is_homeless(const struct msg_status_r *s)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    while (rec_target_status_next(&cursor, &t))
+        if (t.slots_blocked > 0 && t.state != TARGET_UP && t.admin != TARGET_DRAINING)
+            return true;
+    return false;
+}
+
+/* One line for a server, however many disks it has. */
+static void judge_pace(const struct msg_status_r *s, const struct rec_target_status *t,
+                       struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status other;
+    char name[TARGET_NAME_MAX];
+    if (t->state != TARGET_UP || t->pace < PACE_SLOW)
+        return;
+    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
+        if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
+            return;
+    add_single(r, HEALTH_WARN,
+               "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks",
+               server_name(s, t, name), (int)t->address.size, (const char *)t->address.data,
+               t->pace == PACE_ASIDE ? "who do its work where they can"
+                                     : "but not alone, so it stays in use");
+}
+
+/* A server's name, or the address itself: of a client. */
+static const char *host_name(const struct msg_status_r *s, const char *host,
+                             char ret_name[TARGET_NAME_MAX])
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    size_t size = strlen(host);
+    while (rec_target_status_next(&cursor, &t))
+        if (t.address.size > size && memcmp(t.address.data, host, size) == 0 &&
+            t.address.data[size] == ':')
+            return server_name(s, &t, ret_name);
+    (void)snprintf(ret_name, TARGET_NAME_MAX, "%s", host);
+    return ret_name;
+}
+
+static void judge_routes(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
+{
+    char text[HEALTH_LINE_MAX + 64], from[TARGET_NAME_MAX], to[TARGET_NAME_MAX],
+        via[TARGET_NAME_MAX];
+    char *at = text, *host, *target;
+    (void)snprintf(text, sizeof text, "%.*s", (int)t->relays.size, (const char *)t->relays.data);
+    while ((host = strtok_r(at, " ", &at)) && (target = strtok_r(at, " ", &at)))
+        add_single(
+            r, HEALTH_WARN,
+            "BROKEN_PATH  %s does not reach %s, and goes by %s; look at the cable, the switch and "
+            "the firewall between them",
+            host_name(s, host, from), target_name(s, (uint32_t)strtoul(target, NULL, 10), to),
+            server_name(s, t, via));
+}
+
+static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
+{
+    char name[TARGET_NAME_MAX];
+    if (!t->faults || t->state == TARGET_OUT)
+        return;
+    (void)target_name(s, t->target, name);
+    if (t->slots_went_back > 0)
+        add(r, HEALTH_ERR,
+            "WENT_BACK  %s is an older state of itself, so %u %s nothing; start the other "
+            "servers or put the right disk back; else: cairn target accept %s --data-loss",
+            name, t->slots_went_back,
+            text_plural(t->slots_went_back, "shard serves", "shards serve"), name);
+    else if (t->faults & DISK_WENT_BACK)
+        add_single(r, HEALTH_WARN,
+                   "WENT_BACK  %s came back as an older state of itself, and is mended from the "
+                   "other copies; find out why, then: cairn target accept %s",
+                   name, name);
+    else
+        add_single(
+            r, HEALTH_WARN,
+            "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; have it "
+            "filled anew (docs/guide/operations.md), then: cairn target accept %s",
+            name, name);
+}
+
+static void judge_targets(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    while (rec_target_status_next(&cursor, &t)) {
+        int size = (int)t.name.size;
+        const char *name = (const char *)t.name.data;
+        if (t.state == TARGET_DOWN)
+            judge_absent(s, &t, r);
+        judge_faults(s, &t, r);
+        judge_pace(s, &t, r);
+        judge_routes(s, &t, r);
+        if (t.state == TARGET_FAILED)
+            add_single(r, HEALTH_WARN,
+                       "DISK_FAILED  %.*s was taken out, its copies are made anew; replace its "
+                       "disk, then: cairn target remove %.*s",
+                       size, name, size, name);
+        if (t.admin != TARGET_DRAINING && t.figures.bytes_total &&
+            t.figures.bytes_used > t.figures.bytes_total / 10 * 9)
+            add_single(r, HEALTH_WARN,
+                       "NEARLY_FULL  %.*s is over 90 %% full, and balancing passes it by; delete "
+                       "files or add a server",
+                       size, name);
+        else if (t.admin != TARGET_DRAINING && figures_inodes_percent(&t.figures) >= 90)
+            add_single(r, HEALTH_WARN,
+                       "NEARLY_FULL  %.*s has less than 10 %% of its inodes free, and each chunk "
+                       "needs one; delete files or add a server",
+                       size, name);
+    }
+}
+
+/* A file that is being written is in order: its job waits for it. */
+static uint32_t count_open(const struct msg_job_list_r *jobs, uint32_t job)
+{
+    struct slice cursor = jobs->blocked.raw;
+    struct rec_job_blocked row;
+    uint32_t count = 0;
+    while (rec_job_blocked_next(&cursor, &row))
+        count += row.job == job && row.reason == JOB_FILE_OPEN ? row.slots : 0;
+    return count;
+}
+
+void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                       struct health_report *report)
+{
+    struct slice cursor = jobs->jobs.raw;
+    struct rec_job_info job;
+    char what[TARGETS_TEXT_MAX + 16], name[JOB_NAME_MAX];
+    while (rec_job_info_next(&cursor, &job)) {
+        uint32_t open = count_open(jobs, job.job);
+        uint32_t blocked = job.slots_blocked > open ? job.slots_blocked - open : 0;
+        if (job.state == JOB_RUNNING && blocked > 0)
+            add(report, HEALTH_WARN,
+                "JOB_BLOCKED  %s (%.80s): %u %s cannot go on; why: cairn job show %s --blocked",
+                job_name(job.kind, job.job, name), job_what(s, &job, what), blocked,
+                job.kind == JOB_COPIES ? "files" : "shards", name);
+    }
+}
+
+/* A log that nobody shortens fills the disk, and a start after a crash of the machine takes as long
+ * as replaying all of it. An idle metaserver writes no checkpoint. */
+void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
+                         struct health_report *report)
+{
+    uint64_t late_ms = 2 * said->checkpoint_every_ms + 60000;
+    bool is_idle = said->applied_index == said->checkpoint_index;
+    if (said->checkpoint_error.size) {
+        if (!is_judged_leader)
+            add_failed_checkpoint(report, said->node, said->checkpoint_error);
+    } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
+               said->checkpoint_age_ms > late_ms)
+        add(report, HEALTH_WARN,
+            "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
+            "checkpoint --node m%u",
+            said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
+            text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
+}
+
+/* While nothing is copied (D26) nobody shall rely on it that the next failure will wait. */
+static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
+                              struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    struct bytes holders = {0};
+    char names[TARGETS_TEXT_MAX];
+    if (!s->shards_last_copy)
+        return;
+    while (rec_target_status_next(&cursor, &t))
+        if (t.slots_last > 0)
+            put_u32(&holders, t.target);
+    add(r,
+        s->vanished     ? HEALTH_ERR
+        : is_on_purpose ? HEALTH_OK
+                        : HEALTH_WARN,
+        "LAST_COPY  %u %s one copy left, on %.140s: do not stop them", s->shards_last_copy,
+        text_plural(s->shards_last_copy, "shard has", "shards have"),
+        targets_text(s, bytes_slice(&holders), names));
+    bytes_release(&holders);
+}
+
+/* After a cold start (docs/internals/authority.md). Shards that wait for nobody are told with their
+ * disk. */
+static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    struct bytes awaited = {0};
+    char names[TARGETS_TEXT_MAX];
+    while (rec_target_status_next(&cursor, &t))
+        if (t.slots_awaited > 0)
+            put_u32(&awaited, t.target);
+    if (awaited.size > 0)
+        add(r, HEALTH_ERR,
+            "WAITING  %u %s copies; start %.80s, "
+            "or see return_wait in: cairn config show",
+            s->shards_waiting,
+            text_plural(s->shards_waiting, "shard serves nothing until it has compared its",
+                        "shards serve nothing until they have compared their"),
+            targets_text(s, bytes_slice(&awaited), names));
+    bytes_release(&awaited);
+}
+
+/* It has heard nobody who is away, and not yet everybody who is there. */
+static void judge_new_leader(const struct msg_status_r *s, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    unsigned unheard = 0;
+    while (rec_target_status_next(&cursor, &t))
+        unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX;
+    if (unheard)
+        add(r, HEALTH_WARN,
+            "NEW_LEADER  m%u leads since a moment ago, and does not know yet whether %u %s "
+            "there; ask again in a few seconds",
+            s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
+}
+
+void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
+{
+    struct health_report *r = ret_report;
+    memset(r, 0, sizeof *r);
+    judge_metas(s, r);
+    judge_new_leader(s, r);
+    count_servers(s, r);
+    bool is_on_purpose = sum_targets(s, r);
+    if (s->key_changes)
+        add(r, HEALTH_WARN,
+            "KEY_CHANGES  the old key opens the cluster, too, until this has ended: sudo cairn key "
+            "change");
+    if (s->vanished)
+        add(r, HEALTH_WARN,
+            "STORM  %u %s away at once, so no copies are made anew: start their servers",
+            s->vanished, text_plural(s->vanished, "disk is", "disks are"));
+    judge_last_copies(s, is_on_purpose, r);
+    if (r->figures.lost_chunks)
+        add(r, HEALTH_ERR,
+            "LOST  %llu %s bytes that no server %s: chunk.lost in the servers' logs names "
+            "them",
+            (unsigned long long)r->figures.lost_chunks,
+            text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
+            s->shards_under + s->shards_unavailable > 0
+                ? "in sync has, reading them is an error; start all servers first, one may have "
+                  "them"
+                : "has, reading them is an error; restore their files from a backup, or delete "
+                  "them");
+    judge_waiting(s, r);
+    if (s->shards_unavailable > s->shards_waiting)
+        add(r, HEALTH_ERR, "UNAVAILABLE  %u %s last good copy on a dead server; start that server",
+            s->shards_unavailable - s->shards_waiting,
+            text_plural(s->shards_unavailable - s->shards_waiting, "shard has its",
+                        "shards have their"));
+    if (s->copies_unformed && s->shards_full + s->shards_under > 0)
+        add(r, HEALTH_ERR,
+            "TOO_FEW_SERVERS  files with %u %s cannot be written: start or add "
+            "chunkservers, or set fewer: cairn replicas set",
+            s->copies_unformed, text_plural(s->copies_unformed, "replica", "replicas"));
+    if (s->shards_under)
+        add(r, is_on_purpose ? HEALTH_OK : HEALTH_WARN,
+            "UNDER_REPLICATED  %u %s fewer than all copies in sync; %s", s->shards_under,
+            text_plural(s->shards_under, "shard has", "shards have"),
+            s->vanished ? "they wait for the servers that are away"
+            : is_homeless(s)
+                ? "no server can take some of them: start or add one, or set fewer replicas"
+                : "they heal by themselves");
+    if (s->slots_no_room)
+        add(r, HEALTH_WARN,
+            "NO_ROOM  %u %s missing, and no server that could take %s has room; delete "
+            "files or add a server",
+            s->slots_no_room, text_plural(s->slots_no_room, "copy is", "copies are"),
+            text_plural(s->slots_no_room, "it", "them"));
+    if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
+        add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
+    judge_targets(s, r);
+}

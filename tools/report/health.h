@@ -1,0 +1,39 @@
+/* What a status means for a person: OK, WARN or ERR, and what to do. Pure. */
+#ifndef CAIRN_TOOLS_REPORT_HEALTH_H
+#define CAIRN_TOOLS_REPORT_HEALTH_H
+
+#include "common/wire/codec.h"
+
+enum health { HEALTH_OK, HEALTH_WARN, HEALTH_ERR };
+enum { HEALTH_LINES_MAX = 16, HEALTH_LINE_MAX = 240 };
+
+struct health_line {
+    enum health health;
+    unsigned code_size; /* of the code at the begin of the text; 0 = it has none */
+    char text[HEALTH_LINE_MAX];
+};
+
+struct health_report {
+    enum health health;
+    /* "CODE  what, impact; what to do": first what is about the whole cluster, then its servers and
+     * disks. When there are more than HEALTH_LINES_MAX, one line more tells how many are missing.
+     */
+    unsigned line_count;
+    struct health_line lines[HEALTH_LINES_MAX + 1];
+    unsigned cluster_lines, dropped;
+    unsigned metas_up, metas, servers_up, servers, targets_up, targets;
+    struct wire_figures figures; /* of all targets; lost_chunks of those that are up */
+};
+
+/* What an operator asked for is no alarm: a target in maintenance, one that was drained. */
+void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
+/* Adds jobs that cannot go on. */
+void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
+                       struct health_report *report);
+/* Adds what one metaserver says about its own checkpoints. A failed one of the leader is in the
+ * status already. */
+void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
+                         struct health_report *report);
+const char *health_name(enum health health);
+
+#endif

@@ -1,0 +1,345 @@
+/* Waiting for the end of a job. */
+#include "tools/report/job_wait.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/net/loop.h"
+#include "tools/cli/json.h"
+#include "tools/cluster/admin.h"
+#include "tools/report/health.h"
+#include "tools/report/job_text.h"
+
+#include "common/base/banned.h"
+
+enum { POLL_US = 500000, LINE_MS = 10000, EVENT_MS = 2000, PARTING_MAX = 640 };
+
+/* ---- Ctrl-C ---- */
+
+static char parting[PARTING_MAX];
+
+/* The call under way may last for seconds; nobody wants to wait for that. */
+static void on_signal(int number)
+{
+    if (write(STDERR_FILENO, parting, strlen(parting)) < 0) {
+        /* nobody reads it */
+    }
+    (void)signal(number, SIG_DFL);
+    (void)raise(number); /* delivered when this returns */
+}
+
+/* "server" or "target", as the command was: the name of a server's first disk is the server's, too.
+ */
+static const char *noun(const struct job_wait *w)
+{
+    return w->words.is_exact ? "target" : "server";
+}
+
+static void on_interrupt_say(const struct job_wait *w, const char *name)
+{
+    struct sigaction action = {.sa_handler = on_signal};
+    if (w->kind == JOB_COPIES)
+        (void)snprintf(parting, sizeof parting,
+                       "\n%s goes on without this command\n"
+                       "  follow it: cairn job show %s     or: cairn job ls -w\n"
+                       "  end it:    cairn job cancel %s\n",
+                       name, name, name);
+    else
+        (void)snprintf(parting, sizeof parting,
+                       "\n%s goes on without this command\n"
+                       "  follow it: cairn %s drain %s --wait     or: cairn job ls -w\n"
+                       "  end it:    cairn job cancel %s\n",
+                       name, noun(w), w->set->text, name);
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+}
+
+/* ---- what is shown ---- */
+
+struct shown {
+    bool is_terminal;
+    unsigned block_lines; /* on the terminal, to be written over */
+    uint64_t next_ms;     /* of a line or an event */
+    uint8_t state;        /* that was shown */
+    bool is_lost;         /* the cluster does not answer; that was said */
+    char blocked[256];    /* events: what was said last */
+};
+
+static bool is_terminal(void)
+{
+    const char *term = getenv("TERM");
+    return isatty(STDERR_FILENO) && !(term && strcmp(term, "dumb") == 0);
+}
+
+/* Back to its first line, which ends it; what stood there goes. */
+static void erase_block(struct shown *shown)
+{
+    if (shown->block_lines)
+        (void)fprintf(stderr, "\033[%uA\r\033[J", shown->block_lines);
+    shown->block_lines = 0;
+}
+
+static void show_event(struct shown *shown, const struct job_view *v)
+{
+    json_t *event = json_pack("{s:s}", "event", "progress"), *blocked;
+    json_object_update_new(event, progress_json(v));
+    json_print_line(event);
+    blocked = blocked_json(v->status, v->jobs, v->job->job);
+    char *text = json_dumps(blocked, JSON_COMPACT);
+    if (text && strncmp(text, shown->blocked, sizeof shown->blocked - 1) != 0) {
+        (void)snprintf(shown->blocked, sizeof shown->blocked, "%s", text);
+        char name[JOB_NAME_MAX];
+        json_print_line(json_pack("{s:s s:s s:O}", "event", "blocked", "job",
+                                  job_name(v->job->kind, v->job->job, name), "blocked", blocked));
+    }
+    free(text);
+    json_decref(blocked);
+    (void)fflush(stdout);
+}
+
+static void show(struct shown *shown, const struct job_wait *w, const struct job_view *v)
+{
+    bool is_due = loop_now_ms() >= shown->next_ms || v->job->state != shown->state;
+    shown->state = v->job->state;
+    if (!w->json && shown->is_terminal) {
+        char *text = NULL;
+        size_t size = 0;
+        FILE *out = open_memstream(&text, &size);
+        unsigned lines = progress_block(out, v, text_terminal_width(STDERR_FILENO) - 1);
+        (void)fclose(out);
+        erase_block(shown);
+        shown->block_lines = lines;
+        (void)fputs(text, stderr);
+        free(text);
+        return;
+    }
+    if (!is_due)
+        return;
+    shown->next_ms = loop_now_ms() + (w->json ? EVENT_MS : LINE_MS);
+    if (w->json)
+        show_event(shown, v);
+    else
+        progress_line(stderr, v);
+}
+
+static void show_lost(struct shown *shown, const struct job_wait *w, const struct err_text *why)
+{
+    if (shown->is_lost)
+        return;
+    shown->is_lost = true;
+    if (w->json) {
+        json_print_line(json_pack("{s:s s:o}", "event", "waiting", "why", json_of_text(why->text)));
+        (void)fflush(stdout);
+        return;
+    }
+    erase_block(shown);
+    (void)fprintf(stderr, "the cluster does not answer (%s); asking again, the job is not lost\n",
+                  why->text);
+}
+
+static void show_found(struct shown *shown, const struct job_wait *w)
+{
+    if (shown->is_lost && !w->json)
+        (void)fprintf(stderr, "the cluster answers again\n");
+    shown->is_lost = false;
+}
+
+/* ---- the end ---- */
+
+static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
+{
+    char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
+    (void)printf("%s: %s existing %s got %u %s, %s copied\n", w->path,
+                 text_count(job->slots_done, files), text_plural(job->slots_done, "file", "files"),
+                 w->copies, text_plural(w->copies, "replica", "replicas"),
+                 text_bytes(job->bytes_done, bytes));
+    if (job->lost > 0)
+        (void)complain_text(EXIT_PARTIAL,
+                            "%s: %s %s left as before: no server has all %s bytes\n"
+                            "  what to do: cairn health",
+                            w->path, text_count(job->lost, left),
+                            text_plural(job->lost, "file was", "files were"),
+                            text_plural(job->lost, "its", "their"));
+    if (job->refused > 0)
+        (void)complain_text(
+            EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
+            text_plural(job->refused, "file or directory of another user was left as it is",
+                        "files and directories of other users were left as they are"));
+    return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
+}
+
+/* It is not waited for any longer; `v` is NULL when the cluster did not tell of it. */
+static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
+{
+    (void)printf("%s: existing files get %u %s by job %s, which goes on by itself\n", w->path,
+                 w->copies, text_plural(w->copies, "replica", "replicas"), name);
+    if (v)
+        blocked_print(stdout, v);
+    (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"
+                 "end it:    cairn job cancel %s\n",
+                 name, name);
+    return EXIT_GOOD;
+}
+
+static json_t *drained_json(const struct job_wait *w, const struct rec_job_info *job, uint64_t ms,
+                            bool is_safe, uint64_t lost)
+{
+    char name[JOB_NAME_MAX];
+    return json_pack("{s:s s:s s:s s:o s:b s:o s:o s:o s:o}", "event", "done", "job",
+                     job_name(job->kind, job->job, name), "state", "done", "targets",
+                     target_names_json(w->status, w->set), "safe_to_power_off", is_safe, "chunks",
+                     json_of_number(job->chunks_done), "bytes", json_of_number(job->bytes_done),
+                     "ms", json_of_number(ms), "lost_chunks", json_of_number(lost));
+}
+
+static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
+{
+    return complain_text(EXIT_PARTIAL,
+                         "%s is NOT safe to %s: %u %s joined or became active since the "
+                         "drain began\n  go on with: cairn %s drain %s --wait",
+                         w->set->text, is_whole ? "power off" : "take out", in_use,
+                         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
+}
+
+/* What was drained holds nothing; whether that is all there is now, `now` says. */
+static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
+                       const struct msg_status_r *now)
+{
+    char chunks[TEXT_SIZE], bytes[TEXT_SIZE], took[TEXT_SIZE];
+    int64_t ns = job->ended_ns - job->started_ns;
+    uint64_t ms = job->ended_ns && ns > 0 ? (uint64_t)ns / 1000000 : job->age_ms;
+    struct health_report report;
+    bool is_whole;
+    unsigned in_use = targets_in_use(w->status, w->set, &w->words, now, &is_whole);
+    health_judge(now, &report);
+    if (w->json) {
+        json_print_line(
+            drained_json(w, job, ms, in_use == 0 && is_whole, report.figures.lost_chunks));
+        return in_use ? EXIT_PARTIAL : EXIT_GOOD;
+    }
+    (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
+                 text_plural(job->chunks_done, "chunk", "chunks"),
+                 text_bytes(job->bytes_done, bytes), text_duration(ms, took));
+    if (in_use == 0)
+        (void)printf("  %s %s no needed data: %s", w->set->text,
+                     w->words.count > 1 ? "hold" : "holds",
+                     is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
+    (void)printf("\n");
+    if (report.figures.lost_chunks > 0)
+        (void)printf("note: the cluster has %llu lost %s, of which no server had all bytes; what "
+                     "to do: cairn health\n",
+                     (unsigned long long)report.figures.lost_chunks,
+                     text_plural(report.figures.lost_chunks, "chunk", "chunks"));
+    if (in_use > 0)
+        return say_in_use(w, in_use, is_whole);
+    (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
+    return EXIT_GOOD;
+}
+
+/* -1: the cluster does not tell what its servers hold now; to be asked again. */
+static int end_drain(struct shown *shown, const struct job_wait *w, const struct rec_job_info *job)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r now;
+    struct err_text why = {""};
+    int code = -1, status = status_fetch(w->client, &bytes, &now, &why);
+    if (status == 0)
+        code = say_drained(w, job, &now);
+    else if (may_come_back(status))
+        show_lost(shown, w, &why);
+    else
+        code = complain(status,
+                        "the drain is done, but what %s holds now cannot be told (%s); look: cairn "
+                        "%s ls",
+                        w->set->text, why.text, noun(w));
+    bytes_release(&bytes);
+    return code;
+}
+
+static int say_cancelled(const struct job_wait *w, const struct rec_job_info *job)
+{
+    char chunks[TEXT_SIZE], name[JOB_NAME_MAX], targets[CANCELLED_TEXT_MAX];
+    struct bytes bytes = {0};
+    struct msg_status_r now;
+    struct err_text why = {""};
+    (void)job_name(job->kind, job->job, name);
+    if (w->json) {
+        json_print_line(
+            json_pack("{s:s s:s s:s}", "event", "done", "job", name, "state", "cancelled"));
+        return EXIT_CANCELLED;
+    }
+    if (w->kind == JOB_COPIES)
+        return complain_text(EXIT_CANCELLED, "%s was cancelled: %s %s %u %s already", name,
+                             text_count(job->slots_done, chunks),
+                             text_plural(job->slots_done, "file has", "files have"), w->copies,
+                             text_plural(w->copies, "replica", "replicas"));
+    if (status_fetch(w->client, &bytes, &now, &why) != 0)
+        now = (struct msg_status_r){0};
+    (void)complain_text(EXIT_CANCELLED, "%s was cancelled: %s%s %s (nothing is lost)", name,
+                        cancelled_text(&now, job->targets, targets),
+                        text_count(job->chunks_done, chunks),
+                        text_plural(job->chunks_done, "chunk was moved and stays where it is",
+                                    "chunks were moved and stay where they are"));
+    bytes_release(&bytes);
+    return EXIT_CANCELLED;
+}
+
+static int say_forgotten(const struct job_wait *w, const char *name)
+{
+    if (w->kind == JOB_COPIES)
+        return complain_text(EXIT_ERROR,
+                             "%s is not in the list of jobs any more\n  try: cairn replicas get "
+                             "cairn:%s",
+                             name, w->path);
+    return complain_text(EXIT_ERROR,
+                         "%s is not in the list of jobs any more\n"
+                         "  try: cairn %s ls     (state 'drained' means: %s is safe to %s)",
+                         name, noun(w), w->set->text, w->words.is_exact ? "take out" : "power off");
+}
+
+int job_wait(const struct job_wait *w)
+{
+    static const struct msg_status_r no_names;
+    uint64_t until_ms = w->patience_ms ? loop_now_ms() + w->patience_ms : UINT64_MAX;
+    struct shown shown = {.is_terminal = is_terminal()};
+    struct progress progress;
+    struct bytes bytes = {0};
+    char name[JOB_NAME_MAX];
+    int code = -1;
+    progress_init(&progress);
+    on_interrupt_say(w, job_name(w->kind, w->job, name));
+    while (code < 0) {
+        struct msg_job_list_r jobs;
+        struct rec_job_info job;
+        struct err_text why = {""};
+        struct job_view view = {w->status ? w->status : &no_names, &jobs, &job, &progress};
+        int status = admin_jobs(w->client, &bytes, &jobs, &why);
+        bool is_found = false;
+        if (status != 0 && may_come_back(status)) {
+            show_lost(&shown, w, &why);
+        } else if (status != 0) {
+            code = complain_text((enum exit_code)exit_of(status), "%s cannot be followed: %s", name,
+                                 why.text);
+        } else if (!job_find(&jobs, w->job, &job)) {
+            code = say_forgotten(w, name);
+        } else {
+            is_found = true;
+            show_found(&shown, w);
+            progress_add(&progress, &job, loop_now_ms());
+            if (w->patience_ms == 0 && job.state != JOB_CANCELLED) /* nothing is left of it */
+                show(&shown, w, &view);
+            if (job.state == JOB_DONE)
+                code = w->kind == JOB_COPIES ? say_copied(w, &job) : end_drain(&shown, w, &job);
+            else if (job.state == JOB_CANCELLED)
+                code = say_cancelled(w, &job);
+        }
+        if (code < 0 && loop_now_ms() >= until_ms)
+            code = say_goes_on(is_found ? &view : NULL, name, w);
+        if (code < 0)
+            (void)usleep(w->patience_ms ? POLL_US / 5 : POLL_US);
+    }
+    bytes_release(&bytes);
+    return code;
+}

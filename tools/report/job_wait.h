@@ -1,0 +1,31 @@
+/* Waiting for the end of a job, with progress for people or as events. */
+#ifndef CAIRN_TOOLS_REPORT_JOB_WAIT_H
+#define CAIRN_TOOLS_REPORT_JOB_WAIT_H
+
+#include "tools/cluster/connect.h"
+#include "tools/cluster/targets.h"
+
+struct job_wait {
+    struct blocking_client *client;    /* with a short deadline; borrowed */
+    const struct msg_status_r *status; /* for names; borrowed */
+    const struct target_set *set;      /* of a drain */
+    struct target_words words;         /* that it was chosen by */
+    uint32_t job;
+    uint8_t kind;
+    bool json;
+    /* of JOB_COPIES; `status` and `set` are NULL then */
+    const char *path;
+    uint8_t copies;
+    unsigned patience_ms; /* then it says how to go on, and returns EXIT_GOOD; 0 = to the end. The
+                              request under way is waited for first: the client's deadline */
+};
+
+enum { JOB_WAIT_PATH_MAX = 255 }; /* bytes of a path that a job keeps */
+
+/* Returns when it is done (EXIT_GOOD; EXIT_PARTIAL when files of others were left, or a disk that
+ * joined the drained server meanwhile is in use), cancelled
+ * (EXIT_CANCELLED) or was forgotten. A cluster that does not answer is waited for without end: jobs
+ * go on by themselves. Ctrl-C ends this process only, and says how to go on. */
+int job_wait(const struct job_wait *w);
+
+#endif

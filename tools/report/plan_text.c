@@ -1,0 +1,165 @@
+/* The plan of a drain with its arithmetic. */
+#include "tools/report/job_text.h"
+
+#include "tools/cli/json.h"
+
+#include "common/base/banned.h"
+
+static const char *const check_names[] = {
+    [JOB_CHECK_SPACE] = "space",     [JOB_CHECK_SERVERS] = "servers",
+    [JOB_CHECK_COPIES] = "replicas", [JOB_CHECK_ZONES] = "zones",
+    [JOB_CHECK_FULLEST] = "fullest", [JOB_CHECK_LAST_COPY] = "last-copy",
+};
+
+static const char *check_name(uint8_t check)
+{
+    bool is_known = check >= JOB_CHECK_SPACE && check <= JOB_CHECK_LAST_COPY;
+    return is_known ? check_names[check] : "other";
+}
+
+static void print_copies(FILE *out, const struct rec_job_check *c)
+{
+    unsigned long long need = c->need, have = c->have;
+    const char *whose = c->check == JOB_CHECK_COPIES ? "files with" : "new files have";
+    if (c->is_good)
+        (void)fprintf(out, "%s %llu %s, %llu %s\n", whose, need,
+                      text_plural(need, "replica", "replicas"), have,
+                      text_plural(have, "server stays", "servers stay"));
+    else
+        (void)fprintf(out, "%s %llu %s: the %llu %s cannot hold them\n", whose, need,
+                      text_plural(need, "replica", "replicas"), have,
+                      text_plural(have, "server that stays", "servers that stay"));
+}
+
+static void print_check(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    char a[TEXT_SIZE], b[TEXT_SIZE], name[TARGET_NAME_MAX];
+    unsigned long long need = c->need, have = c->have;
+    switch (c->check) {
+    case JOB_CHECK_SPACE:
+        (void)fprintf(out,
+                      c->is_good ? "needs %s, free on the others %s\n"
+                                 : "needs %s, there is room on the others for only %s\n",
+                      text_bytes(need, a), text_bytes(have, b));
+        return;
+    case JOB_CHECK_SERVERS:
+    case JOB_CHECK_COPIES:
+        print_copies(out, c);
+        return;
+    case JOB_CHECK_ZONES:
+        (void)fprintf(out, "copies are in %llu %s, afterwards in %llu\n", need,
+                      text_plural(need, "zone", "zones"), have < need || c->is_good ? have : need);
+        return;
+    case JOB_CHECK_FULLEST:
+        (void)fprintf(out, "%s will be %llu.%llu %% full, at most %llu.%llu %%\n",
+                      c->target ? target_name(s, c->target, name) : "the fullest", need / 10,
+                      need % 10, have / 10, have % 10);
+        return;
+    case JOB_CHECK_LAST_COPY:
+        if (need == 0)
+            (void)fprintf(out, "every shard has a copy that can be read\n");
+        else
+            (void)fprintf(out, "%llu %s: the only good copy is there, and it is down\n", need,
+                          text_plural(need, "shard", "shards"));
+        return;
+    default:
+        (void)fprintf(out, "needs %llu, has %llu\n", need, have);
+    }
+}
+
+/* What to do about a cross. */
+static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    char size[TEXT_SIZE], name[TARGET_NAME_MAX];
+    unsigned long long lacking = c->need > c->have ? c->need - c->have : 0;
+    (void)fprintf(out, "   fix: ");
+    switch (c->check) {
+    case JOB_CHECK_SPACE:
+        if (c->target)
+            (void)fprintf(out, "wait for %s, which is in maintenance, or ",
+                          target_name(s, c->target, name));
+        (void)fprintf(out, "add a server or delete files: %s more room is needed\n",
+                      text_bytes(lacking, size));
+        return;
+    case JOB_CHECK_SERVERS:
+    case JOB_CHECK_COPIES:
+        (void)fprintf(out, "add %llu %s first, or name fewer\n", lacking,
+                      text_plural(lacking, "server", "servers"));
+        return;
+    case JOB_CHECK_ZONES:
+        (void)fprintf(out, "add a server in the zone that would be empty, or --accept-degraded: "
+                           "copies of a file then share a zone\n");
+        return;
+    case JOB_CHECK_FULLEST:
+        (void)fprintf(out, "add a server or delete files, or --accept-degraded: it may then become "
+                           "too full to take the rest\n");
+        return;
+    case JOB_CHECK_LAST_COPY:
+        (void)fprintf(out, "start that server again: its data can be read nowhere else\n");
+        return;
+    default:
+        (void)fprintf(out, "a newer cairn knows what this means\n");
+    }
+}
+
+void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set *set,
+                const struct msg_job_plan_r *plan)
+{
+    char bytes[TEXT_SIZE], chunks[TEXT_SIZE];
+    struct slice cursor = plan->checks.raw;
+    struct rec_job_check c;
+    struct rec_target_status t;
+    (void)fprintf(out, "plan: drain %s", set->text);
+    if (set->count == 1 && target_find(s, set->refs[0].target, &t)) {
+        struct server_row row = server_of_target(&t);
+        if (row.zone[0] != '-')
+            (void)fprintf(out, " (zone %s)", row.zone);
+    } else if (set->count > 1) {
+        (void)fprintf(out, " (%u targets)", set->count);
+    }
+    (void)fprintf(out, "   %s in %s %s, %u %s\n", text_bytes(plan->bytes, bytes),
+                  text_count(plan->chunks, chunks), text_plural(plan->chunks, "chunk", "chunks"),
+                  plan->slots, text_plural(plan->slots, "shard", "shards"));
+    while (rec_job_check_next(&cursor, &c)) {
+        (void)fprintf(out, " %s %-10s ", c.is_good ? "\xe2\x9c\x93" : "\xe2\x9c\x97",
+                      check_name(c.check));
+        print_check(out, s, &c);
+        if (!c.is_good)
+            print_fix(out, s, &c);
+    }
+}
+
+static json_t *check_json(const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    char name[TARGET_NAME_MAX];
+    json_t *row = json_pack("{s:s s:b s:o s:o}", "check", check_name(c->check), "good", c->is_good,
+                            "need", json_of_number(c->need), "have", json_of_number(c->have));
+    if (c->check == JOB_CHECK_COPIES)
+        json_object_set_new(row, "replicas", json_integer(c->copies));
+    if (c->target)
+        json_object_set_new(row, "target", json_of_text(target_name(s, c->target, name)));
+    return row;
+}
+
+json_t *target_names_json(const struct msg_status_r *s, const struct target_set *set)
+{
+    char name[TARGET_NAME_MAX];
+    json_t *names = json_array();
+    for (unsigned i = 0; i < set->count; i++)
+        json_array_append_new(names, json_of_text(target_name(s, set->refs[i].target, name)));
+    return names;
+}
+
+json_t *plan_json(const struct msg_status_r *s, const struct target_set *set,
+                  const struct msg_job_plan_r *plan)
+{
+    json_t *checks = json_array();
+    struct slice cursor = plan->checks.raw;
+    struct rec_job_check c;
+    while (rec_job_check_next(&cursor, &c))
+        json_array_append_new(checks, check_json(s, &c));
+    return json_pack("{s:s s:s s:o s:b s:i s:o s:o s:o}", "event", "plan", "what", "drain",
+                     "targets", target_names_json(s, set), "good", plan->is_good, "shards",
+                     (int)plan->slots, "chunks", json_of_number(plan->chunks), "bytes",
+                     json_of_number(plan->bytes), "checks", checks);
+}

@@ -1,0 +1,22 @@
+/* Chunkservers and their targets as tables and JSON. */
+#ifndef CAIRN_TOOLS_REPORT_SERVER_TEXT_H
+#define CAIRN_TOOLS_REPORT_SERVER_TEXT_H
+
+#include <jansson.h>
+
+#include "tools/cluster/targets.h"
+
+/* One row for each server: all its targets. */
+void servers_print(const struct msg_status_r *s);
+json_t *servers_json(const struct msg_status_r *s);
+/* One row for each target, with more about it. */
+void targets_print(const struct msg_status_r *s);
+json_t *targets_json(const struct msg_status_r *s);
+
+enum { GONE_TEXT_MAX = TARGETS_TEXT_MAX + 128 };
+/* "c1 is removed", when no disk that took the place of one of the set's stays in use; else how many
+ * went, and how many stay. */
+const char *gone_text(const struct target_set *set, unsigned successors, const char *verb,
+                      char ret_text[GONE_TEXT_MAX]);
+
+#endif
