@@ -1,599 +1,143 @@
-/* cairn: the one command for people. The table of commands; what they do is in cmd_*.c. */
+/* cairn: the groups of commands, in the order of --help. The commands are in cmd/. */
 #include <stdio.h>
 #include <string.h>
 
 #include "config.h"
 #include "tools/cmd/commands.h"
 
-#define DIRECTORY_OPTION                                                                \
-    {                                                                                   \
-        "dir", 'd', OPTION_VALUE, "DIRECTORY", "the cluster's directory (or CAIRN_DEV)" \
-    }
-
-static const struct command dev_commands[] = {
-    {.name = "up",
-     .run = command_dev_up,
-     .usage =
-         "--dir DIRECTORY [--mount DIRECTORY] [--meta N] [--chunk N] [--targets N] [--replicas N]",
-     .summary = "make and start a cluster, or start what is down of one",
-     .examples = "cairn dev up --dir ~/cairn-dev --mount ~/cairn",
-     .options = {DIRECTORY_OPTION,
-                 {"mount", 'm', OPTION_VALUE, "DIRECTORY", "mount it there"},
-                 {"meta", 0, OPTION_VALUE, "N", "metaservers: 1, 3, 5 or 7 (default 3)"},
-                 {"chunk", 0, OPTION_VALUE, "N", "chunkservers (default 4)"},
-                 {"targets", 0, OPTION_VALUE, "N", "disks of each chunkserver (default 1)"},
-                 {"replicas", 0, OPTION_VALUE, "N", "replicas of every file (default 2)"}}},
-    {.name = "down",
-     .run = command_dev_down,
-     .usage = "--dir DIRECTORY",
-     .summary = "unmount and stop everything cleanly",
-     .examples = "cairn dev down --dir ~/cairn-dev",
-     .options = {DIRECTORY_OPTION}},
-    {.name = "status",
-     .run = command_dev_status,
-     .usage = "--dir DIRECTORY [-o json]",
-     .summary = "the processes of the cluster",
-     .examples = "cairn dev status --dir ~/cairn-dev",
-     .options = {DIRECTORY_OPTION, OPTION_OUTPUT}},
-    {.name = "kill",
-     .run = command_dev_kill,
-     .usage = "--dir DIRECTORY NAME...",
-     .summary = "kill -9: leader, m2, c1, mount or all",
-     .examples = "cairn dev kill --dir ~/cairn-dev leader",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DIRECTORY_OPTION}},
-    {.name = "start",
-     .run = command_dev_start,
-     .usage = "--dir DIRECTORY NAME...",
-     .summary = "start daemons again: m2, c1, mount or all",
-     .examples = "cairn dev start --dir ~/cairn-dev c1",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DIRECTORY_OPTION}},
-    {.name = "add-meta",
-     .run = command_dev_add_meta,
-     .usage = "--dir DIRECTORY",
-     .summary = "one metaserver more, while everything runs",
-     .examples = "cairn dev add-meta --dir ~/cairn-dev",
-     .options = {DIRECTORY_OPTION}},
-    {.name = "remove-meta",
-     .run = command_dev_remove_meta,
-     .usage = "--dir DIRECTORY NAME",
-     .summary = "one metaserver less: it leaves the cluster and stops",
-     .examples = "cairn dev remove-meta --dir ~/cairn-dev m2",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {DIRECTORY_OPTION}},
-    {.name = "add-chunk",
-     .run = command_dev_add_chunk,
-     .usage = "--dir DIRECTORY",
-     .summary = "one chunkserver more, while everything runs",
-     .examples = "cairn dev add-chunk --dir ~/cairn-dev\n",
-     .options = {DIRECTORY_OPTION}},
-    {.name = "remove-chunk",
-     .run = command_dev_remove_chunk,
-     .usage = "--dir DIRECTORY NAME",
-     .summary = "one chunkserver less, that was drained: it stops and is forgotten",
-     .examples = "cairn dev remove-chunk --dir ~/cairn-dev c3\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {DIRECTORY_OPTION}},
-    {.name = NULL},
+static const struct command *const dev_commands[] = {
+    &command_dev_up,           &command_dev_down,
+    &command_dev_status,       &command_dev_kill,
+    &command_dev_start,        &command_dev_add_meta,
+    &command_dev_remove_meta,  &command_dev_add_chunk,
+    &command_dev_remove_chunk, NULL,
 };
 
-#define WATCH_OPTION                                             \
-    {                                                            \
-        "watch", 'w', OPTION_MAYBE, "SECONDS", "again and again" \
-    }
-#define DRAIN_OPTIONS(safe)                                                                 \
-    OPTION_CLUSTER, OPTION_OUTPUT,                                                          \
-        {"dry-run", 'n', OPTION_SWITCH, NULL, "only the plan; exit 7 when it is refused"},  \
-        {"wait", 'w', OPTION_SWITCH, NULL, "follow it; exit 0 means: safe to " safe},       \
-        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"},   \
-        {"accept-degraded", 0, OPTION_SWITCH, NULL, "start although the plan has crosses"}, \
-    {                                                                                       \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask at the terminal"                       \
-    }
-#define DATA_LOSS_OPTIONS(loss)                                    \
-    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)}, \
-    {                                                              \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask"              \
-    }
-#define SERVER_DRAIN(word, how)                                                      \
-    {                                                                                \
-        .name = (word), .run = command_server_drain, .usage = (how), .words_min = 1, \
-        .words_max = 64, .summary = "move everything off servers, to take them out", \
-        .options = {DRAIN_OPTIONS("power off")},                                     \
-        .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"        \
-                    "cairn server drain c3 c4 --wait --bwlimit 500M\n"               \
-    }
-
-static const struct command server_commands[] = {
-    {.name = "ls",
-     .run = command_server_ls,
-     .usage = "[--cluster X] [-o json]",
-     .summary = "the chunkservers",
-     .examples = "cairn server ls --cluster ~/cairn-dev\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION}},
-    SERVER_DRAIN("drain",
-                 "NAME... [--dry-run] [--wait] [--bwlimit RATE] [--accept-degraded] [--yes]"),
-    SERVER_DRAIN("decommission", "NAME... (the same as drain)"),
-    {.name = "maintenance",
-     .run = command_server_maintenance,
-     .usage = "NAME... [--for 30m] [--yes] | --end",
-     .summary = "it may be away for a while: its copies are not made anew meanwhile",
-     .examples = "cairn server maintenance c4 --for 30m\ncairn server maintenance c4 --end\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER,
-                 {"for", 0, OPTION_VALUE, "TIME", "how long (default 30m; 0: until --end)"},
-                 {"end", 0, OPTION_SWITCH, NULL, "it is back"},
-                 {"yes", 'y', OPTION_SWITCH, NULL, "also when others are away"}}},
-    {.name = "activate",
-     .run = command_server_activate,
-     .usage = "NAME...",
-     .summary = "back from a drain that ended: it holds copies again",
-     .examples = "cairn server activate c3\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "remove",
-     .run = command_server_remove,
-     .usage = "NAME...",
-     .summary = "forget servers that were drained; refused while they hold what is needed",
-     .examples = "cairn server remove c3\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "forget",
-     .run = command_server_forget,
-     .usage = "NAME... --data-loss [--yes]",
-     .summary = "the machine is gone for ever: what only it held is lost",
-     .examples = "cairn server forget c4 --data-loss\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DATA_LOSS_OPTIONS("the only way; say it")}},
-    {.name = NULL},
+static const struct command *const server_commands[] = {
+    &command_server_ls,           &command_server_drain,
+    &command_server_decommission, &command_server_maintenance,
+    &command_server_activate,     &command_server_remove,
+    &command_server_forget,       NULL,
 };
 
-static const struct command target_commands[] = {
-    {.name = "ls",
-     .run = command_target_ls,
-     .usage = "[--cluster X] [-o json]",
-     .summary = "the targets: one for each disk of each chunkserver",
-     .examples = "cairn target ls --cluster ~/cairn-dev\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION}},
-    {.name = "drain",
-     .run = command_target_drain,
-     .usage = "NAME... (options as of: cairn server drain)",
-     .summary = "move everything off single targets",
-     .examples = "cairn target drain c3.2 --wait\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DRAIN_OPTIONS("take out")}},
-    {.name = "remove",
-     .run = command_target_remove,
-     .usage = "NAME...",
-     .summary = "forget targets that were drained",
-     .examples = "cairn target remove c3.2\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "forget",
-     .run = command_target_forget,
-     .usage = "NAME... --data-loss [--yes]",
-     .summary = "the disk is gone for ever: what only it held is lost",
-     .examples = "cairn target forget c3.2 --data-loss\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DATA_LOSS_OPTIONS("the only way; say it")}},
-    {.name = "accept",
-     .run = command_target_accept,
-     .usage = "NAME... [--data-loss [--yes]]",
-     .summary = "clear the warning about a disk that went back or lost chunks",
-     .examples = "cairn target accept c3.2\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {DATA_LOSS_OPTIONS("shards that wait for it take the newest copies that are up")}},
-    {.name = NULL},
+static const struct command *const target_commands[] = {
+    &command_target_ls,     &command_target_drain,  &command_target_remove,
+    &command_target_forget, &command_target_accept, NULL,
 };
 
-static const struct command job_commands[] = {
-    {.name = "ls",
-     .run = command_job_ls,
-     .usage = "[-o json] [-w [SECONDS]]",
-     .summary = "jobs: those that run, and the last that ended",
-     .examples = "cairn job ls -w\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION}},
-    {.name = "show",
-     .run = command_job_show,
-     .usage = "JOB [--blocked] [-o json]",
-     .summary = "one job: how far it is, and what is blocked and why",
-     .examples = "cairn job show d-17 --blocked\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 OPTION_OUTPUT,
-                 {"blocked", 'b', OPTION_SWITCH, NULL, "only what is blocked"}}},
-    {.name = "set",
-     .run = command_job_set,
-     .usage = "JOB --bwlimit RATE",
-     .summary = "change the limit of a job while it runs",
-     .examples = "cairn job set d-17 --bwlimit 150M\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"}}},
-    {.name = "pause",
-     .run = command_job_pause,
-     .usage = "JOB...",
-     .summary = "begin no new moves",
-     .examples = "cairn job pause d-17\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "resume",
-     .run = command_job_resume,
-     .usage = "JOB...",
-     .summary = "go on with a paused job",
-     .examples = "cairn job resume d-17\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "cancel",
-     .run = command_job_cancel,
-     .usage = "JOB...",
-     .summary = "end a job; what it drained is active again, nothing is lost",
-     .examples = "cairn job cancel d-17\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = NULL},
+static const struct command *const job_commands[] = {
+    &command_job_ls,
+    &command_job_show,
+    &command_job_set,
+    &command_job_pause,
+    &command_job_resume,
+    &command_job_cancel,
+    NULL,
 };
 
-static const struct command config_commands[] = {
-    {.name = "show",
-     .run = command_config_show,
-     .usage = "[-o json]",
-     .summary = "the policy of the whole cluster",
-     .examples = "cairn config show --cluster ~/cairn-dev\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = "get",
-     .run = command_config_get,
-     .usage = "NAME",
-     .summary = "one value",
-     .examples = "cairn config get background_bandwidth\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER}},
-    {.name = "set",
-     .run = command_config_set,
-     .usage = "NAME VALUE | NAME --default",
-     .summary = "change one value, for all servers at once",
-     .examples = "cairn config set background_bandwidth 200MiB\n",
-     .words_min = 1,
-     .words_max = 2,
-     .options = {OPTION_CLUSTER, {"default", 0, OPTION_SWITCH, NULL, "back to the default"}}},
-    {.name = NULL},
+static const struct command *const config_commands[] = {
+    &command_config_show,
+    &command_config_get,
+    &command_config_set,
+    NULL,
 };
 
-static const struct command meta_commands[] = {
-    {.name = "ls",
-     .run = command_meta_ls,
-     .usage = "[--cluster X] [-o json]",
-     .summary = "the metaservers: who leads, how far each one is; works without a leader",
-     .examples = "cairn meta ls --cluster ~/cairn-dev\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = "checkpoint",
-     .run = command_meta_checkpoint,
-     .usage = "[--node m2] [--timeout SECONDS] [-o json]",
-     .summary = "write a checkpoint now and wait for it",
-     .examples = "cairn meta checkpoint --cluster ~/cairn-dev\n"
-                 "cairn meta checkpoint --node m2\n",
-     .options = {OPTION_CLUSTER,
-                 OPTION_OUTPUT,
-                 {"node", 'n', OPTION_VALUE, "m2", "which metaserver (default: the leader)"},
-                 {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}}},
-    {.name = "add",
-     .run = command_meta_add,
-     .usage = "NUMBER=HOST:PORT [--timeout SECONDS]",
-     .summary = "add a metaserver that was started with join = yes; wait until it votes",
-     .examples = "cairn meta add 4=10.0.0.4:7001 --cluster 10.0.0.1:7001\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}}},
-    {.name = "remove",
-     .run = command_meta_remove,
-     .usage = "NODE [--timeout SECONDS]",
-     .summary = "remove a metaserver, dead or alive, also the leader",
-     .examples = "cairn meta remove m2 --cluster ~/cairn-dev\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 30)"}}},
-    {.name = "recover",
-     .run = command_meta_recover,
-     .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
-     .summary = "the majority is lost for good: make one directory a cluster of its own",
-     .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
-                 "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
-     .words_max = 1,
-     .options = {{"force-new-cluster", 0, OPTION_SWITCH, NULL, "the only way; changes are lost"},
-                 {"config", 'c', OPTION_VALUE, "FILE", "configuration of the stopped metaserver"},
-                 DIRECTORY_OPTION,
-                 {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask"}}},
-    {.name = "transfer",
-     .run = command_meta_transfer,
-     .usage = "NODE [--timeout SECONDS]",
-     .summary = "hand the leadership to another metaserver and wait until it leads",
-     .examples = "cairn meta transfer m2 --cluster ~/cairn-dev\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 10)"}}},
-    {.name = "dump",
-     .run = command_meta_dump,
-     .usage = "[--cluster X] > FILE",
-     .summary = "all names and attributes as of one moment, one JSON object per line",
-     .examples = "cairn meta dump --cluster ~/cairn-dev > names.ndjson\n"
-                 "cairn meta dump | zstd > names.ndjson.zst\n",
-     .options = {OPTION_CLUSTER}},
-    {.name = NULL},
+static const struct command *const meta_commands[] = {
+    &command_meta_ls,      &command_meta_checkpoint, &command_meta_add,  &command_meta_remove,
+    &command_meta_recover, &command_meta_transfer,   &command_meta_dump, NULL,
 };
 
-static const struct command replicas_commands[] = {
-    {.name = "set",
-     .run = command_replicas_set,
-     .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
-     .summary =
-         "replicas of what is made in a directory from now on; of a file, by a job that copies it",
-     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
-                 "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
-     .words_min = 2,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "and of all that is in the directory"},
-                 {"bwlimit", 0, OPTION_VALUE, "RATE", "copy no faster (example: 150M)"},
-                 {"wait", 0, OPTION_SWITCH, NULL, "until all is done, with progress"}}},
-    {.name = "get",
-     .run = command_replicas_get,
-     .usage = "PATH... [-o json]",
-     .summary = "replicas, where the number comes from, how many are in sync, servers",
-     .examples = "cairn replicas get /mnt/cairn/db/a.bin\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = NULL},
+static const struct command *const replicas_commands[] = {
+    &command_replicas_set,
+    &command_replicas_get,
+    NULL,
 };
 
-#define COPY_OPTIONS                                                                           \
-    OPTION_CLUSTER, OPTION_OUTPUT,                                                             \
-        {"dry-run", 0, OPTION_SWITCH, NULL, "only say what would be done; with -v each name"}, \
-        {"checksum", 'c', OPTION_SWITCH, NULL, "compare contents, not size and time"},         \
-        {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},             \
-        {"exclude", 0, OPTION_LIST, "PATTERN", "leave out what matches; see cairn(1)"},        \
-        {"include", 0, OPTION_LIST, "PATTERN", "but not this; the first match decides"},       \
-        {"exclude-from", 0, OPTION_LIST, "FILE", "a pattern in each line"},                    \
-        {"files-from", 0, OPTION_LIST, "FILE", "only these names below FROM; - = input"},      \
-        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 20M"},                      \
-        {"jobs", 'j', OPTION_VALUE, "N", "files at a time (default 256)"},                     \
-        {"verbose", 'v', OPTION_SWITCH, NULL, "a line for each name"},                         \
-    {                                                                                          \
-        "quiet", 'q', OPTION_SWITCH, NULL, "only errors"                                       \
-    }
-
-#define HOST_OPTIONS                                                                     \
-    {"disk", 0, OPTION_LIST, "DIRECTORY",                                                \
-     "where a disk for contents is mounted; may be repeated"},                           \
-    {                                                                                    \
-        "address", 0, OPTION_VALUE, "HOST", "where the other servers reach this machine" \
-    }
-
-static const struct command cluster_commands[] = {
-    {.name = "init",
-     .run = command_cluster_init,
-     .usage = "[--disk DIRECTORY]... [--address HOST]",
-     .summary = "make this machine the first server of a new cluster; prints how others join",
-     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
-     .options = {HOST_OPTIONS}},
-    {.name = NULL},
+static const struct command *const cluster_commands[] = {
+    &command_cluster_init,
+    NULL,
 };
 
-static const struct command client_commands[] = {
-    {.name = "add",
-     .run = command_client_add,
-     .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--print-key]",
-     .summary = "a key for one more host; prints what to type there",
-     .examples = "sudo cairn client add web1\n"
-                 "sudo cairn client add nas --only /backup\n"
-                 "sudo cairn client add ci --read-only --print-key\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 {"only", 0, OPTION_VALUE, "DIRECTORY",
-                  "it may use this directory alone, e.g. /backup"},
-                 {"read-only", 0, OPTION_SWITCH, NULL, "it may change nothing"},
-                 {"squash-root", 0, OPTION_SWITCH, NULL, "its root counts as nobody (65534)"},
-                 {"admin", 0, OPTION_SWITCH, NULL, "it may change the cluster, too"},
-                 {"print-key", 0, OPTION_SWITCH, NULL, "only the key: CAIRN_KEY of a container"}}},
-    {.name = "ls",
-     .run = command_client_ls,
-     .usage = "[--cluster X] [-o json]",
-     .summary = "hosts with a key of their own",
-     .examples = "sudo cairn client ls\n",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = "rm",
-     .run = command_client_rm,
-     .usage = "NAME...",
-     .summary = "their keys open nothing any more, and their mounts end",
-     .examples = "sudo cairn client rm web1\n",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = NULL},
+static const struct command *const client_commands[] = {
+    &command_client_add,
+    &command_client_ls,
+    &command_client_rm,
+    NULL,
 };
 
-static const struct command key_commands[] = {
-    {.name = "change",
-     .run = command_key_change,
-     .usage = "[--yes]",
-     .summary = "another key for all servers and clients, while everything runs",
-     .examples = "sudo cairn key change\n",
-     .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}}},
-    {.name = NULL},
+static const struct command *const key_commands[] = {
+    &command_key_change,
+    NULL,
 };
 
-static const struct command commands[] = {
-    {.name = "dev", .summary = "a whole cluster on this machine", .subcommands = dev_commands},
-    {.name = "cluster",
-     .summary = "a cluster on several machines",
-     .subcommands = cluster_commands},
-    {.name = "token",
-     .run = command_token,
-     .usage = "",
-     .summary = "a new line with which other servers join, for one day",
-     .examples = "sudo cairn token\nsudo cairn token | ssh n4 sudo cairn join -\n",
-     .options = {{NULL}}},
-    {.name = "join",
-     .run = command_join,
-     .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--address HOST]",
-     .summary = "make this machine a server, or a client with a mount: the line says which",
-     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - /mnt/cairn\n",
-     .words_min = 1,
-     .words_max = 2,
-     .options = {HOST_OPTIONS}},
-    {.name = "client", .summary = "hosts that use files", .subcommands = client_commands},
-    {.name = "key", .summary = "the key of the cluster", .subcommands = key_commands},
-    {.name = "status",
-     .run = command_status,
-     .usage = "[--cluster X] [-o json] [-w [SECONDS]]",
-     .summary = "leader, servers, replicas, repair, and what to do",
-     .examples = "cairn status --cluster ~/cairn-dev",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION}},
-    {.name = "health",
-     .run = command_health,
-     .usage = "[--cluster X] [-o json]",
-     .summary = "exit 0 OK, 1 WARN, 2 ERR; 5 without a leader",
-     .examples = "cairn health --cluster ~/cairn-dev || mail -s cairn root",
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = "server", .summary = "chunkservers", .subcommands = server_commands},
-    {.name = "target", .summary = "single disks of chunkservers", .subcommands = target_commands},
-    {.name = "job", .summary = "drains and other long work", .subcommands = job_commands},
-    {.name = "config", .summary = "policy of the whole cluster", .subcommands = config_commands},
-    {.name = "meta", .summary = "metaservers", .subcommands = meta_commands},
-    {.name = "fsck",
-     .run = command_fsck,
-     .usage = "[--cluster X] [--findings N] [--timeout SECONDS] [-o json]",
-     .summary = "check all invariants of the metadata while the service goes on",
-     .examples = "cairn fsck --cluster ~/cairn-dev\n",
-     .options = {OPTION_CLUSTER,
-                 OPTION_OUTPUT,
-                 {"findings", 0, OPTION_VALUE, "N", "stop after so many (default 100)"},
-                 {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 3600)"}}},
-    {.name = "mount",
-     .run = command_mount,
-     .usage = "CLUSTER DIRECTORY [-o OPTIONS]",
-     .summary = "mount a cluster",
-     .examples = "cairn mount ~/cairn-dev /mnt/cairn\ncairn mount 127.0.0.1:7001,127.0.0.1:7002 "
-                 "/mnt/cairn -o timeout=30s",
-     .words_min = 2,
-     .words_max = 2,
-     .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "see cairn-mount --help"}}},
-    {.name = "umount",
-     .run = command_umount,
-     .usage = "[--force] DIRECTORY",
-     .summary = "unmount",
-     .examples = "cairn umount /mnt/cairn",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {{"force", 'f', OPTION_SWITCH, NULL,
-                  "also when files are open or the mount is dead"}}},
-    {.name = "ls",
-     .run = command_ls,
-     .usage = "[-l] [-R] PATH... [-o json]",
-     .summary = "list names, past the mount",
-     .examples = "cairn ls --cluster ~/cairn-dev -l cairn:/proj\ncairn ls /mnt/cairn/proj",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER,
-                 OPTION_OUTPUT,
-                 {"long", 'l', OPTION_SWITCH, NULL, "with mode, owner, size, time"},
-                 {"recursive", 'R', OPTION_SWITCH, NULL, "directories too"}}},
-    {.name = "stat",
-     .run = command_stat,
-     .usage = "PATH... [-o json]",
-     .summary = "attributes",
-     .examples = "cairn stat /mnt/cairn/a",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER, OPTION_OUTPUT}},
-    {.name = "cat",
-     .run = command_cat,
-     .usage = "PATH...",
-     .summary = "contents to standard output",
-     .examples = "cairn cat cairn:/a --cluster ~/cairn-dev",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER}},
-    {.name = "mkdir",
-     .run = command_mkdir,
-     .usage = "[-p] PATH...",
-     .summary = "make directories",
-     .examples = "cairn mkdir -p cairn:/a/b",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER,
-                 {"parents", 'p', OPTION_SWITCH, NULL, "and those above; fine when they exist"}}},
-    {.name = "rm",
-     .run = command_rm,
-     .usage = "[-r] [-f] PATH...",
-     .summary = "remove files and directories",
-     .examples = "cairn rm -r cairn:/old",
-     .words_min = 1,
-     .words_max = 64,
-     .options = {OPTION_CLUSTER,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
-                 {"force", 'f', OPTION_SWITCH, NULL, "what is not there is no error"}}},
-    {.name = "mv",
-     .run = command_mv,
-     .usage = "FROM TO",
-     .summary = "rename",
-     .examples = "cairn mv cairn:/a cairn:/b",
-     .words_min = 2,
-     .words_max = 2,
-     .options = {OPTION_CLUSTER}},
-    {.name = "replicas",
-     .summary = "how many replicas directories and files have",
-     .subcommands = replicas_commands},
-    {.name = "cp",
-     .run = command_cp,
-     .usage = "[-r] [OPTIONS] FROM... TO",
-     .summary =
-         "copy in, out or within the cluster, past the mount; the same command again goes on",
-     .examples = "cairn cp -r ./data cairn:/proj/ --cluster ~/cairn-dev\n"
-                 "cairn cp /mnt/cairn/big ./big\n"
-                 "pg_dump db | cairn cp - cairn:/backup/db.sql\n",
-     .words_min = 2,
-     .words_max = 4096,
-     .options = {COPY_OPTIONS,
-                 {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
-                 {"ignore-existing", 0, OPTION_SWITCH, NULL, "only what is not there yet"},
-                 {"update", 'u', OPTION_SWITCH, NULL, "not over what is newer"}}},
-    {.name = "sync",
-     .run = command_sync,
-     .usage = "[OPTIONS] FROM TO",
-     .summary = "make TO equal to FROM: what FROM does not have is removed",
-     .examples = "cairn sync --dry-run -v ./site cairn:/www --cluster ~/cairn-dev\n"
-                 "cairn sync ./site cairn:/www --exclude '*.tmp'\n",
-     .words_min = 2,
-     .words_max = 2,
-     .options = {COPY_OPTIONS,
-                 {"delete-excluded", 0, OPTION_SWITCH, NULL, "also what the patterns leave out"},
-                 {"max-delete", 0, OPTION_VALUE, "N",
-                  "remove no more names (default: half of the target)"}}},
-    {.name = NULL},
+static const struct command dev_group = {
+    .name = "dev",
+    .summary = "a whole cluster on this machine",
+    .subcommands = dev_commands,
+};
+
+static const struct command cluster_group = {
+    .name = "cluster",
+    .summary = "a cluster on several machines",
+    .subcommands = cluster_commands,
+};
+
+static const struct command client_group = {
+    .name = "client",
+    .summary = "hosts that use files",
+    .subcommands = client_commands,
+};
+
+static const struct command key_group = {
+    .name = "key",
+    .summary = "the key of the cluster",
+    .subcommands = key_commands,
+};
+
+static const struct command server_group = {
+    .name = "server",
+    .summary = "chunkservers",
+    .subcommands = server_commands,
+};
+
+static const struct command target_group = {
+    .name = "target",
+    .summary = "single disks of chunkservers",
+    .subcommands = target_commands,
+};
+
+static const struct command job_group = {
+    .name = "job",
+    .summary = "drains and other long work",
+    .subcommands = job_commands,
+};
+
+static const struct command config_group = {
+    .name = "config",
+    .summary = "policy of the whole cluster",
+    .subcommands = config_commands,
+};
+
+static const struct command meta_group = {
+    .name = "meta",
+    .summary = "metaservers",
+    .subcommands = meta_commands,
+};
+
+static const struct command replicas_group = {
+    .name = "replicas",
+    .summary = "how many replicas directories and files have",
+    .subcommands = replicas_commands,
+};
+
+static const struct command *const commands[] = {
+    &dev_group,    &cluster_group, &command_token,  &command_join,
+    &client_group, &key_group,     &command_status, &command_health,
+    &server_group, &target_group,  &job_group,      &config_group,
+    &meta_group,   &command_fsck,  &command_mount,  &command_umount,
+    &command_ls,   &command_stat,  &command_cat,    &command_mkdir,
+    &command_rm,   &command_mv,    &replicas_group, &command_cp,
+    &command_sync, NULL,
 };
 
 int main(int argc, char **argv)
@@ -604,7 +148,11 @@ int main(int argc, char **argv)
     }
     if (argc > 1 && strcmp(argv[1], "help") == 0) {
         char help[] = "--help";
-        char *words[] = {argv[0], help, NULL};
+        char *words[] = {
+            argv[0],
+            help,
+            NULL,
+        };
         return command_end(command_run(commands, "cairn", 2, words));
     }
     return command_end(command_run(commands, "cairn", argc, argv));

@@ -169,10 +169,10 @@ int option_number(const struct arguments *a, const char *name, unsigned fallback
 
 /* ---- help ---- */
 
-static void print_commands(const struct command *commands)
+static void print_commands(const struct command *const *commands)
 {
-    for (const struct command *c = commands; c->name; c++)
-        printf("  %-13s %s\n", c->name, c->summary);
+    for (; *commands; commands++)
+        printf("  %-13s %s\n", (*commands)->name, (*commands)->summary);
 }
 
 void command_help(const struct command *c, const char *prefix)
@@ -196,7 +196,7 @@ void command_help(const struct command *c, const char *prefix)
         printf("\nexamples:\n%s", c->examples);
 }
 
-static void overview(const struct command *commands, const char *prefix)
+static void overview(const struct command *const *commands, const char *prefix)
 {
     printf("usage: %s COMMAND [OPTIONS]\n\ncommands:\n", prefix);
     print_commands(commands);
@@ -205,13 +205,14 @@ static void overview(const struct command *commands, const char *prefix)
 
 /* ---- dispatch ---- */
 
-const struct command *command_find(const struct command *commands, const char *name,
+const struct command *command_find(const struct command *const *commands, const char *name,
                                    const char **ret_near)
 {
     const char *known[COMMANDS_MAX];
     size_t count = 0;
     *ret_near = NULL;
-    for (const struct command *c = commands; c->name; c++) {
+    for (; *commands; commands++) {
+        const struct command *c = *commands;
         if (strcmp(c->name, name) == 0)
             return c;
         CHECK(count < COMMANDS_MAX);
@@ -239,7 +240,7 @@ static int run_one(const struct command *c, const char *prefix, int argc, char *
     return code;
 }
 
-int command_run(const struct command *commands, const char *prefix, int argc, char **argv)
+int command_run(const struct command *const *commands, const char *prefix, int argc, char **argv)
 {
     const char *near;
     if (argc < 2 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {

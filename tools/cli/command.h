@@ -60,8 +60,8 @@ struct command {
     const char *summary;
     const char *examples; /* one per line */
     unsigned words_min, words_max;
-    struct option_row options[OPTIONS_MAX]; /* ends with an empty row */
-    const struct command *subcommands;      /* ends with an empty row; NULL = none */
+    struct option_row options[OPTIONS_MAX];   /* ends with an empty row */
+    const struct command *const *subcommands; /* ends with NULL; NULL = none */
 };
 
 struct arguments {
@@ -86,10 +86,11 @@ bool option_given(const struct arguments *a, const char *name);
 int option_number(const struct arguments *a, const char *name, unsigned fallback, unsigned min,
                   unsigned max, unsigned *ret_number, struct err_text *why);
 
-/* Runs argv for a table of commands: finds the (sub)command, answers --help, unknown words. */
-int command_run(const struct command *commands, const char *prefix, int argc, char **argv);
+/* Runs argv for a list of commands that ends with NULL: finds the (sub)command, answers --help,
+ * unknown words. */
+int command_run(const struct command *const *commands, const char *prefix, int argc, char **argv);
 /* The row, or NULL; *ret_near is the nearest name (NULL when none is near). */
-const struct command *command_find(const struct command *commands, const char *name,
+const struct command *command_find(const struct command *const *commands, const char *name,
                                    const char **ret_near);
 void command_help(const struct command *c, const char *prefix);
 

@@ -180,12 +180,31 @@ static int add(const struct arguments *a, struct clients *c)
     return print_line(c, &r, name, option_given(a, "print-key"));
 }
 
-int command_client_add(const struct arguments *a)
+static int run_client_add(const struct arguments *a)
 {
     struct clients c;
     int code = begin(a, &c);
     return end(&c, code == EXIT_GOOD ? add(a, &c) : code);
 }
+
+const struct command command_client_add = {
+    .name = "add",
+    .run = run_client_add,
+    .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--print-key]",
+    .summary = "a key for one more host; prints what to type there",
+    .examples = "sudo cairn client add web1\n"
+                "sudo cairn client add nas --only /backup\n"
+                "sudo cairn client add ci --read-only --print-key\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"only", 0, OPTION_VALUE, "DIRECTORY",
+                 "it may use this directory alone, e.g. /backup"},
+                {"read-only", 0, OPTION_SWITCH, NULL, "it may change nothing"},
+                {"squash-root", 0, OPTION_SWITCH, NULL, "its root counts as nobody (65534)"},
+                {"admin", 0, OPTION_SWITCH, NULL, "it may change the cluster, too"},
+                {"print-key", 0, OPTION_SWITCH, NULL, "only the key: CAIRN_KEY of a container"}},
+};
 
 /* ---- rm ---- */
 
@@ -217,7 +236,7 @@ static int take_away(struct clients *c, const char *name)
     return EXIT_GOOD;
 }
 
-int command_client_rm(const struct arguments *a)
+static int run_client_rm(const struct arguments *a)
 {
     struct clients c;
     int code = begin(a, &c);
@@ -225,6 +244,17 @@ int command_client_rm(const struct arguments *a)
         code = take_away(&c, a->words[i]);
     return end(&c, code);
 }
+
+const struct command command_client_rm = {
+    .name = "rm",
+    .run = run_client_rm,
+    .usage = "NAME...",
+    .summary = "their keys open nothing any more, and their mounts end",
+    .examples = "sudo cairn client rm web1\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
 
 /* ---- ls ---- */
 
@@ -279,7 +309,7 @@ static json_t *as_json(const struct clients *c)
     return list;
 }
 
-int command_client_ls(const struct arguments *a)
+static int run_client_ls(const struct arguments *a)
 {
     struct clients c;
     bool json = a->is_json;
@@ -290,3 +320,12 @@ int command_client_ls(const struct arguments *a)
         print_table(&c);
     return end(&c, code);
 }
+
+const struct command command_client_ls = {
+    .name = "ls",
+    .run = run_client_ls,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "hosts with a key of their own",
+    .examples = "sudo cairn client ls\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};

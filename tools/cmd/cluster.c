@@ -95,7 +95,14 @@ static int refuse_member(const struct key *key)
                          id);
 }
 
-int command_cluster_init(const struct arguments *a)
+#define HOST_OPTIONS                                                                     \
+    {"disk", 0, OPTION_LIST, "DIRECTORY",                                                \
+     "where a disk for contents is mounted; may be repeated"},                           \
+    {                                                                                    \
+        "address", 0, OPTION_VALUE, "HOST", "where the other servers reach this machine" \
+    }
+
+static int run_cluster_init(const struct arguments *a)
 {
     const char *disks[REPEATED_MAX];
     struct host h;
@@ -129,7 +136,16 @@ int command_cluster_init(const struct arguments *a)
     return code;
 }
 
-int command_token(const struct arguments *a)
+const struct command command_cluster_init = {
+    .name = "init",
+    .run = run_cluster_init,
+    .usage = "[--disk DIRECTORY]... [--address HOST]",
+    .summary = "make this machine the first server of a new cluster; prints how others join",
+    .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
+    .options = {HOST_OPTIONS},
+};
+
+static int run_token(const struct arguments *a)
 {
     struct client_cluster cluster;
     struct err_text why = {""};
@@ -143,6 +159,15 @@ int command_token(const struct arguments *a)
                                        "cluster: sudo cairn token",
                                        why.text);
 }
+
+const struct command command_token = {
+    .name = "token",
+    .run = run_token,
+    .usage = "",
+    .summary = "a new line with which other servers join, for one day",
+    .examples = "sudo cairn token\nsudo cairn token | ssh n4 sudo cairn join -\n",
+    .options = {{NULL}},
+};
 
 /* ---- join ---- */
 
@@ -355,7 +380,7 @@ static int join_as_client(const struct client_cluster *line, const struct uuid *
     return EXIT_GOOD;
 }
 
-int command_join(const struct arguments *a)
+static int run_join(const struct arguments *a)
 {
     const char *disks[REPEATED_MAX];
     struct client_cluster line = {.count = 0};
@@ -398,3 +423,14 @@ int command_join(const struct arguments *a)
     return status == 0 ? enter_chunks(&h, &key)
                        : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
+
+const struct command command_join = {
+    .name = "join",
+    .run = run_join,
+    .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--address HOST]",
+    .summary = "make this machine a server, or a client with a mount: the line says which",
+    .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - /mnt/cairn\n",
+    .words_min = 1,
+    .words_max = 2,
+    .options = {HOST_OPTIONS},
+};

@@ -116,7 +116,7 @@ static void print_all(const struct policy *p)
                      (const char *)p->entries[i].help.data);
 }
 
-int command_config_show(const struct arguments *a)
+static int run_config_show(const struct arguments *a)
 {
     struct policy p;
     bool json = a->is_json;
@@ -135,7 +135,16 @@ int command_config_show(const struct arguments *a)
     return code;
 }
 
-int command_config_get(const struct arguments *a)
+const struct command command_config_show = {
+    .name = "show",
+    .run = run_config_show,
+    .usage = "[-o json]",
+    .summary = "the policy of the whole cluster",
+    .examples = "cairn config show --cluster ~/cairn-dev\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
+
+static int run_config_get(const struct arguments *a)
 {
     struct policy p;
     int code = policy_begin(a, &p);
@@ -150,7 +159,18 @@ int command_config_get(const struct arguments *a)
     return code;
 }
 
-int command_config_set(const struct arguments *a)
+const struct command command_config_get = {
+    .name = "get",
+    .run = run_config_get,
+    .usage = "NAME",
+    .summary = "one value",
+    .examples = "cairn config get background_bandwidth\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER},
+};
+
+static int run_config_set(const struct arguments *a)
 {
     struct policy p;
     struct bytes body = {0};
@@ -184,3 +204,14 @@ int command_config_set(const struct arguments *a)
     policy_end(&p);
     return code;
 }
+
+const struct command command_config_set = {
+    .name = "set",
+    .run = run_config_set,
+    .usage = "NAME VALUE | NAME --default",
+    .summary = "change one value, for all servers at once",
+    .examples = "cairn config set background_bandwidth 200MiB\n",
+    .words_min = 1,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER, {"default", 0, OPTION_SWITCH, NULL, "back to the default"}},
+};

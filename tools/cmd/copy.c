@@ -128,12 +128,59 @@ static int run_command(const struct arguments *a, bool mirrors)
     return code;
 }
 
-int command_cp(const struct arguments *a)
+#define COPY_OPTIONS                                                                           \
+    OPTION_CLUSTER, OPTION_OUTPUT,                                                             \
+        {"dry-run", 0, OPTION_SWITCH, NULL, "only say what would be done; with -v each name"}, \
+        {"checksum", 'c', OPTION_SWITCH, NULL, "compare contents, not size and time"},         \
+        {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},             \
+        {"exclude", 0, OPTION_LIST, "PATTERN", "leave out what matches; see cairn(1)"},        \
+        {"include", 0, OPTION_LIST, "PATTERN", "but not this; the first match decides"},       \
+        {"exclude-from", 0, OPTION_LIST, "FILE", "a pattern in each line"},                    \
+        {"files-from", 0, OPTION_LIST, "FILE", "only these names below FROM; - = input"},      \
+        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 20M"},                      \
+        {"jobs", 'j', OPTION_VALUE, "N", "files at a time (default 256)"},                     \
+        {"verbose", 'v', OPTION_SWITCH, NULL, "a line for each name"},                         \
+    {                                                                                          \
+        "quiet", 'q', OPTION_SWITCH, NULL, "only errors"                                       \
+    }
+
+static int run_cp(const struct arguments *a)
 {
     return run_command(a, false);
 }
 
-int command_sync(const struct arguments *a)
+const struct command command_cp = {
+    .name = "cp",
+    .run = run_cp,
+    .usage = "[-r] [OPTIONS] FROM... TO",
+    .summary = "copy in, out or within the cluster, past the mount; the same command again goes on",
+    .examples = "cairn cp -r ./data cairn:/proj/ --cluster ~/cairn-dev\n"
+                "cairn cp /mnt/cairn/big ./big\n"
+                "pg_dump db | cairn cp - cairn:/backup/db.sql\n",
+    .words_min = 2,
+    .words_max = 4096,
+    .options = {COPY_OPTIONS,
+                {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
+                {"ignore-existing", 0, OPTION_SWITCH, NULL, "only what is not there yet"},
+                {"update", 'u', OPTION_SWITCH, NULL, "not over what is newer"}},
+};
+
+static int run_sync(const struct arguments *a)
 {
     return run_command(a, true);
 }
+
+const struct command command_sync = {
+    .name = "sync",
+    .run = run_sync,
+    .usage = "[OPTIONS] FROM TO",
+    .summary = "make TO equal to FROM: what FROM does not have is removed",
+    .examples = "cairn sync --dry-run -v ./site cairn:/www --cluster ~/cairn-dev\n"
+                "cairn sync ./site cairn:/www --exclude '*.tmp'\n",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {COPY_OPTIONS,
+                {"delete-excluded", 0, OPTION_SWITCH, NULL, "also what the patterns leave out"},
+                {"max-delete", 0, OPTION_VALUE, "N",
+                 "remove no more names (default: half of the target)"}},
+};

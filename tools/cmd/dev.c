@@ -233,7 +233,7 @@ static int start_mount(const struct dev_cluster *c)
     return EXIT_GOOD;
 }
 
-int command_dev_up(const struct arguments *a)
+static int run_dev_up(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct cluster_state state = {0};
@@ -266,6 +266,21 @@ int command_dev_up(const struct arguments *a)
     return EXIT_GOOD;
 }
 
+const struct command command_dev_up = {
+    .name = "up",
+    .run = run_dev_up,
+    .usage =
+        "--dir DIRECTORY [--mount DIRECTORY] [--meta N] [--chunk N] [--targets N] [--replicas N]",
+    .summary = "make and start a cluster, or start what is down of one",
+    .examples = "cairn dev up --dir ~/cairn-dev --mount ~/cairn",
+    .options = {DIRECTORY_OPTION,
+                {"mount", 'm', OPTION_VALUE, "DIRECTORY", "mount it there"},
+                {"meta", 0, OPTION_VALUE, "N", "metaservers: 1, 3, 5 or 7 (default 3)"},
+                {"chunk", 0, OPTION_VALUE, "N", "chunkservers (default 4)"},
+                {"targets", 0, OPTION_VALUE, "N", "disks of each chunkserver (default 1)"},
+                {"replicas", 0, OPTION_VALUE, "N", "replicas of every file (default 2)"}},
+};
+
 /* ---- down, kill, start, status ---- */
 
 static int stop_one(const struct dev_cluster *c, struct dev_daemon d)
@@ -282,7 +297,7 @@ static int stop_one(const struct dev_cluster *c, struct dev_daemon d)
                          is_mount ? "; what it had not written yet is lost" : "");
 }
 
-int command_dev_down(const struct arguments *a)
+static int run_dev_down(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     int code = dev_cluster_of(a, &c), worst = code;
@@ -298,6 +313,15 @@ int command_dev_down(const struct arguments *a)
         (void)printf("stopped; its data stays in %s\n", c.dir);
     return worst;
 }
+
+const struct command command_dev_down = {
+    .name = "down",
+    .run = run_dev_down,
+    .usage = "--dir DIRECTORY",
+    .summary = "unmount and stop everything cleanly",
+    .examples = "cairn dev down --dir ~/cairn-dev",
+    .options = {DIRECTORY_OPTION},
+};
 
 static int kill_one(const struct dev_cluster *c, struct dev_daemon d)
 {
@@ -332,7 +356,7 @@ static int kill_all(const struct dev_cluster *c)
     return EXIT_GOOD;
 }
 
-int command_dev_kill(const struct arguments *a)
+static int run_dev_kill(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     int code = dev_cluster_of(a, &c);
@@ -356,7 +380,18 @@ int command_dev_kill(const struct arguments *a)
     return code;
 }
 
-int command_dev_start(const struct arguments *a)
+const struct command command_dev_kill = {
+    .name = "kill",
+    .run = run_dev_kill,
+    .usage = "--dir DIRECTORY NAME...",
+    .summary = "kill -9: leader, m2, c1, mount or all",
+    .examples = "cairn dev kill --dir ~/cairn-dev leader",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DIRECTORY_OPTION},
+};
+
+static int run_dev_start(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     int code = dev_cluster_of(a, &c);
@@ -378,6 +413,17 @@ int command_dev_start(const struct arguments *a)
     return code;
 }
 
+const struct command command_dev_start = {
+    .name = "start",
+    .run = run_dev_start,
+    .usage = "--dir DIRECTORY NAME...",
+    .summary = "start daemons again: m2, c1, mount or all",
+    .examples = "cairn dev start --dir ~/cairn-dev c1",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DIRECTORY_OPTION},
+};
+
 static void print_daemons(const struct dev_cluster *c, struct text_table *table, json_t *list)
 {
     const unsigned counts[] = {c->meta_count, c->chunk_count, c->mount[0] ? 1 : 0};
@@ -398,7 +444,7 @@ static void print_daemons(const struct dev_cluster *c, struct text_table *table,
     }
 }
 
-int command_dev_status(const struct arguments *a)
+static int run_dev_status(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct text_table table;
@@ -417,3 +463,12 @@ int command_dev_status(const struct arguments *a)
     text_table_release(&table);
     return code;
 }
+
+const struct command command_dev_status = {
+    .name = "status",
+    .run = run_dev_status,
+    .usage = "--dir DIRECTORY [-o json]",
+    .summary = "the processes of the cluster",
+    .examples = "cairn dev status --dir ~/cairn-dev",
+    .options = {DIRECTORY_OPTION, OPTION_OUTPUT},
+};

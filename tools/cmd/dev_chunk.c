@@ -71,7 +71,7 @@ static int wait_until_up(const struct dev_cluster *c, const char *name, const ch
     return EXIT_GOOD;
 }
 
-int command_dev_add_chunk(const struct arguments *a)
+static int run_dev_add_chunk(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct dev_daemon d;
@@ -89,6 +89,15 @@ int command_dev_add_chunk(const struct arguments *a)
     dev_daemon_address(&c, d, address, sizeof address);
     return wait_until_up(&c, name, address);
 }
+
+const struct command command_dev_add_chunk = {
+    .name = "add-chunk",
+    .run = run_dev_add_chunk,
+    .usage = "--dir DIRECTORY",
+    .summary = "one chunkserver more, while everything runs",
+    .examples = "cairn dev add-chunk --dir ~/cairn-dev\n",
+    .options = {DIRECTORY_OPTION},
+};
 
 /* ---- remove ---- */
 
@@ -130,7 +139,7 @@ static int remove_known(const struct dev_cluster *c, struct dev_daemon d, struct
                          why.text);
 }
 
-int command_dev_remove_chunk(const struct arguments *a)
+static int run_dev_remove_chunk(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct dev_daemon d;
@@ -162,3 +171,14 @@ int command_dev_remove_chunk(const struct arguments *a)
     (void)printf("%s is removed; its directory %s/%s is of no more use\n", name, c.dir, name);
     return EXIT_GOOD;
 }
+
+const struct command command_dev_remove_chunk = {
+    .name = "remove-chunk",
+    .run = run_dev_remove_chunk,
+    .usage = "--dir DIRECTORY NAME",
+    .summary = "one chunkserver less, that was drained: it stops and is forgotten",
+    .examples = "cairn dev remove-chunk --dir ~/cairn-dev c3\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {DIRECTORY_OPTION},
+};

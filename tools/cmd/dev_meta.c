@@ -14,7 +14,7 @@ enum {
     LEARN_S = 5, /* clients and chunkservers ask for the list every 3 s */
 };
 
-int command_dev_add_meta(const struct arguments *a)
+static int run_dev_add_meta(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct dev_daemon d;
@@ -32,7 +32,16 @@ int command_dev_add_meta(const struct arguments *a)
     return meta_add(c.dir, d.number, address, CHANGE_LIMIT_S);
 }
 
-int command_dev_remove_meta(const struct arguments *a)
+const struct command command_dev_add_meta = {
+    .name = "add-meta",
+    .run = run_dev_add_meta,
+    .usage = "--dir DIRECTORY",
+    .summary = "one metaserver more, while everything runs",
+    .examples = "cairn dev add-meta --dir ~/cairn-dev",
+    .options = {DIRECTORY_OPTION},
+};
+
+static int run_dev_remove_meta(const struct arguments *a)
 {
     struct dev_cluster c = {0};
     struct dev_daemon d;
@@ -55,3 +64,14 @@ int command_dev_remove_meta(const struct arguments *a)
         status = dev_cluster_remove_meta(&c, d.number, &why);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
 }
+
+const struct command command_dev_remove_meta = {
+    .name = "remove-meta",
+    .run = run_dev_remove_meta,
+    .usage = "--dir DIRECTORY NAME",
+    .summary = "one metaserver less: it leaves the cluster and stops",
+    .examples = "cairn dev remove-meta --dir ~/cairn-dev m2",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {DIRECTORY_OPTION},
+};

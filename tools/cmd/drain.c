@@ -238,12 +238,57 @@ static int drain(const struct arguments *a, bool exact)
     return code;
 }
 
-int command_server_drain(const struct arguments *a)
+#define DRAIN_OPTIONS(safe)                                                                 \
+    OPTION_CLUSTER, OPTION_OUTPUT,                                                          \
+        {"dry-run", 'n', OPTION_SWITCH, NULL, "only the plan; exit 7 when it is refused"},  \
+        {"wait", 'w', OPTION_SWITCH, NULL, "follow it; exit 0 means: safe to " safe},       \
+        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"},   \
+        {"accept-degraded", 0, OPTION_SWITCH, NULL, "start although the plan has crosses"}, \
+    {                                                                                       \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask at the terminal"                       \
+    }
+
+static int run_server_drain(const struct arguments *a)
 {
     return drain(a, false);
 }
 
-int command_target_drain(const struct arguments *a)
+const struct command command_server_drain = {
+    .name = "drain",
+    .run = run_server_drain,
+    .usage = "NAME... [--dry-run] [--wait] [--bwlimit RATE] [--accept-degraded] [--yes]",
+    .summary = "move everything off servers, to take them out",
+    .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
+                "cairn server drain c3 c4 --wait --bwlimit 500M\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DRAIN_OPTIONS("power off")},
+};
+
+const struct command command_server_decommission = {
+    .name = "decommission",
+    .run = run_server_drain,
+    .usage = "NAME... (the same as drain)",
+    .summary = "move everything off servers, to take them out",
+    .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
+                "cairn server drain c3 c4 --wait --bwlimit 500M\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DRAIN_OPTIONS("power off")},
+};
+
+static int run_target_drain(const struct arguments *a)
 {
     return drain(a, true);
 }
+
+const struct command command_target_drain = {
+    .name = "drain",
+    .run = run_target_drain,
+    .usage = "NAME... (options as of: cairn server drain)",
+    .summary = "move everything off single targets",
+    .examples = "cairn target drain c3.2 --wait\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DRAIN_OPTIONS("take out")},
+};

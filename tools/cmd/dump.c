@@ -45,7 +45,7 @@ static int dump_all(struct blocking_client *b, struct err_text *why)
     return status;
 }
 
-int command_meta_dump(const struct arguments *a)
+static int run_meta_dump(const struct arguments *a)
 {
     struct blocking_client *client;
     struct err_text why = {""};
@@ -64,3 +64,13 @@ int command_meta_dump(const struct arguments *a)
                              strerror(errno));
     return EXIT_GOOD;
 }
+
+const struct command command_meta_dump = {
+    .name = "dump",
+    .run = run_meta_dump,
+    .usage = "[--cluster X] > FILE",
+    .summary = "all names and attributes as of one moment, one JSON object per line",
+    .examples = "cairn meta dump --cluster ~/cairn-dev > names.ndjson\n"
+                "cairn meta dump | zstd > names.ndjson.zst\n",
+    .options = {OPTION_CLUSTER},
+};

@@ -228,12 +228,26 @@ static int list_one(void *arg, struct blocking_client *b, const char *path)
     return list_tree(b, l, path, attr.inode);
 }
 
-int command_ls(const struct arguments *a)
+static int run_ls(const struct arguments *a)
 {
     struct listing l = {.a = a};
     l.is_json = a->is_json;
     return places_each(a, 0, list_one, &l);
 }
+
+const struct command command_ls = {
+    .name = "ls",
+    .run = run_ls,
+    .usage = "[-l] [-R] PATH... [-o json]",
+    .summary = "list names, past the mount",
+    .examples = "cairn ls --cluster ~/cairn-dev -l cairn:/proj\ncairn ls /mnt/cairn/proj",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"long", 'l', OPTION_SWITCH, NULL, "with mode, owner, size, time"},
+                {"recursive", 'R', OPTION_SWITCH, NULL, "directories too"}},
+};
 
 /* ---- stat ---- */
 
@@ -258,10 +272,21 @@ static int stat_one(struct blocking_client *b, const struct arguments *a, const 
     return EXIT_GOOD;
 }
 
-int command_stat(const struct arguments *a)
+static int run_stat(const struct arguments *a)
 {
     return for_each(a, stat_one);
 }
+
+const struct command command_stat = {
+    .name = "stat",
+    .run = run_stat,
+    .usage = "PATH... [-o json]",
+    .summary = "attributes",
+    .examples = "cairn stat /mnt/cairn/a",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
 
 /* ---- cat ---- */
 
@@ -303,10 +328,21 @@ static int cat_one(struct blocking_client *b, const struct arguments *a, const c
     return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
 }
 
-int command_cat(const struct arguments *a)
+static int run_cat(const struct arguments *a)
 {
     return for_each(a, cat_one);
 }
+
+const struct command command_cat = {
+    .name = "cat",
+    .run = run_cat,
+    .usage = "PATH...",
+    .summary = "contents to standard output",
+    .examples = "cairn cat cairn:/a --cluster ~/cairn-dev",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
 
 /* ---- mkdir ---- */
 
@@ -330,10 +366,22 @@ static int mkdir_one(struct blocking_client *b, const struct arguments *a, const
     return status == 0 ? EXIT_GOOD : complain(status, "cannot make %s", path);
 }
 
-int command_mkdir(const struct arguments *a)
+static int run_mkdir(const struct arguments *a)
 {
     return for_each(a, mkdir_one);
 }
+
+const struct command command_mkdir = {
+    .name = "mkdir",
+    .run = run_mkdir,
+    .usage = "[-p] PATH...",
+    .summary = "make directories",
+    .examples = "cairn mkdir -p cairn:/a/b",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"parents", 'p', OPTION_SWITCH, NULL, "and those above; fine when they exist"}},
+};
 
 /* ---- mv ---- */
 
@@ -362,7 +410,7 @@ static int move(struct blocking_client *b, const char *cluster, const char *from
     return status;
 }
 
-int command_mv(const struct arguments *a)
+static int run_mv(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *b;
@@ -388,3 +436,14 @@ int command_mv(const struct arguments *a)
     free(places);
     return code;
 }
+
+const struct command command_mv = {
+    .name = "mv",
+    .run = run_mv,
+    .usage = "FROM TO",
+    .summary = "rename",
+    .examples = "cairn mv cairn:/a cairn:/b",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER},
+};

@@ -89,7 +89,7 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
     return code;
 }
 
-int command_fsck(const struct arguments *a)
+static int run_fsck(const struct arguments *a)
 {
     struct members all;
     struct err_text why = {""};
@@ -105,3 +105,15 @@ int command_fsck(const struct arguments *a)
     members_release(&all);
     return code;
 }
+
+const struct command command_fsck = {
+    .name = "fsck",
+    .run = run_fsck,
+    .usage = "[--cluster X] [--findings N] [--timeout SECONDS] [-o json]",
+    .summary = "check all invariants of the metadata while the service goes on",
+    .examples = "cairn fsck --cluster ~/cairn-dev\n",
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"findings", 0, OPTION_VALUE, "N", "stop after so many (default 100)"},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 3600)"}},
+};

@@ -47,7 +47,7 @@ static int no_job(const char *word)
     return complain_text(EXIT_NOT_FOUND, "no job is called '%.40s'\n  try: cairn job ls", word);
 }
 
-int command_job_ls(const struct arguments *a)
+static int run_job_ls(const struct arguments *a)
 {
     struct listing l;
     struct err_text why = {""};
@@ -73,6 +73,15 @@ int command_job_ls(const struct arguments *a)
     return code;
 }
 
+const struct command command_job_ls = {
+    .name = "ls",
+    .run = run_job_ls,
+    .usage = "[-o json] [-w [SECONDS]]",
+    .summary = "jobs: those that run, and the last that ended",
+    .examples = "cairn job ls -w\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
+};
+
 static void show_job(const struct listing *l, const struct rec_job_info *job, bool only_blocked)
 {
     char name[JOB_NAME_MAX], what[TARGETS_TEXT_MAX + 16], rate[TEXT_SIZE];
@@ -90,7 +99,7 @@ static void show_job(const struct listing *l, const struct rec_job_info *job, bo
         (void)printf("nothing is blocked\n");
 }
 
-int command_job_show(const struct arguments *a)
+static int run_job_show(const struct arguments *a)
 {
     struct listing l;
     struct rec_job_info job;
@@ -110,6 +119,19 @@ int command_job_show(const struct arguments *a)
     listing_end(&l);
     return code;
 }
+
+const struct command command_job_show = {
+    .name = "show",
+    .run = run_job_show,
+    .usage = "JOB [--blocked] [-o json]",
+    .summary = "one job: how far it is, and what is blocked and why",
+    .examples = "cairn job show d-17 --blocked\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"blocked", 'b', OPTION_SWITCH, NULL, "only what is blocked"}},
+};
 
 /* ---- changing one ---- */
 
@@ -200,7 +222,7 @@ static int change_job(const struct arguments *a, enum job_action action, uint64_
     return worst;
 }
 
-int command_job_set(const struct arguments *a)
+static int run_job_set(const struct arguments *a)
 {
     const char *text = option_text(a, "bwlimit");
     struct err_text why = {""};
@@ -213,17 +235,62 @@ int command_job_set(const struct arguments *a)
     return change_job(a, JOB_RATE, rate);
 }
 
-int command_job_pause(const struct arguments *a)
+const struct command command_job_set = {
+    .name = "set",
+    .run = run_job_set,
+    .usage = "JOB --bwlimit RATE",
+    .summary = "change the limit of a job while it runs",
+    .examples = "cairn job set d-17 --bwlimit 150M\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"}},
+};
+
+static int run_job_pause(const struct arguments *a)
 {
     return change_job(a, JOB_PAUSE, 0);
 }
 
-int command_job_resume(const struct arguments *a)
+const struct command command_job_pause = {
+    .name = "pause",
+    .run = run_job_pause,
+    .usage = "JOB...",
+    .summary = "begin no new moves",
+    .examples = "cairn job pause d-17\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
+
+static int run_job_resume(const struct arguments *a)
 {
     return change_job(a, JOB_RESUME, 0);
 }
 
-int command_job_cancel(const struct arguments *a)
+const struct command command_job_resume = {
+    .name = "resume",
+    .run = run_job_resume,
+    .usage = "JOB...",
+    .summary = "go on with a paused job",
+    .examples = "cairn job resume d-17\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
+
+static int run_job_cancel(const struct arguments *a)
 {
     return change_job(a, JOB_CANCEL, 0);
 }
+
+const struct command command_job_cancel = {
+    .name = "cancel",
+    .run = run_job_cancel,
+    .usage = "JOB...",
+    .summary = "end a job; what it drained is active again, nothing is lost",
+    .examples = "cairn job cancel d-17\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};

@@ -226,7 +226,7 @@ static int change(struct change *c, bool is_sure)
     return code;
 }
 
-int command_key_change(const struct arguments *a)
+static int run_key_change(const struct arguments *a)
 {
     struct change c = {.client = NULL};
     char cluster[CLUSTER_TEXT_MAX];
@@ -243,3 +243,12 @@ int command_key_change(const struct arguments *a)
     OPENSSL_cleanse(&c.keys, sizeof c.keys);
     return code;
 }
+
+const struct command command_key_change = {
+    .name = "change",
+    .run = run_key_change,
+    .usage = "[--yes]",
+    .summary = "another key for all servers and clients, while everything runs",
+    .examples = "sudo cairn key change\n",
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+};

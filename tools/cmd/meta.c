@@ -151,7 +151,7 @@ static int judge(const struct members *all)
     return EXIT_GOOD;
 }
 
-int command_meta_ls(const struct arguments *a)
+static int run_meta_ls(const struct arguments *a)
 {
     struct members all;
     bool json = a->is_json;
@@ -164,6 +164,15 @@ int command_meta_ls(const struct arguments *a)
     members_release(&all);
     return code;
 }
+
+const struct command command_meta_ls = {
+    .name = "ls",
+    .run = run_meta_ls,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "the metaservers: who leads, how far each one is; works without a leader",
+    .examples = "cairn meta ls --cluster ~/cairn-dev\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
 
 /* ---- checkpoint ---- */
 
@@ -221,7 +230,7 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
     return code;
 }
 
-int command_meta_checkpoint(const struct arguments *a)
+static int run_meta_checkpoint(const struct arguments *a)
 {
     struct members all;
     struct err_text why = {""};
@@ -239,6 +248,19 @@ int command_meta_checkpoint(const struct arguments *a)
     members_release(&all);
     return code;
 }
+
+const struct command command_meta_checkpoint = {
+    .name = "checkpoint",
+    .run = run_meta_checkpoint,
+    .usage = "[--node m2] [--timeout SECONDS] [-o json]",
+    .summary = "write a checkpoint now and wait for it",
+    .examples = "cairn meta checkpoint --cluster ~/cairn-dev\n"
+                "cairn meta checkpoint --node m2\n",
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"node", 'n', OPTION_VALUE, "m2", "which metaserver (default: the leader)"},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}},
+};
 
 /* ---- transfer ---- */
 
@@ -298,7 +320,7 @@ static int transfer(const struct members *all, const struct member *to, unsigned
         to->node, wait_s, why.text[0] ? ": " : "", why.text);
 }
 
-int command_meta_transfer(const struct arguments *a)
+static int run_meta_transfer(const struct arguments *a)
 {
     struct members all;
     struct err_text why = {""};
@@ -321,3 +343,15 @@ int command_meta_transfer(const struct arguments *a)
     members_release(&all);
     return code;
 }
+
+const struct command command_meta_transfer = {
+    .name = "transfer",
+    .run = run_meta_transfer,
+    .usage = "NODE [--timeout SECONDS]",
+    .summary = "hand the leadership to another metaserver and wait until it leads",
+    .examples = "cairn meta transfer m2 --cluster ~/cairn-dev\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 10)"}},
+};

@@ -26,7 +26,7 @@ static bool parse_member(const char *word, uint32_t *ret_node, const char **ret_
     return true;
 }
 
-int command_meta_add(const struct arguments *a)
+static int run_meta_add(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct err_text why = {""};
@@ -44,7 +44,19 @@ int command_meta_add(const struct arguments *a)
     return code == EXIT_GOOD ? meta_add(cluster, node, address, wait_s) : code;
 }
 
-int command_meta_remove(const struct arguments *a)
+const struct command command_meta_add = {
+    .name = "add",
+    .run = run_meta_add,
+    .usage = "NUMBER=HOST:PORT [--timeout SECONDS]",
+    .summary = "add a metaserver that was started with join = yes; wait until it votes",
+    .examples = "cairn meta add 4=10.0.0.4:7001 --cluster 10.0.0.1:7001\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}},
+};
+
+static int run_meta_remove(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct err_text why = {""};
@@ -59,3 +71,15 @@ int command_meta_remove(const struct arguments *a)
     int code = cluster_of(a, cluster);
     return code == EXIT_GOOD ? meta_remove(cluster, node, wait_s) : code;
 }
+
+const struct command command_meta_remove = {
+    .name = "remove",
+    .run = run_meta_remove,
+    .usage = "NODE [--timeout SECONDS]",
+    .summary = "remove a metaserver, dead or alive, also the leader",
+    .examples = "cairn meta remove m2 --cluster ~/cairn-dev\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 30)"}},
+};

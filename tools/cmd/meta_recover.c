@@ -311,7 +311,7 @@ static int find_dir(const struct arguments *a, struct recovery *r)
     return EXIT_GOOD;
 }
 
-int command_meta_recover(const struct arguments *a)
+static int run_meta_recover(const struct arguments *a)
 {
     static struct recovery r;
     bool is_given = option_given(a, "yes-i-may-lose-data");
@@ -330,3 +330,17 @@ int command_meta_recover(const struct arguments *a)
     code = confirm(&r, is_given);
     return code == EXIT_GOOD ? recover(&r) : code;
 }
+
+const struct command command_meta_recover = {
+    .name = "recover",
+    .run = run_meta_recover,
+    .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
+    .summary = "the majority is lost for good: make one directory a cluster of its own",
+    .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
+                "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
+    .words_max = 1,
+    .options = {{"force-new-cluster", 0, OPTION_SWITCH, NULL, "the only way; changes are lost"},
+                {"config", 'c', OPTION_VALUE, "FILE", "configuration of the stopped metaserver"},
+                DIRECTORY_OPTION,
+                {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask"}},
+};

@@ -12,7 +12,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
 
-int command_mount(const struct arguments *a)
+static int run_mount(const struct arguments *a)
 {
     char program[DEV_PATH_MAX + 64];
     const char *options = option_text(a, "options");
@@ -21,6 +21,18 @@ int command_mount(const struct arguments *a)
                  options, (char *)NULL);
     return complain_text(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno));
 }
+
+const struct command command_mount = {
+    .name = "mount",
+    .run = run_mount,
+    .usage = "CLUSTER DIRECTORY [-o OPTIONS]",
+    .summary = "mount a cluster",
+    .examples = "cairn mount ~/cairn-dev /mnt/cairn\ncairn mount 127.0.0.1:7001,127.0.0.1:7002 "
+                "/mnt/cairn -o timeout=30s",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "see cairn-mount --help"}},
+};
 
 /* The process of the mount may be killed as soon as the unmount has returned, with its container
  * (L29). fuse/umount.fuse.cairn does the same where this program is not installed. */
@@ -41,7 +53,7 @@ static int write_out(const char *dir)
                          dir, strerror(error));
 }
 
-int command_umount(const struct arguments *a)
+static int run_umount(const struct arguments *a)
 {
     const char *dir = a->words[0];
     char type[32];
@@ -65,3 +77,15 @@ int command_umount(const struct arguments *a)
                  (char *)NULL);
     return complain_text(EXIT_ERROR, "cannot run fusermount3: %s", strerror(errno));
 }
+
+const struct command command_umount = {
+    .name = "umount",
+    .run = run_umount,
+    .usage = "[--force] DIRECTORY",
+    .summary = "unmount",
+    .examples = "cairn umount /mnt/cairn",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {{"force", 'f', OPTION_SWITCH, NULL,
+                 "also when files are open or the mount is dead"}},
+};

@@ -75,7 +75,7 @@ static int remove_found(const struct arguments *a, const struct place *places, c
     return status != 0 && code == EXIT_GOOD ? complain(status, "closing") : code;
 }
 
-int command_rm(const struct arguments *a)
+static int run_rm(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
     struct place *places = NULL;
@@ -99,3 +99,16 @@ int command_rm(const struct arguments *a)
     run_end_by_signal();
     return code;
 }
+
+const struct command command_rm = {
+    .name = "rm",
+    .run = run_rm,
+    .usage = "[-r] [-f] PATH...",
+    .summary = "remove files and directories",
+    .examples = "cairn rm -r cairn:/old",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
+                {"force", 'f', OPTION_SWITCH, NULL, "what is not there is no error"}},
+};

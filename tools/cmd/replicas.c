@@ -102,7 +102,7 @@ static int set_each(void *arg, struct blocking_client *b, const char *path)
     return set_path(b, arg, path);
 }
 
-int command_replicas_set(const struct arguments *a)
+static int run_replicas_set(const struct arguments *a)
 {
     struct change c = {.is_recursive = option_given(a, "recursive"),
                        .is_waiting = option_given(a, "wait")};
@@ -116,6 +116,22 @@ int command_replicas_set(const struct arguments *a)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
     return places_each(a, 1, set_each, &c);
 }
+
+const struct command command_replicas_set = {
+    .name = "set",
+    .run = run_replicas_set,
+    .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
+    .summary =
+        "replicas of what is made in a directory from now on; of a file, by a job that copies it",
+    .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
+                "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
+    .words_min = 2,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"recursive", 'r', OPTION_SWITCH, NULL, "and of all that is in the directory"},
+                {"bwlimit", 0, OPTION_VALUE, "RATE", "copy no faster (example: 150M)"},
+                {"wait", 0, OPTION_SWITCH, NULL, "until all is done, with progress"}},
+};
 
 /* ---- get ---- */
 
@@ -210,7 +226,7 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
 }
 
-int command_replicas_get(const struct arguments *a)
+static int run_replicas_get(const struct arguments *a)
 {
     struct view v = {.list = NULL};
     bool json = a->is_json;
@@ -228,3 +244,14 @@ int command_replicas_get(const struct arguments *a)
     text_table_release(&v.table);
     return code;
 }
+
+const struct command command_replicas_get = {
+    .name = "get",
+    .run = run_replicas_get,
+    .usage = "PATH... [-o json]",
+    .summary = "replicas, where the number comes from, how many are in sync, servers",
+    .examples = "cairn replicas get /mnt/cairn/db/a.bin\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};

@@ -180,7 +180,13 @@ static int begin_maintenance(struct order *o, uint64_t for_ms)
     return EXIT_GOOD;
 }
 
-int command_server_maintenance(const struct arguments *a)
+#define DATA_LOSS_OPTIONS(loss)                                    \
+    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)}, \
+    {                                                              \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask"              \
+    }
+
+static int run_server_maintenance(const struct arguments *a)
 {
     struct order o;
     uint64_t for_ms;
@@ -197,7 +203,21 @@ int command_server_maintenance(const struct arguments *a)
     return code;
 }
 
-int command_server_activate(const struct arguments *a)
+const struct command command_server_maintenance = {
+    .name = "maintenance",
+    .run = run_server_maintenance,
+    .usage = "NAME... [--for 30m] [--yes] | --end",
+    .summary = "it may be away for a while: its copies are not made anew meanwhile",
+    .examples = "cairn server maintenance c4 --for 30m\ncairn server maintenance c4 --end\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"for", 0, OPTION_VALUE, "TIME", "how long (default 30m; 0: until --end)"},
+                {"end", 0, OPTION_SWITCH, NULL, "it is back"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "also when others are away"}},
+};
+
+static int run_server_activate(const struct arguments *a)
 {
     struct order o;
     struct err_text why = {""};
@@ -212,6 +232,17 @@ int command_server_activate(const struct arguments *a)
     order_release(&o);
     return code;
 }
+
+const struct command command_server_activate = {
+    .name = "activate",
+    .run = run_server_activate,
+    .usage = "NAME...",
+    .summary = "back from a drain that ended: it holds copies again",
+    .examples = "cairn server activate c3\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
 
 /* ---- remove, forget ---- */
 
@@ -300,15 +331,37 @@ static int remove_them(const struct arguments *a, bool exact)
     return code;
 }
 
-int command_server_remove(const struct arguments *a)
+static int run_server_remove(const struct arguments *a)
 {
     return remove_them(a, false);
 }
 
-int command_target_remove(const struct arguments *a)
+const struct command command_server_remove = {
+    .name = "remove",
+    .run = run_server_remove,
+    .usage = "NAME...",
+    .summary = "forget servers that were drained; refused while they hold what is needed",
+    .examples = "cairn server remove c3\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
+
+static int run_target_remove(const struct arguments *a)
 {
     return remove_them(a, true);
 }
+
+const struct command command_target_remove = {
+    .name = "remove",
+    .run = run_target_remove,
+    .usage = "NAME...",
+    .summary = "forget targets that were drained",
+    .examples = "cairn target remove c3.2\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER},
+};
 
 /* Shards of which they have the last good copy. */
 static int count_last_copies(const struct order *o, uint64_t *ret_shards, struct err_text *why)
@@ -402,7 +455,7 @@ static int forget_them(const struct arguments *a, bool exact)
     return code;
 }
 
-int command_server_forget(const struct arguments *a)
+static int run_server_forget(const struct arguments *a)
 {
     if (option_given(a, "data-loss"))
         return forget_them(a, false);
@@ -413,7 +466,18 @@ int command_server_forget(const struct arguments *a)
                          a->words[0], a->words[0]);
 }
 
-int command_target_forget(const struct arguments *a)
+const struct command command_server_forget = {
+    .name = "forget",
+    .run = run_server_forget,
+    .usage = "NAME... --data-loss [--yes]",
+    .summary = "the machine is gone for ever: what only it held is lost",
+    .examples = "cairn server forget c4 --data-loss\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DATA_LOSS_OPTIONS("the only way; say it")},
+};
+
+static int run_target_forget(const struct arguments *a)
 {
     if (option_given(a, "data-loss"))
         return forget_them(a, true);
@@ -423,6 +487,17 @@ int command_target_forget(const struct arguments *a)
                          "forget %s --data-loss",
                          a->words[0], a->words[0]);
 }
+
+const struct command command_target_forget = {
+    .name = "forget",
+    .run = run_target_forget,
+    .usage = "NAME... --data-loss [--yes]",
+    .summary = "the disk is gone for ever: what only it held is lost",
+    .examples = "cairn target forget c3.2 --data-loss\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DATA_LOSS_OPTIONS("the only way; say it")},
+};
 
 /* ---- accept ---- */
 
@@ -459,7 +534,7 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
     return confirm_or_refuse(option_given(a, "yes"), "accept that?");
 }
 
-int command_target_accept(const struct arguments *a)
+static int run_target_accept(const struct arguments *a)
 {
     struct order o;
     struct err_text why = {""};
@@ -487,3 +562,14 @@ int command_target_accept(const struct arguments *a)
     order_release(&o);
     return code;
 }
+
+const struct command command_target_accept = {
+    .name = "accept",
+    .run = run_target_accept,
+    .usage = "NAME... [--data-loss [--yes]]",
+    .summary = "clear the warning about a disk that went back or lost chunks",
+    .examples = "cairn target accept c3.2\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {DATA_LOSS_OPTIONS("shards that wait for it take the newest copies that are up")},
+};

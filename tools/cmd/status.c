@@ -248,22 +248,58 @@ static int show(const struct arguments *a, enum what what)
     return code;
 }
 
-int command_status(const struct arguments *a)
+static int run_status(const struct arguments *a)
 {
     return show(a, WHAT_STATUS);
 }
 
-int command_health(const struct arguments *a)
+const struct command command_status = {
+    .name = "status",
+    .run = run_status,
+    .usage = "[--cluster X] [-o json] [-w [SECONDS]]",
+    .summary = "leader, servers, replicas, repair, and what to do",
+    .examples = "cairn status --cluster ~/cairn-dev",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
+};
+
+static int run_health(const struct arguments *a)
 {
     return show(a, WHAT_HEALTH);
 }
 
-int command_server_ls(const struct arguments *a)
+const struct command command_health = {
+    .name = "health",
+    .run = run_health,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "exit 0 OK, 1 WARN, 2 ERR; 5 without a leader",
+    .examples = "cairn health --cluster ~/cairn-dev || mail -s cairn root",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
+
+static int run_server_ls(const struct arguments *a)
 {
     return show(a, WHAT_SERVERS);
 }
 
-int command_target_ls(const struct arguments *a)
+const struct command command_server_ls = {
+    .name = "ls",
+    .run = run_server_ls,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "the chunkservers",
+    .examples = "cairn server ls --cluster ~/cairn-dev\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
+};
+
+static int run_target_ls(const struct arguments *a)
 {
     return show(a, WHAT_TARGETS);
 }
+
+const struct command command_target_ls = {
+    .name = "ls",
+    .run = run_target_ls,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "the targets: one for each disk of each chunkserver",
+    .examples = "cairn target ls --cluster ~/cairn-dev\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
+};

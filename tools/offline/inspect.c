@@ -17,46 +17,56 @@
         "output", 'o', OPTION_VALUE, "table|json", "json: one object per line, with its kind" \
     }
 
-static const struct command commands[] = {
-    {.name = "log",
-     .run = command_log,
-     .usage = "DIR [--batches] [--entries] [-o json]",
-     .summary =
-         "a metadata log: every stamp and checksum, and the verdict; also while it is in use",
-     .examples = "cairn-inspect log ~/cairn-dev/m1/data\n"
-                 "cairn-inspect log --entries ~/cairn-dev/m1/data/log\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {{"batches", 'b', OPTION_SWITCH, NULL, "a line for each batch"},
-                 {"entries", 'e', OPTION_SWITCH, NULL, "a line for each entry"},
-                 OPTION_LINES}},
-    {.name = "checkpoint",
-     .run = command_checkpoint,
-     .usage = "FILE-or-DIR [--check] [-o json]",
-     .summary = "checkpoints: header, every block, rows per table; also while they are in use",
-     .examples = "cairn-inspect checkpoint ~/cairn-dev/m1/data\n"
-                 "cairn-inspect checkpoint --check checkpoint-4711-3.ckpt\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {{"check", 'c', OPTION_SWITCH, NULL, "all invariants too; takes it into memory"},
-                 OPTION_LINES}},
-    {.name = "db",
-     .run = command_db,
-     .usage = "DIR [-o json]",
-     .summary = "a database: all invariants; only while its metaserver is stopped",
-     .examples = "cairn-inspect db ~/cairn-dev/m1/data\n",
-     .words_min = 1,
-     .words_max = 1,
-     .options = {OPTION_LINES}},
-    {.name = "dump",
-     .run = command_dump,
-     .usage = "CHECKPOINT > FILE",
-     .summary = "the names and attributes of a checkpoint, as cairn meta dump prints them",
-     .examples = "cairn-inspect dump checkpoint-4711-3.ckpt > names.ndjson\n",
-     .words_min = 1,
-     .words_max = 1},
-    {.name = NULL},
+static const struct command log_row = {
+    .name = "log",
+    .run = command_log,
+    .usage = "DIR [--batches] [--entries] [-o json]",
+    .summary = "a metadata log: every stamp and checksum, and the verdict; also while it is in use",
+    .examples = "cairn-inspect log ~/cairn-dev/m1/data\n"
+                "cairn-inspect log --entries ~/cairn-dev/m1/data/log\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {{"batches", 'b', OPTION_SWITCH, NULL, "a line for each batch"},
+                {"entries", 'e', OPTION_SWITCH, NULL, "a line for each entry"},
+                OPTION_LINES},
 };
+
+static const struct command checkpoint_row = {
+    .name = "checkpoint",
+    .run = command_checkpoint,
+    .usage = "FILE-or-DIR [--check] [-o json]",
+    .summary = "checkpoints: header, every block, rows per table; also while they are in use",
+    .examples = "cairn-inspect checkpoint ~/cairn-dev/m1/data\n"
+                "cairn-inspect checkpoint --check checkpoint-4711-3.ckpt\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {{"check", 'c', OPTION_SWITCH, NULL, "all invariants too; takes it into memory"},
+                OPTION_LINES},
+};
+
+static const struct command db_row = {
+    .name = "db",
+    .run = command_db,
+    .usage = "DIR [-o json]",
+    .summary = "a database: all invariants; only while its metaserver is stopped",
+    .examples = "cairn-inspect db ~/cairn-dev/m1/data\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_LINES},
+};
+
+static const struct command dump_row = {
+    .name = "dump",
+    .run = command_dump,
+    .usage = "CHECKPOINT > FILE",
+    .summary = "the names and attributes of a checkpoint, as cairn meta dump prints them",
+    .examples = "cairn-inspect dump checkpoint-4711-3.ckpt > names.ndjson\n",
+    .words_min = 1,
+    .words_max = 1,
+};
+
+static const struct command *const commands[] = {&log_row, &checkpoint_row, &db_row, &dump_row,
+                                                 NULL};
 
 bool inspect_dir(const char *dir, const char *mark, const char *inner,
                  char ret_path[INSPECT_PATH_MAX])

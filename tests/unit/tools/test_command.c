@@ -12,18 +12,26 @@ static int run_nothing(const struct arguments *a)
     return EXIT_GOOD;
 }
 
-static const struct command commands[] = {
-    {.name = "status",
-     .run = run_nothing,
-     .usage = "[PATH]",
-     .words_max = 1,
-     .options = {OPTION_CLUSTER,
-                 OPTION_OUTPUT,
-                 {"watch", 'w', OPTION_MAYBE, "SECONDS", ""},
-                 {"long", 'l', OPTION_SWITCH, NULL, ""}}},
-    {.name = "mkdir", .run = run_nothing, .usage = "PATH", .words_min = 1, .words_max = 1},
-    {.name = NULL},
+static const struct command status_row = {
+    .name = "status",
+    .run = run_nothing,
+    .usage = "[PATH]",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"watch", 'w', OPTION_MAYBE, "SECONDS", ""},
+                {"long", 'l', OPTION_SWITCH, NULL, ""}},
 };
+
+static const struct command mkdir_row = {
+    .name = "mkdir",
+    .run = run_nothing,
+    .usage = "PATH",
+    .words_min = 1,
+    .words_max = 1,
+};
+
+static const struct command *const commands[] = {&status_row, &mkdir_row, NULL};
 
 enum { WORDS_MAX = 8 };
 static const char *words[WORDS_MAX];
@@ -48,12 +56,12 @@ static int parse(const struct command *c, const char *const *text)
 /* Values come behind a letter, a name or an equals sign; words may stand anywhere. */
 static void options_take_values(void)
 {
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-lojson", "word", "--cluster=/d"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-lojson", "word", "--cluster=/d"), 0);
     CU_ASSERT_TRUE(option_given(&got, "long"));
     CU_ASSERT_STRING_EQUAL(option_text(&got, "output"), "json");
     CU_ASSERT_STRING_EQUAL(option_text(&got, "cluster"), "/d");
     CU_ASSERT_EQUAL(got.word_count, 1);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "--cluster", "a:1", "--", "-l"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--cluster", "a:1", "--", "-l"), 0);
     CU_ASSERT_STRING_EQUAL(got.words[0], "-l");
     CU_ASSERT_FALSE(option_given(&got, "long"));
 }
@@ -62,31 +70,31 @@ static void options_take_values(void)
 static void watch_takes_a_number_only(void)
 {
     unsigned seconds = 0;
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-w", "5"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-w", "5"), 0);
     CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), 0);
     CU_ASSERT_EQUAL(seconds, 5);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-w", "word"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-w", "word"), 0);
     CU_ASSERT_EQUAL(got.word_count, 1);
     CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), 0);
     CU_ASSERT_EQUAL(seconds, 2);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-w", "61"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-w", "61"), 0);
     CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), -ERR_CONFIG);
 }
 
 /* What the table does not know, a missing value, too few and too many words are refused. */
 static void mistakes_are_refused(void)
 {
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "--clustr", "x"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--clustr", "x"), -ERR_CONFIG);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "--cluster"));
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-z"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "--cluster"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "--long=1"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "a", "b"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[1], "--"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[1], "--help"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-z"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--cluster"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--long=1"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "a", "b"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[1], "--"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[1], "--help"), 0);
     CU_ASSERT_TRUE(help);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-o", "yaml"), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(PARSE(&commands[0], "-o", "json"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-o", "yaml"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-o", "json"), 0);
     CU_ASSERT_TRUE(got.is_json);
 }
 
@@ -94,7 +102,7 @@ static void mistakes_are_refused(void)
 static void nearest_command_is_named(void)
 {
     const char *near;
-    CU_ASSERT_PTR_EQUAL(command_find(commands, "mkdir", &near), &commands[1]);
+    CU_ASSERT_PTR_EQUAL(command_find(commands, "mkdir", &near), commands[1]);
     CU_ASSERT_PTR_NULL(command_find(commands, "statsu", &near));
     CU_ASSERT_PTR_NOT_NULL_FATAL(near);
     CU_ASSERT_STRING_EQUAL(near, "status");

@@ -190,7 +190,7 @@ static void a_disk_stays_a_disk(void)
 {
     setup();
     add_job(17, JOB_RUNNING, 1, 1);
-    CU_ASSERT_EQUAL(GIVE(command_target_drain, "c1"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_target_drain.run, "c1"), EXIT_GOOD);
     CU_ASSERT_TRUE(says("(it runs already)"));
     CU_ASSERT_TRUE(says("cairn target drain c1 --wait"));
     CU_ASSERT_FALSE(says("cairn server"));
@@ -200,19 +200,19 @@ static void a_disk_stays_a_disk(void)
 static void a_dead_disk_is_forgotten(void)
 {
     setup();
-    CU_ASSERT_EQUAL(GIVE(command_target_forget, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("cairn target drain c1"));
     targets[0].state = TARGET_DOWN;
-    CU_ASSERT_EQUAL(GIVE(command_target_forget, "c1"), EXIT_USAGE);
+    CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1"), EXIT_USAGE);
     CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
     CU_ASSERT_FALSE(says("cairn server"));
     CU_ASSERT_STRING_EQUAL(asked, "");
-    CU_ASSERT_EQUAL(GIVE(command_target_forget, "c1", "--data-loss", "--yes"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_target_forget.run, "c1", "--data-loss", "--yes"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "forget 1;");
-    CU_ASSERT_EQUAL(GIVE(command_server_forget, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_server_forget.run, "c1", "--data-loss", "--yes"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
     refusal = -ERR_REFUSED;
-    CU_ASSERT_EQUAL(GIVE(command_target_remove, "c1"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_target_remove.run, "c1"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("cairn target drain c1"));
     CU_ASSERT_TRUE(says("cairn target forget c1 --data-loss"));
     CU_ASSERT_FALSE(says("cairn server"));
@@ -226,16 +226,16 @@ static void a_drain_is_not_undone(void)
     refusal = -ERR_REFUSED;
     targets[4].slots = 0;
     add_job(17, JOB_RUNNING, 4, 5);
-    CU_ASSERT_EQUAL(GIVE(command_server_remove, "c3"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_server_remove.run, "c3"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("d-17"));
     CU_ASSERT_FALSE(says("server drain c3"));
     CU_ASSERT_FALSE(says("forget"));
     infos[0].state = JOB_PAUSED;
-    CU_ASSERT_EQUAL(GIVE(command_server_remove, "c3"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_server_remove.run, "c3"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("cairn job resume d-17"));
     CU_ASSERT_FALSE(says("by itself"));
     job_count = 0; /* what it held is being made anew */
-    CU_ASSERT_EQUAL(GIVE(command_server_remove, "c3"), EXIT_REFUSED);
+    CU_ASSERT_EQUAL(GIVE(command_server_remove.run, "c3"), EXIT_REFUSED);
     CU_ASSERT_TRUE(says("it does not like to"));
     CU_ASSERT_FALSE(says("forget"));
 }
@@ -246,17 +246,17 @@ static void a_running_drain_is_found(void)
 {
     setup();
     add_job(17, JOB_PAUSED, 1, 2);
-    CU_ASSERT_EQUAL(GIVE(command_server_drain, "c1"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_server_drain.run, "c1"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "");
     CU_ASSERT_TRUE(says("d-17 (paused"));
     CU_ASSERT_TRUE(says("cairn job resume d-17"));
     CU_ASSERT_FALSE(says("runs already"));
     CU_ASSERT_TRUE(says("1 disk"));
-    CU_ASSERT_EQUAL(GIVE(command_server_drain, "c1", "c2"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_server_drain.run, "c1", "c2"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "start;");
-    CU_ASSERT_EQUAL(GIVE(command_target_drain, "c1", "c1.2", "c1.3"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_target_drain.run, "c1", "c1.2", "c1.3"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "start;");
-    CU_ASSERT_EQUAL(GIVE(command_server_drain, "c1.2"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_server_drain.run, "c1.2"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "start;");
 }
 
@@ -266,9 +266,9 @@ static void maintenance_ends_where_it_was(void)
     setup();
     targets[0].admin = targets[1].admin = TARGET_MAINTENANCE;
     targets[2].admin = TARGET_DRAINING;
-    CU_ASSERT_EQUAL(GIVE(command_server_maintenance, "c1", "c2", "--end"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c1", "c2", "--end"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "admin 0: 1 2;");
-    CU_ASSERT_EQUAL(GIVE(command_server_maintenance, "c2", "--end"), EXIT_NOTHING);
+    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c2", "--end"), EXIT_NOTHING);
     CU_ASSERT_STRING_EQUAL(asked, "");
 }
 
@@ -277,7 +277,7 @@ static void each_job_is_changed(void)
 {
     setup();
     add_job(17, JOB_RUNNING, 4, 4);
-    CU_ASSERT_EQUAL(GIVE(command_job_pause, "d-9", "d-17"), EXIT_NOT_FOUND);
+    CU_ASSERT_EQUAL(GIVE(command_job_pause.run, "d-9", "d-17"), EXIT_NOT_FOUND);
     CU_ASSERT_STRING_EQUAL(asked, "job 17 2;");
 }
 
@@ -287,9 +287,9 @@ static void a_job_is_cancelled_once(void)
     setup();
     add_job(18, JOB_RUNNING, 4, 4);
     add_job(17, JOB_CANCELLED, 4, 4);
-    CU_ASSERT_EQUAL(GIVE(command_job_cancel, "d-17"), EXIT_NOTHING);
+    CU_ASSERT_EQUAL(GIVE(command_job_cancel.run, "d-17"), EXIT_NOTHING);
     CU_ASSERT_FALSE(says("active again"));
-    CU_ASSERT_EQUAL(GIVE(command_job_cancel, "d-18"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_job_cancel.run, "d-18"), EXIT_GOOD);
     CU_ASSERT_TRUE(says("c2 is active again"));
     CU_ASSERT_STRING_EQUAL(asked, "job 18 4;");
 }
@@ -301,10 +301,10 @@ static void a_drained_disk_stays_so(void)
     setup();
     targets[2].admin = TARGET_DRAINING;
     add_job(18, JOB_RUNNING, 1, 3);
-    CU_ASSERT_EQUAL(GIVE(command_job_cancel, "d-18"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_job_cancel.run, "d-18"), EXIT_GOOD);
     CU_ASSERT_TRUE(says("d-18: c1 c1.2 are active again; c1.3 stays drained; 0 chunks"));
     targets[2].admin = TARGET_ACTIVE;
-    CU_ASSERT_EQUAL(GIVE(command_job_cancel, "d-18"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_job_cancel.run, "d-18"), EXIT_GOOD);
     CU_ASSERT_TRUE(says("d-18: c1 is active again; 0 chunks"));
 }
 
