@@ -111,6 +111,7 @@ static void end_items(struct client *c, unsigned count, struct many_answer answe
 {
     struct client_queue *q = &c->queue;
     struct list ended;
+    CHECK(count <= q->added - q->answered);
     list_init(&ended);
     for (unsigned i = 0; i < count; i++) {
         struct list *node = q->items.next;
@@ -119,6 +120,7 @@ static void end_items(struct client *c, unsigned count, struct many_answer answe
         q->moment = CONTAINER_OF(node, struct queued, node)->moment;
     }
     q->answered += count;
+    CHECK(list_empty(&q->items) == (q->added == q->answered));
     while (!list_empty(&ended)) {
         struct queued *item = CONTAINER_OF(ended.next, struct queued, node);
         list_remove(&item->node);
@@ -143,6 +145,7 @@ static void finish_many(struct meta_op *op, int status, struct rpc_reply *reply)
         return;
     }
     unsigned count = q->under_way;
+    CHECK(count != 0);
     c->behind.is_unleased = c->behind.is_unleased || op->leased_at == 0;
     q->under_way = 0;
     end_items(c, count, (struct many_answer){.hold = reply->hold, .index = done.index});
@@ -175,6 +178,8 @@ static unsigned gather(const struct client_queue *q, struct rec_change *ret_chan
 
 static void send_many(struct client *c, const struct rec_change *changes, uint32_t count)
 {
+    CHECK(!c->queue.sent); /* one message at a time keeps the order */
+    CHECK(count != 0 && count <= MANY_MAX && count <= c->queue.under_way);
     struct meta_op *op = meta_op_new(c, finish_many, NULL);
     encode_meta_many(&op->call.body,
                      &(struct msg_meta_many){.changes = {.count = count, .items = changes}});
@@ -265,6 +270,7 @@ static struct queued *append(struct client *c)
 
 void queue_place(struct client *c, struct queued **ret_place)
 {
+    CHECK(!*ret_place); /* the owner has one place at a time */
     *ret_place = append(c);
     (*ret_place)->owner = ret_place;
     (*ret_place)->since_ms = loop_now_ms();
@@ -275,6 +281,7 @@ void queue_place(struct client *c, struct queued **ret_place)
 void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t time_ns,
                 struct bytes *take_body, queued_fn *done, void *arg)
 {
+    CHECK(!place->is_ready && code != 0);
     if (place->owner)
         *place->owner = NULL;
     place->owner = NULL;
@@ -290,6 +297,7 @@ void queue_fill(struct client *c, struct queued *place, uint16_t code, int64_t t
 
 void queue_leave(struct client *c, struct queued *place)
 {
+    CHECK(!place->is_ready && place->owner && *place->owner == place);
     *place->owner = NULL;
     place->owner = NULL;
     place->is_ready = true;
@@ -375,6 +383,7 @@ void queue_init(struct client *c)
 void queue_release(struct client *c)
 {
     queue_abandon(c, -ERR_CANCELLED);
+    CHECK(c->closing && list_empty(&c->queue.items));
     loop_timer_stop(&c->queue.timer);
     loop_timer_stop(&c->queue.pause);
     while (!list_empty(&c->queue.waiters))

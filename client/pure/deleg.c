@@ -36,6 +36,7 @@ static void note_cached(struct deleg *t, uint64_t from, uint64_t end)
         r->end = end > r->end ? end : r->end;
         return;
     }
+    CHECK(t->cached_count < DELEG_RANGES);
     t->cached[t->cached_count++] = (struct deleg_range){from, end};
 }
 
@@ -125,6 +126,9 @@ static uint64_t pause_end(const struct deleg *t)
 
 static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
+    CHECK(t->phase == DELEG_STEADY
+              ? t->hold == DELEG_MODE_NONE
+              : t->phase == DELEG_WRITING && t->has_ended && t->cached_count == 0);
     t->hold = DELEG_MODE_NONE;
     t->mode_claimed = needs;
     t->is_asked_back = false;
@@ -147,6 +151,7 @@ static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
 /* What ran since the last invalidation began has left pages behind it. */
 static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
 {
+    CHECK(t->phase == DELEG_PAUSING || t->phase == DELEG_INVALIDATING);
     bool is_clean = t->cached_count == 0 && !t->is_told;
     enter(t, is_clean ? DELEG_WRITING : DELEG_INVALIDATING, now_ms);
     return is_clean ? DELEG_WRITE_OUT : DELEG_INVAL;
@@ -167,6 +172,8 @@ static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
 
 enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
+    CHECK(needs <= DELEG_MODE_WRITE);
+    CHECK(t->phase != DELEG_CLAIMING || t->hold == DELEG_MODE_NONE);
     switch (t->phase) {
     case DELEG_STEADY:
         return steady(t, needs, now_ms);
@@ -221,6 +228,8 @@ unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsign
     const uint64_t page = DELEG_PAGE;
     unsigned written = 0, at = 0;
     uint64_t from = 0;
+    for (unsigned i = 1; i < count; i++)
+        CHECK(waiting[i - 1].from <= waiting[i].from);
     sort(t->cached, t->cached_count);
     for (unsigned i = 0; i < t->cached_count; i++) {
         const struct deleg_range *r = &t->cached[i];
@@ -238,6 +247,7 @@ unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsign
         if (from < r->end)
             ret_ranges[written++] = (struct deleg_range){from, r->end};
     }
+    CHECK(written <= DELEG_RANGES + count);
     t->cached_count = 0;
     t->is_told = false;
     return written;

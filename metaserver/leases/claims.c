@@ -218,6 +218,8 @@ static struct list *give_up_older(struct claims *c, struct held_file *f, uint64_
 
 void claims_add(struct claims *c, struct claim *claim, uint64_t now_ms)
 {
+    CHECK_OBJ(c, CLAIMS_MAGIC);
+    CHECK(claim->hold <= DELEG_MODE_WRITE);
     struct held_file *f = file_of(c, claim->inode);
     struct hold *own = find(f, claim->session);
     struct list *place = give_up_older(c, f, claim->session);
@@ -270,6 +272,8 @@ static uint8_t take(struct claims *c, uint64_t session, uint64_t inode, uint8_t 
     struct hold *own = get(c, f, session);
     if (own->hold < hold && may && list_empty(&f->waiting) && is_free(f, session, hold))
         own->hold = hold;
+    CHECK(own->hold == DELEG_MODE_NONE || session == LEADER ||
+          is_free(f, session, own->hold)); /* one writer, or readers */
     return own->hold;
 }
 
