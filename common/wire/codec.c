@@ -101,30 +101,30 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
 #define FIELD(type, name, since)
 #define LIST(record, name, since)
 #define END(name)
-#define RECORD(name)                                                                   \
-    static void put_any_##name(struct bytes *out, const void *items, uint32_t index)   \
-    {                                                                                  \
-        put_rec_##name(out, (const struct rec_##name *)items + index);                 \
-    }                                                                                  \
-    static bool skip_##name(struct wire_in *in)                                        \
-    {                                                                                  \
-        struct rec_##name record = {0};                                                \
-        return get_fields_rec_##name(in, &record);                                     \
-    }                                                                                  \
-    bool rec_##name##_next(struct slice *cursor, struct rec_##name *ret)               \
-    {                                                                                  \
-        struct wire_in in = {cursor->data, cursor->data + cursor->size, WIRE_VERSION}; \
-        struct rec_##name record = {0};                                                \
-        if (cursor->size == 0 || !get_fields_rec_##name(&in, &record))                 \
-            return false;                                                              \
-        *cursor = slice_of(in.at, (size_t)(in.end - in.at));                           \
-        *ret = record;                                                                 \
-        return true;                                                                   \
+#define RECORD(name)                                                                 \
+    static void put_any_##name(struct bytes *out, const void *items, uint32_t index) \
+    {                                                                                \
+        put_rec_##name(out, (const struct rec_##name *)items + index);               \
+    }                                                                                \
+    static bool skip_##name(struct wire_in *in)                                      \
+    {                                                                                \
+        struct rec_##name record = {0};                                              \
+        return get_fields_rec_##name(in, &record);                                   \
+    }                                                                                \
+    bool rec_##name##_next(struct slice *cursor, struct rec_##name *ret)             \
+    {                                                                                \
+        struct wire_in in = wire_in_of(*cursor, WIRE_VERSION);                       \
+        struct rec_##name record = {0};                                              \
+        if (cursor->size == 0 || !get_fields_rec_##name(&in, &record))               \
+            return false;                                                            \
+        *cursor = slice_of(in.at, (size_t)(in.end - in.at));                         \
+        *ret = record;                                                               \
+        return true;                                                                 \
     }
 #define MSG(code, name, served_by, sent_by, repeat)                                    \
     int decode_##name(struct slice body, unsigned version, struct msg_##name *ret)     \
     {                                                                                  \
-        struct wire_in in = {body.data, body.data + body.size, version};               \
+        struct wire_in in = wire_in_of(body, version);                                 \
         struct msg_##name m = {0};                                                     \
         if (!get_fields_msg_##name(&in, &m))                                           \
             return -ERR_PROTOCOL;                                                      \

@@ -222,7 +222,7 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret)
 void caller_squash_root(uint8_t *body, size_t size)
 {
     enum { AT_UID = 24, AT_GROUPS_SIZE = 32, NOBODY = 65534 };
-    struct wire_in in = {body, body + size, WIRE_VERSION};
+    struct wire_in in = wire_in_of(slice_of(body, size), WIRE_VERSION);
     struct wire_caller c;
     if (!get_caller(&in, &c))
         return;

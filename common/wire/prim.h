@@ -15,6 +15,13 @@ struct wire_in {
     unsigned version;
 };
 
+/* Borrows `bytes`. An empty slice may hold NULL, and C allows no arithmetic on that. */
+static inline struct wire_in wire_in_of(struct slice bytes, unsigned version)
+{
+    const uint8_t *at = bytes.size ? bytes.data : (const uint8_t *)"";
+    return (struct wire_in){at, at + bytes.size, version};
+}
+
 static inline uint16_t load_u16(const uint8_t *p)
 {
     return (uint16_t)(p[0] | p[1] << 8);

@@ -120,7 +120,7 @@ void fs_command_encode(const struct fs_command *c, struct bytes *out)
 
 int fs_command_decode(struct slice envelope, struct fs_command *ret)
 {
-    struct wire_in in = {envelope.data, envelope.data + envelope.size, WIRE_VERSION};
+    struct wire_in in = wire_in_of(envelope, WIRE_VERSION);
     struct fs_command c = {0};
     uint8_t version;
     uint16_t count;
@@ -347,7 +347,7 @@ bool fs_hash_at(const struct fs *fs, uint64_t index, uint64_t *ret_hash)
 
 static int read_caller(struct slice body, struct wire_caller *ret)
 {
-    struct wire_in in = {body.data, body.data + body.size, WIRE_VERSION};
+    struct wire_in in = wire_in_of(body, WIRE_VERSION);
     return get_caller(&in, ret) ? 0 : -ERR_PROTOCOL;
 }
 

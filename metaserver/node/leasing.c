@@ -145,7 +145,7 @@ static void add_list(struct leasing_change *c, uint8_t version, struct slice bod
 static void find_inodes(struct metaserver *m, struct leasing_change *c, uint16_t code,
                         uint8_t version, struct slice body)
 {
-    struct wire_in in = {body.data, body.data + body.size, version};
+    struct wire_in in = wire_in_of(body, version);
     uint32_t job;
     enum kind kind = kind_of(code);
     if (!skip_head(code, &in))
@@ -186,7 +186,7 @@ static void find_inodes(struct metaserver *m, struct leasing_change *c, uint16_t
 
 static void read_names(struct leasing_change *c, uint16_t code, uint8_t version, struct slice body)
 {
-    struct wire_in in = {body.data, body.data + body.size, version};
+    struct wire_in in = wire_in_of(body, version);
     enum kind kind = kind_of(code);
     uint64_t inode;
     unsigned count = kind == KIND_RENAME ? 2 : 1;

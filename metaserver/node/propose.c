@@ -256,7 +256,7 @@ static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
 
 static bool read_caller(const struct rpc_request *r, struct wire_caller *ret_caller)
 {
-    struct wire_in in = {r->body.data, r->body.data + r->body.size, r->version};
+    struct wire_in in = wire_in_of(r->body, r->version);
     return fs_has_caller(r->code) && get_caller(&in, ret_caller);
 }
 

@@ -45,8 +45,7 @@ static void tell_list(const struct rpc_request *request, struct slice body, stru
 void leasing_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
                   struct bytes *out)
 {
-    struct wire_in in = {request->body.data, request->body.data + request->body.size,
-                         request->version};
+    struct wire_in in = wire_in_of(request->body, request->version);
     struct wire_caller caller;
     uint64_t inode;
     if (request->code == MSG_meta_lookup)

@@ -8,6 +8,7 @@
 #include "common/base/prng.h"
 #include "common/wire/codec.h"
 #include "common/wire/frame.h"
+#include "common/wire/prim.h"
 #include "tests/lib/tap.h"
 
 /* ---- random values of every field type ---- */
@@ -449,9 +450,23 @@ static void table_matches_the_golden_dump(void)
     CU_ASSERT_STRING_EQUAL(actual, expected);
 }
 
+/* An empty payload may be NULL. Only the UBSan of clang reports NULL + 0, that of gcc does not. */
+static void empty_input_may_be_null(void)
+{
+    struct slice nothing = slice_of(NULL, 0);
+    struct wire_in in = wire_in_of(nothing, WIRE_VERSION);
+    CU_ASSERT(in.at != NULL && in.at == in.end);
+    for (uint16_t code = 0; (code = msg_next_code(code)) != 0;)
+        CU_ASSERT_EQUAL(msg_validate(code, nothing, WIRE_VERSION),
+                        msg_validate(code, slice_of(pool, 0), WIRE_VERSION));
+    CU_ASSERT_FALSE(rec_xattr_next(&nothing, &(struct rec_xattr){0}));
+    caller_squash_root(NULL, 0);
+}
+
 #define TESTS(T)                   \
     T(every_message_round_trips)   \
     T(every_truncation_is_refused) \
+    T(empty_input_may_be_null)     \
     T(garbage_is_survived)         \
     T(table_is_in_order)           \
     T(each_role_sends_its_own)     \
