@@ -151,7 +151,8 @@ unsigned header_check_crcs(const struct chunk_header *h, uint8_t *page, uint8_t 
             damaged++;
         }
     }
-    uint32_t count = tail ? CHUNK_BLOCK_COUNT : HEADER_CRC_COUNT;
+    /* The table has room for more CRCs than a chunk has blocks. Those sectors need a seal, too. */
+    uint32_t count = (sectors - 1) * SECTOR_CRC_COUNT;
     for (uint32_t block = (h->length + BLOCK_SIZE - 1) / BLOCK_SIZE; block < count; block++)
         header_set_crc(page, tail, block, 0);
     header_seal(&h->id, page, tail, 0, count - 1);

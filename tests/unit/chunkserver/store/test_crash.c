@@ -342,6 +342,20 @@ static void damage_of_header_bytes(void)
     CU_ASSERT_EQUAL(open_again(), 0);
 }
 
+/* The last sectors of the tail hold no block's CRC. Damage there ends with the next write of their
+ * page, as in any other sector (D23). */
+static void unused_crc_sector_is_repaired(void)
+{
+    enum { LAST_SECTOR_IN_TAIL = 65536 - 512 }; /* docs/reference/disk-formats.md */
+    CU_ASSERT_EQUAL(put_sync(1, CHUNK_SIZE - 3, "abc", 3, 1), 0);
+    damage(1, HEADER + (uint64_t)CHUNK_SIZE + LAST_SECTOR_IN_TAIL, 1);
+    reopen_clean();
+    CU_ASSERT_EQUAL(check_faults(true), 1);
+    CU_ASSERT_EQUAL(put_sync(1, CHUNK_SIZE - 3, "def", 3, 2), 0);
+    reopen_clean();
+    CU_ASSERT_EQUAL(check_faults(true), 0);
+}
+
 /* A CRC sector overwritten by zeros does not turn its blocks into holes. */
 static void zeroed_crc_sector_is_not_a_hole(void)
 {
@@ -495,6 +509,7 @@ static void random_operations_equal_a_model(void)
     T(suspects_are_few)                   \
     T(damage_of_header_bytes)             \
     T(zeroed_crc_sector_is_not_a_hole)    \
+    T(unused_crc_sector_is_repaired)      \
     T(bit_flips_in_data)                  \
     T(random_operations_equal_a_model)
 CU_TestInfo store_crash_tests[] = {
