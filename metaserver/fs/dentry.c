@@ -24,7 +24,8 @@ static uint64_t first_cookie(struct slice name)
 
 int dentry_unpack(struct slice key, struct slice value, struct dentry *ret)
 {
-    if (key.size != 17 || value.size <= DENTRY_FIXED_SIZE)
+    if (key.size != 17 || value.size <= DENTRY_FIXED_SIZE ||
+        value.size > DENTRY_FIXED_SIZE + NAME_LENGTH_MAX)
         return -ERR_CORRUPT;
     *ret = (struct dentry){
         .cookie = key_u64(key, 9),

@@ -163,6 +163,29 @@ static void unreadable_policy(void)
     row_put(m.fs, key, S("1"));
 }
 
+/* Its value grows beyond what a string of a message holds. */
+static void grow_row(struct row_key key)
+{
+    static uint8_t grown[2 * UINT16_MAX];
+    struct slice value;
+    CHECK(row_get(m.view, key, &value) == 0);
+    memcpy(grown, value.data, value.size);
+    CHECK(fs_begin_batch(m.fs) == 0);
+    row_put(m.fs, key, slice_of(grown, sizeof grown));
+    CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
+}
+
+static void too_long_name_is_damage(void)
+{
+    struct dentry d;
+    build();
+    CHECK(dentry_find(m.view, 2, S("link"), &d) == 0);
+    grow_row(key_of_pair('D', 2, d.cookie));
+    CU_ASSERT_EQUAL(ASK(&m, meta_readdir, caller_of(&m, 0, 0), 2, .bytes_max = 4096), -ERR_CORRUPT);
+    CU_ASSERT(check_in_ranges(0, 0).findings > 0);
+    machine_stop(&m);
+}
+
 static bool is_told(const char *text)
 {
     for (unsigned i = 0; i < texts.count; i++)
@@ -296,5 +319,6 @@ CU_TestInfo check_tests[] = {
     {"spoilt_pages_end_the_process", spoilt_pages_end_the_process},
     {"a_sound_state_is_counted", a_sound_state_is_counted},
     {"each_damage_is_named", each_damage_is_named},
+    {"too_long_name_is_damage", too_long_name_is_damage},
     {"it_ends_at_the_limit_and_when_told", it_ends_at_the_limit_and_when_told},
     CU_TEST_INFO_NULL};
