@@ -84,6 +84,8 @@ int query_meta_readlink(struct query *q, const struct msg_meta_readlink *m)
     status = row_get(q->view, key_of_u64('L', i.number), &reply.link_target);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
+    if (reply.link_target.size > LINK_TARGET_MAX)
+        return -ERR_CORRUPT;
     encode_meta_readlink_r(q->out, &reply);
     return 0;
 }

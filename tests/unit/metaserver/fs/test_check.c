@@ -186,6 +186,15 @@ static void too_long_name_is_damage(void)
     machine_stop(&m);
 }
 
+static void too_long_link_target_is_damage(void)
+{
+    build();
+    grow_row(key_of_u64('L', 4));
+    CU_ASSERT_EQUAL(ASK(&m, meta_readlink, caller_of(&m, 0, 0), 4), -ERR_CORRUPT);
+    CU_ASSERT(check_in_ranges(0, 0).findings > 0);
+    machine_stop(&m);
+}
+
 static bool is_told(const char *text)
 {
     for (unsigned i = 0; i < texts.count; i++)
@@ -320,5 +329,6 @@ CU_TestInfo check_tests[] = {
     {"a_sound_state_is_counted", a_sound_state_is_counted},
     {"each_damage_is_named", each_damage_is_named},
     {"too_long_name_is_damage", too_long_name_is_damage},
+    {"too_long_link_target_is_damage", too_long_link_target_is_damage},
     {"it_ends_at_the_limit_and_when_told", it_ends_at_the_limit_and_when_told},
     CU_TEST_INFO_NULL};
