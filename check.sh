@@ -1,9 +1,9 @@
 #!/bin/bash
 # Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
 #   ./check.sh         in minutes, with sanitizers: lint, unit tests, a slice of each simulator, some real clusters
-#   ./check.sh full    every test and every planted bug once, and static analysis
+#   ./check.sh full    every test and every planted bug once, static analysis, and a short run of each fuzzer
 #   ./check.sh soak    for hours: many seeds and rounds (tests/parts/soak.sh)
-# Words behind that choose parts (lint, unit, sim, integration, plants, analysis) or tests: ./check.sh full unit t0003
+# Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz) or tests: ./check.sh full unit t0003
 # CAIRN_BUILD=DIRECTORY tests a build that is there: nothing is installed or built.
 # The last line is "N passed, N failed, N skipped". A skip fails `full` and `soak`.
 set -u
@@ -20,8 +20,8 @@ export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
 case $check in
 quick) parts="lint unit integration sim" ;;
-full) parts="lint integration unit analysis sim plants" ;;
-soak) parts="soak integration analysis plants" ;;
+full) parts="lint integration unit analysis fuzz sim plants" ;;
+soak) parts="soak integration analysis fuzz plants" ;;
 esac
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
