@@ -1,7 +1,7 @@
-/* The allowlist: the sessions that live, as the metaservers told them, and what each may do. It
- * comes with the answers to heartbeats, before the lease that follows from them: who holds a lease
- * knows of every session that had ended when it was given. Borrowed by the chain (chain.h), which
- * looks again when a write gets its place. One thread. */
+/* The allowlist: the live sessions and their rights, as the metaservers reported them. It arrives
+ * in heartbeat replies, and is applied before the target lease that they grant. So a target with a
+ * lease knows of every session that had ended when the lease was granted. The chain (chain.h)
+ * borrows the list, and checks it again when it orders a write. One thread. */
 #ifndef CAIRN_CHUNKSERVER_CHAIN_ALLOWLIST_H
 #define CAIRN_CHUNKSERVER_CHAIN_ALLOWLIST_H
 
@@ -9,24 +9,26 @@
 #include "common/base/map.h"
 #include "common/wire/codec.h"
 
-/* Sessions from here on are of chunkservers that write as clients do; no client gets one. */
+/* Sessions from this number on belong to chunkservers that write as clients do. No client gets
+ * one. */
 #define ALLOWLIST_SERVERS ((uint64_t)1 << 62)
 
-/* All zero before the first list: nobody may do anything. */
+/* All zero until the first list arrives: every client is refused. */
 struct allowlist {
     struct map by_session; /* -> struct rec_allowed in `rows` */
     struct rec_allowed *rows;
-    uint64_t term, index; /* of the leader that told it, and of the entry it is from */
-    uint64_t end;         /* sessions from here on are not known yet */
+    uint64_t term, index; /* the sending leader's term; the log index of the list */
+    uint64_t end;         /* sessions from this number on are not known yet */
 };
 void allowlist_release(struct allowlist *g);
 
-/* Takes what an answer brings, unless it is older than what is here. */
+/* Takes the list from a heartbeat reply, unless it is older than the current one. */
 void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m);
 bool allowlist_have(const struct allowlist *g, uint64_t session);
-/* May `client` do this with a file by its session? 0; -ERR_BUSY: the session is newer than the
- * list; -ERR_NO_SESSION: it has ended, or is another client's; -ERR_REFUSED: the file is outside of
- * its one directory; -ERR_READ_ONLY. */
+/* Checks whether `client` may read or write the file under this session. Returns 0 if so.
+ * -ERR_BUSY: the session is newer than the list. -ERR_NO_SESSION: it has ended, or belongs to
+ * another client. -ERR_REFUSED: the file is outside the client's export. -ERR_READ_ONLY: the client
+ * cannot write. */
 int allowlist_check(const struct allowlist *g, uint64_t session, const struct uuid *client,
                     uint64_t inode, bool writes);
 

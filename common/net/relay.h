@@ -1,7 +1,7 @@
-/* Carries a connection on to another server of the cluster, for somebody who does not reach that
- * one himself. He says whom he wants with `reach`, by number (B10). After the answer the connection
- * is a row of bytes that are copied both ways: whatever is said on it, hello first, is said to the
- * far end. On the server's loop. */
+/* Relays a connection to another server of the cluster, for a peer that cannot reach that server
+ * directly. The peer names the server by number in a `reach` request (B10). After the reply the
+ * relay copies bytes in both directions. So all further messages, starting with hello, go to the
+ * far end. Runs on the server's loop. */
 #ifndef CAIRN_NET_RELAY_H
 #define CAIRN_NET_RELAY_H
 
@@ -13,14 +13,14 @@ struct relay;
 
 enum {
     RELAYS_MAX = 512,     /* 128 KiB each; one more is -ERR_LIMIT */
-    RELAYS_EACH_MAX = 32, /* of one client or server, likewise */
+    RELAYS_EACH_MAX = 32, /* per client or server; likewise */
 };
 
-/* A `reach` from this session, which is answered now or later. */
+/* Handles a `reach` from this session. Replies now or later. */
 void relay_begin(struct rpc_session *session, const struct conn_message *message);
-/* The session goes before it was answered; NULL is allowed. */
+/* Call this if the session closes before the reply. NULL is allowed. */
 void relay_forget(struct relay *relay);
-/* All of this server. */
+/* Ends all relays of this server. */
 void relays_end(struct rpc_server *server);
 
 #endif

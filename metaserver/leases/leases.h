@@ -1,12 +1,12 @@
-/* What the leader has leased to clients, and which changes wait until it is given back
- * (docs/internals/coherence.md). Pure: it gets events with their time and says what to do. All of
- * it belongs to one term of one leader.
+/* The leader's table of metadata leases, and the changes that wait for their recall
+ * (docs/internals/coherence.md). Pure: it takes events with their time and says what to do. A table
+ * belongs to one term of one leader.
  *
- * After any event the owner asks leases_next_ready for changes that may go on now, and
- * leases_next_asked for sessions whose keep-alive is to be answered.
+ * After each event the caller polls leases_next_ready for changes that may proceed, and
+ * leases_next_asked for sessions whose keep-alive needs a reply.
  *
- * Nothing here waits for a client's good will: who does not say what it has to within
- * LEASES_SILENT_MS keeps nothing any more, and has stopped to believe it by then. */
+ * The table does not depend on a client's cooperation. A client without a valid keep-alive for
+ * LEASES_SILENT_MS loses all its leases. By then it has stopped using its cache. */
 #ifndef CAIRN_METASERVER_LEASES_LEASES_H
 #define CAIRN_METASERVER_LEASES_LEASES_H
 
@@ -17,36 +17,38 @@
 #include "common/wire/codec.h"
 
 enum {
-    LEASES_SILENT_MS = 5000, /* a client believes what it keeps for 4 s */
-    LEASES_QUIET_MS = 50,    /* L6: after a recall an inode is leased to nobody else for so long */
+    LEASES_SILENT_MS = 5000, /* a client trusts its cache for 4 s */
+    LEASES_QUIET_MS = 50,    /* L6: after a recall, others get no lease on the inode this long */
     LEASES_MAX = 2 << 20,    /* L10: entries; 32 to 64 bytes each */
 };
 
 struct leases;
 
-/* `number`: those that sessions get are above it; of a later leader above all of an earlier one.
- * `max`: LEASES_MAX, or less in tests. */
+/* `number`: all lease numbers will be above it. It must exceed all those of earlier leaders. `max`:
+ * LEASES_MAX, or less in tests. */
 struct leases *leases_create(uint64_t number, uint64_t max);
-void leases_destroy(struct leases *l); /* NULL is allowed; changes that wait are the owner's */
+void leases_destroy(struct leases *l); /* NULL is allowed; the caller frees waiting changes */
 
 /* ---- sessions ---- */
 
-/* `is_known`: it began in this term, so it keeps nothing. Of others nobody knows (L2). */
+/* `is_known`: the session began in this term, so it has no leases. An older session may have any
+ * lease from an earlier leader (L2). */
 void leases_session_began(struct leases *l, uint64_t session, bool is_known, uint64_t now_ms);
 void leases_session_ended(struct leases *l, uint64_t session);
 void leases_tick(struct leases *l, uint64_t now_ms);
 
-/* A keep-alive came. True: it is to be answered at once; else with the next recall, or after a
- * while. Only a leader that is sure to lead calls this (L1). */
+/* Handles a keep-alive. True: reply at once. False: reply with the next recall, or after a while.
+ * Only a leader that is sure to lead may call this (L1). */
 bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, uint64_t connection,
                      uint64_t now_ms);
-/* What the answer that leaves now says: `leased` and the recalls, borrowed until the next call. */
+/* Fills in `leased` and the recalls of a reply that leaves now. The recalls are borrowed until the
+ * next call. */
 void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_r *ret);
-/* The number that the client has said on this connection; 0 = none. */
+/* The lease number that the client has echoed on this connection; 0 = none. */
 uint64_t leases_said(const struct leases *l, uint64_t session, uint64_t connection);
-/* Another one waits for the contents of a file that this session has: tells it. */
+/* Queues a recall of the session's delegation on `inode`; with inode 0, of its private inodes. */
 void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode);
-/* A session that should get its answer now; 0 = none. */
+/* A session whose keep-alive needs a reply now; 0 = none. */
 uint64_t leases_next_asked(struct leases *l);
 
 /* ---- changes ---- */
@@ -54,51 +56,54 @@ uint64_t leases_next_asked(struct leases *l);
 enum { LEASES_NAMES = 2 };
 
 struct leases_change {
-    uint64_t session;             /* who asked for it; 0 = the leader itself */
-    uint64_t names[LEASES_NAMES]; /* leases_name of those that it makes, moves or removes; or 0 */
-    const uint64_t *inodes;       /* that it changes; borrowed until leases_end */
+    uint64_t session;             /* the requester; 0 = the leader */
+    uint64_t names[LEASES_NAMES]; /* leases_name of each name it makes, moves or removes; or 0 */
+    const uint64_t *inodes;       /* the inodes it changes; borrowed until leases_end */
     unsigned count;
-    /* the room's own */
-    unsigned waits; /* for so many clients and changes */
+    /* private to leases.c */
+    unsigned waits; /* recalls and changes that it waits for */
     bool was_recalled;
-    struct leases_change *next[LEASES_NAMES]; /* waits for this one's end */
+    struct leases_change *next[LEASES_NAMES]; /* the next change of each name */
     struct list node;
 };
 
-/* Two names may have the same number, rarely. Never 0. */
+/* Hashes a directory entry. Collisions are possible but rare. Never 0. */
 uint64_t leases_name(uint64_t parent, struct slice name);
 
-/* Changes of one name take turns: so it can be said which inode the name means, before the change
- * is in the log. True: it is this one's turn. Else leases_next_ready says when. Only `session` and
- * `names` are looked at. */
+/* Serializes the changes of each name, so that the leader knows which inode the name means before
+ * the change is in the log. True: this change is first in line. False: leases_next_ready yields it
+ * when it is. Reads only `session` and `names`. */
 bool leases_queue(struct leases *l, struct leases_change *change);
 
-/* It is its turn, and its inodes are known. From now on nothing is leased of them, and all others
- * give them back. True: it may be proposed at once. Else leases_next_ready says when. */
+/* Starts a change that is first in line and whose inodes are known. Stops leasing these inodes, and
+ * recalls the leases of all other sessions. True: propose the change at once. False:
+ * leases_next_ready yields it later. */
 bool leases_begin(struct leases *l, struct leases_change *change);
-/* It is applied, or was refused. True: others may go on now. */
+/* Ends a change that was applied or refused. True: other changes are ready now. */
 bool leases_end(struct leases *l, struct leases_change *change, uint64_t now_ms);
 struct leases_change *leases_next_ready(struct leases *l); /* NULL = none */
 
 /* ---- granting ---- */
 
-/* To be remembered when a question comes: `since` of its answer. 0: who asks is leased nothing. */
+/* Call this when a query arrives, and pass the result as `since` of its reply. 0: the reply will
+ * carry no lease. */
 uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connection);
 
 struct leases_answer {
-    uint64_t session, connection; /* who asked, and where the answer goes */
-    const uint64_t *inodes;       /* that it tells of */
+    uint64_t session, connection; /* the requester, and where the reply goes */
+    const uint64_t *inodes;       /* the inodes that the reply describes */
     unsigned count;
-    uint64_t since; /* L15: a question's; of a change, whose answer is in order, LEASES_IN_ORDER */
+    uint64_t
+        since; /* L15: of a query, from leases_asked; of a change, LEASES_IN_ORDER (log order) */
 };
 #define LEASES_IN_ORDER UINT64_MAX
 
-/* An answer is about to leave. True: it may be kept, and that is noted. */
+/* Call this just before a reply leaves. True: the reply carries a lease, which is now recorded. */
 bool leases_grant(struct leases *l, const struct leases_answer *answer, uint64_t now_ms);
 
-/* Whose connection it is; 0 = nobody's who keeps anything. Looks at all sessions. */
+/* The session that has echoed its lease number on this connection; 0 = none. Scans all sessions. */
 uint64_t leases_session_at(const struct leases *l, uint64_t connection);
-/* Inodes that are kept, each once for each session. */
+/* The number of leases: one per inode and session. */
 uint64_t leases_count(const struct leases *l);
 
 #endif

@@ -1,6 +1,6 @@
-/* The leader's side of the turns that mounts take with the contents of files
- * (docs/internals/coherence.md). metaserver/leases/claims.h decides who is next; here claims are
- * requests, and recalls go with the keep-alives. Loop. */
+/* The leader's side of delegations (docs/internals/coherence.md). metaserver/leases/claims.h
+ * decides which request is granted next. This module feeds it the meta_claim requests, and sends
+ * its recalls in keep-alive replies. Runs on the loop. */
 #ifndef CAIRN_METASERVER_NODE_DELEGS_H
 #define CAIRN_METASERVER_NODE_DELEGS_H
 
@@ -10,25 +10,26 @@
 struct metaserver;
 
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request);
-/* An open or create of the inode is about to be answered: its session has it open from now on. Sets
- * request->hold. */
+/* Records that the session has the inode open. Call it just before the reply to an open or create.
+ * Sets request->hold to the session's delegation mode. */
 void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,
                     bool may_write);
-/* One of the files that a request has made under numbers of its session, which holds them for
- * writing since. request->hold becomes the least that it has of any. */
+/* Records a file that the request has created under one of its session's reserved numbers. The
+ * session has held the write delegation since. Lowers request->hold to the weakest mode that the
+ * session has on any of these files. */
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode);
-/* The session holds nothing any more: it has said so, or has ended. */
+/* The session holds no delegation any more: it has said so, or has ended. */
 void delegs_dropped(struct metaserver *m, uint64_t session);
 
-/* The session has ended by itself, and may have writes on their way. Others go on when no
- * chunkserver takes them any more: each has heard the new allowlist by then, or has lost its lease
- * (L16). `may_hold`: things that another leader granted. */
+/* The session has expired, and may have writes in flight. Its delegations are dropped once no
+ * chunkserver accepts these writes. By then each chunkserver has the new allowlist, or has lost its
+ * target lease (L16). `may_hold`: the session may hold delegations from an earlier leader. */
 void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold);
-/* The sessions are known; some may have ended a moment ago. */
+/* A new leader has loaded the sessions. Grants wait for any that may have ended just before. */
 void delegs_began(struct metaserver *m);
 void delegs_tick(struct metaserver *m);
 
-/* Answers and recalls what is due; with the other work of leasing.c. */
+/* Sends the replies and recalls that are due. leasing.c calls it with its other work. */
 void delegs_go_on(struct metaserver *m);
 void delegs_start(struct metaserver *m); /* a new term as leader */
 void delegs_stop(struct metaserver *m);

@@ -1,6 +1,6 @@
-/* What clients may keep of the leader's answers, and what they give back before it changes
- * (docs/internals/coherence.md). metaserver/leases decides; here it learns which inodes requests
- * and answers are about. Loop, but for leasing_told. */
+/* Metadata leases at the leader: grants them with replies, and recalls them before changes
+ * (docs/internals/coherence.md). metaserver/leases decides. This module tells it which inodes a
+ * request or reply concerns. Runs on the loop, except leasing_told. */
 #ifndef CAIRN_METASERVER_NODE_LEASING_H
 #define CAIRN_METASERVER_NODE_LEASING_H
 
@@ -12,38 +12,40 @@ struct metaserver;
 
 enum { LEASING_FEW = 4 };
 
-/* A change on its way to the log. Belongs to the caller until leasing_end. */
+/* A change that is headed for the log. The caller owns it, and keeps it valid until leasing_end. */
 struct leasing_change {
     struct leases_change change;
-    void (*propose)(struct leasing_change *c); /* nobody else keeps its inodes now */
+    void (*propose)(struct leasing_change *c); /* called when no other client has a lease */
     const struct rpc_request *request;
     uint64_t term;
-    bool has_turn;                    /* and the names mean these: */
-    uint64_t found[LEASES_NAMES];     /* FS_VICTIM_NONE = nothing */
+    bool has_turn;                    /* first in line for its names; `found` is set */
+    uint64_t found[LEASES_NAMES];     /* the inode of each name; FS_VICTIM_NONE = none */
     uint64_t few[LEASING_FEW], *many; /* the inodes */
 };
 
-/* Calls c->propose: at once when nobody else keeps anything of it. `request`: NULL for the leader's
- * own commands. When the leadership ends first, it is never called. */
+/* Recalls other clients' leases on the change's inodes, then calls c->propose: at once if nothing
+ * is to wait for, never if the leadership ends first. `request` is NULL for the leader's
+ * commands. */
 void leasing_begin(struct metaserver *m, struct leasing_change *c,
                    const struct rpc_request *request, uint16_t code, struct slice body);
 void leasing_end(struct metaserver *m, struct leasing_change *c);
-/* It waited for what was somebody's own (private_inodes.h). */
+/* Resumes a change that waited for another client's private inodes (private_inodes.h). */
 void leasing_again(struct metaserver *m, struct leasing_change *c);
 
-/* Appends the inodes, u64 each, that the answer tells of: those whose attributes are in it, and the
- * directories that the request names. Any thread. */
+/* Appends the inodes that a reply describes, as u64 each: those whose attributes it contains, and
+ * the directories that the request names. Any thread. */
 void leasing_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
                   struct bytes *out);
-/* Before a question is answered: when it came. */
+/* Records when a query arrived. Call it before the query runs. */
 void leasing_asked(struct metaserver *m, struct rpc_request *request);
-/* An answer is about to leave: sets request->is_leased. */
+/* Call this just before a query's reply leaves. Sets request->is_leased. */
 void leasing_answer(struct metaserver *m, struct rpc_request *request, struct slice told);
-/* The same of a change. Its inodes are noted, too. */
+/* The same for the reply to a change. The lease also covers the changed inodes. */
 void leasing_changed(struct metaserver *m, struct rpc_request *request,
                      const struct leasing_change *c, uint16_t code, struct slice body);
 
-/* Clients have given something back, or ended: goes on at the end of this iteration. */
+/* Resumes waiting work at the end of this loop iteration. Call it when a client has completed a
+ * recall or its session has ended. */
 void leasing_go_on(struct metaserver *m);
 void leasing_init(struct metaserver *m);
 void leasing_start(struct metaserver *m); /* a new term as leader */

@@ -1,6 +1,8 @@
-/* What a client made under numbers of its block is its own: it may change it and tell us later
- * (docs/internals/coherence.md). So nobody else is told of it, or changes it, before that client
- * has sent all that it knows and given it up. Here is who waits for that. Leader only; loop. */
+/* Private inodes at the leader (docs/internals/coherence.md). An inode that a client has created in
+ * its block of numbers is private: the client may change it and tell the leader later. So the
+ * leader neither shows it to another client nor lets one change it, until the owner has sent its
+ * queue and given the inode up. This module keeps the requests that wait for that. Leader only;
+ * runs on the loop. */
 #ifndef CAIRN_METASERVER_NODE_PRIVATE_INODES_H
 #define CAIRN_METASERVER_NODE_PRIVATE_INODES_H
 
@@ -8,39 +10,38 @@
 
 struct leasing_change;
 
-/* What a session has as its own; in its state. */
+/* The private inodes of one session. Part of the session's state. */
 struct private_block {
     uint64_t block; /* of inode numbers; 0 = none */
-    uint64_t from;  /* smaller ones are everybody's; 0 = it has not said yet */
-    /* Somebody waits for it: when it was asked last, and since when without a pause. */
+    uint64_t from;  /* the first private number; 0 = the client has not reported it yet */
+    /* The time of the last recall, and the start of the current unbroken series of recalls. */
     uint64_t asked_ms, since_ms;
-    bool is_asked; /* and has not said anything new since */
+    bool is_asked; /* recalled, and `from` has not advanced since */
 };
 
-/* The session has got this block, and no other any more; `from` as in struct private_block. */
+/* Gives the session this block in place of its previous one. `from`: see struct private_block. */
 void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint64_t from);
 void private_ended(struct metaserver *m, const struct private_block *block);
-/* With a keep-alive: smaller numbers are everybody's. True: somebody waits for the others, so the
- * next one shall come soon. */
+/* Handles a keep-alive, which says that numbers below `from` are no longer private. True: a request
+ * waits for the remaining ones, so the next keep-alive should come soon. */
 bool private_said(struct metaserver *m, uint64_t session, uint64_t from);
-/* As in struct private_block. While it is 0 no change of what is own is taken: the last leader may
- * have told others of it. */
+/* The session's `from` (struct private_block). While it is 0 the leader accepts no queued changes,
+ * because the last leader may have shown these inodes to other clients. */
 uint64_t private_from(const struct metaserver *m, uint64_t session);
-/* Whose block the number is in; 0 = nobody's. */
+/* The session whose block contains the inode number; 0 = none. */
 uint64_t private_session(const struct metaserver *m, uint64_t inode);
-/* It is this session's own. */
+/* True if the inode is private to this session. */
 bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode);
 
-/* An answer tells of these inodes (leasing_told). True: one is somebody else's own; then the
- * request is kept, and given to `ask` later, to be answered anew. A list that is only a guess is
- * refused.
- */
+/* Checks the inodes that a reply describes (leasing_told). True: one is private to another session.
+ * Then this module recalls it, keeps the request, and later passes it to `ask` to run again. A
+ * prefetched listing (`is_guess`) is refused instead. */
 bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, struct slice told,
                             meta_request_fn *ask);
-/* The same of a change that has found its inodes; it goes on with leasing_again. */
+/* The same for a change whose inodes are known. The change resumes in leasing_again. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
-void private_go_on(struct metaserver *m); /* with the other work of leasing.c */
+void private_go_on(struct metaserver *m); /* leasing.c calls it with its other work */
 void private_stop(struct metaserver *m);
 
 #endif
