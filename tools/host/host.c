@@ -111,7 +111,7 @@ int host_find(const char *wanted, const char *toward, struct host *ret_host, str
     h->is_named = wanted != NULL;
     if (wanted)
         (void)snprintf(h->address, sizeof h->address, "%s", wanted);
-    /* 192.0.2.1 is nobody (RFC 5737): it asks for the way out. */
+    /* 192.0.2.1 is nobody (RFC 5737): it asks for the default route. */
     else if (!find_by_route(toward ? toward : "192.0.2.1:1", h->address) &&
              (toward || !find_first(h->address)))
         return err_set(ERR_CONFIG, why,
@@ -275,7 +275,7 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
     return is_used
                ? err_set(ERR_REFUSED, why,
                          "this server has other disks already; they are in %s\n  to add one: see "
-                         "\"a disk shall be added\" in docs/guide/operations.md",
+                         "\"Adding or removing a disk\" in docs/guide/operations.md",
                          configs[DEV_CHUNK])
                : 0;
 }

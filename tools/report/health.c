@@ -300,7 +300,7 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
         add_single(
             r, HEALTH_WARN,
             "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; have it "
-            "filled anew (docs/guide/operations.md), then: cairn target accept %s",
+            "filled anew (docs/guide/troubleshooting.md), then: cairn target accept %s",
             name, name);
 }
 
