@@ -1,5 +1,5 @@
 #!/bin/bash
-# One program writes one large file on a mount that is far from its cluster, and syncs it (docs/internals/client.md, "Requests").
+# One program writes one large file on a mount that is far from its cluster, and syncs it (docs/internals/client.md, "The data path").
 #   tests/bench/stream.sh [BUILD]      TRIPS="0 10" (ms)  SIZE_MIB=512  RUNS=3
 # Each host has a network of its own, and all is encrypted. Needs root, and a minute.
 bench=$(cd "$(dirname "$0")" && pwd)

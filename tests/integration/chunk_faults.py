@@ -231,7 +231,7 @@ def hit(count):
     kill(servers)
     damage(cells, servers, old)
     must('dev', 'start', '--dir', cluster, *servers)
-    # A chunk that is lost on all copies keeps its shard from being in sync (docs/internals/placement.md).
+    # A chunk that is lost on all copies keeps its shard from being in sync.
     if count < COPIES:
         settled = wait_for(60, in_sync)
         print(f'{"ok" if settled else "not ok"} t0023-chunk-faults: in sync again, {count} of {COPIES} servers hit ({how})', flush=True)

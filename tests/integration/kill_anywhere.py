@@ -4,7 +4,7 @@
 A point is PIECE:MOMENT:NUMBER: the piece of work, before, within or after which call (kill_at.c). Each begins with
 copies of directories made once. After the kill the daemon starts again on its directory, and the client that was cut
 off goes on in its session as if nothing had been. Then the tree must be the one that the client's answers say: with
-the database that is there, and with one that is built anew from checkpoint and log; and `cairn fsck` finds nothing.
+the database that is there, and with one that is rebuilt from checkpoint and log; and `cairn fsck` finds nothing.
 
 EVERY: every so manyth point, 1 for all, not set: a sample that takes LIMIT seconds (28). SEED, PIECES=a,b,
 POINT=PIECE:MOMENT:NUMBER for one alone; CALL=after.fsync: only the points whose moment and call match; STOP=1: end at the

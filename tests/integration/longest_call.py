@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 
-LIMIT_S = float(os.environ.get('LIMIT', 8))  # what docs/internals/data-path.md promises for one fault
+LIMIT_S = float(os.environ.get('LIMIT', 8))  # this test's bound for one fault; no document promises the figure
 directory, stop, count = sys.argv[1:]
 lock = threading.Lock()
 began = time.monotonic()

@@ -1,4 +1,4 @@
-"""A file on a mount against one in memory: writes, holes, reservations, cuts in any order. What is read is right, all data
+"""A file on a mount against one in memory: writes, holes, reservations, truncates in any order. What is read is right, all data
 is told as data, and a file that has any has blocks. usage: space_model.py FILE OTHER-MOUNTS-FILE STEPS"""
 import ctypes, errno, os, random, sys
 path, other, steps = sys.argv[1], sys.argv[2], int(sys.argv[3])

@@ -1,7 +1,7 @@
 #!/bin/bash
 # P4: one flipped byte in a chunk file: reads stay right, the copy is repaired and counted. A chunk file
 # removed from all copies: EIO, never zeros (D8), told by the status, and in nobody's way: the shard has all copies again,
-# a server is drained, the loss moves with it (D18, D20), and ends when the file is written anew, or from the trash.
+# a server is drained, the loss moves with it (D18, D20), and ends when the file is rewritten, or from the trash.
 . "$(dirname "$0")/lib.sh"
 begin t0006-bad-disk
 cluster_up
@@ -65,7 +65,7 @@ check "all of it is written over" dd if="$work/c" of="$M/c" bs=1M conv=notrunc,f
 check "then it is whole" cmp "$work/c" "$M/c"
 check "and not counted any more" wait_for 20 lost_is 0
 
-# ---- as docs/guide/operations.md says: headers are bad everywhere, what they belonged to is taken back by hand
+# ---- as docs/guide/troubleshooting.md says: headers are bad everywhere, what they belonged to is taken back by hand
 inode=$(stat -c %i "$M/c")
 cluster_down
 for file in $(chunk_files "$inode"); do printf bad | dd of="$file" bs=1 seek=20 conv=notrunc 2> /dev/null; done

@@ -1,5 +1,5 @@
 #!/bin/bash
-# R9, R11, R17: metaservers killed, left behind, wiped, with a cut or damaged log or checkpoint:
+# R9, R11, R17: metaservers killed, left behind, wiped, with a truncated or damaged log or checkpoint:
 # each comes back right or refuses with a reason, and every listing stays equal.
 # The release build; the sanitizers watch the same daemon in test-metaserver.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}

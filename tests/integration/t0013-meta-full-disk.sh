@@ -1,7 +1,7 @@
 #!/bin/bash
 # R21: full disks under the metaservers (loop ext4, filled to the last byte): first the leader's, then all three.
 # One that is full hands over; when all are, new names get ENOSPC, reading and deleting go on, a restart works;
-# with room again everything goes on without anybody's help. Nothing that was acknowledged is lost: not where the
+# with free space again everything goes on without anybody's help. Nothing that was acknowledged is lost: not where the
 # log runs into the wall, nor where the database does behind it (R22 for what is taken back).
 . "$(dirname "$0")/lib.sh"
 begin t0013-meta-full-disk

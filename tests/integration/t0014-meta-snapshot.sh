@@ -1,7 +1,7 @@
 #!/bin/bash
 # R9, R24: a big checkpoint goes to a wiped metaserver while names are made: nobody is elected, the p99 of creates
 # is printed quiet and during; with connections that break all the time it goes on at the offset. R17: of a damaged newest
-# checkpoint the older one is taken, with the log behind it. R11: killed while it builds its database anew after a
+# checkpoint the older one is taken, with the log behind it. R11: killed while it rebuilds its database after a
 # power cut. NAMES=3000000 for the long form. The release build, for the figures.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}
 [ -n "$CAIRN_BUILD" ] || unset CAIRN_BUILD

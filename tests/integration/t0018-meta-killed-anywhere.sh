@@ -1,6 +1,6 @@
 #!/bin/bash
 # A metaserver is killed before, within and after each of its calls to the disk, while it changes segments, writes
-# checkpoints, stops, is filled by another's checkpoint (R9), builds its database anew (R11, R17, R18) or becomes a
+# checkpoints, stops, is filled by another's checkpoint (R9), rebuilds its database (R11, R17, R18) or becomes a
 # cluster of its own. It starts again each time and holds what was acknowledged, once (R22). The release build; EVERY=1:
 # at every call.
 CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}

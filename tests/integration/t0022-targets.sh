@@ -1,6 +1,6 @@
 #!/bin/bash
 # Several targets in one chunkserver: the copies of a chunk are in distinct servers; a disk that fails ends its target
-# alone, and its copies are made anew (P5); a disk that is not mounted is not made anew (D16, D17); disks come and go by
+# alone, and its copies are rebuilt (P5); a disk that is not mounted is not initialized again (D16, D17); disks come and go by
 # SIGHUP. The failing disk is a loop ext4 that is shut down (EXT4_IOC_SHUTDOWN).
 . "$(dirname "$0")/lib.sh"
 begin t0022-targets

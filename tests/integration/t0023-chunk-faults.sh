@@ -1,5 +1,5 @@
 #!/bin/bash
-# Chunk files that are stale, missing, cut off, damaged, exchanged ... on one, two and three of three copies.
+# Chunk files that are stale, missing, truncated, damaged, exchanged ... on one, two and three of three copies.
 # Right contents while one copy is good, else EIO: never zeros, never something else (D2 D3 D8 D19 D20).
 . "$(dirname "$0")/lib.sh"
 begin t0023-chunk-faults

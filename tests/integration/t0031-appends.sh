@@ -1,7 +1,7 @@
 #!/bin/bash
 # P1: appends land behind what is there, also while the directory is listed and when another mount has appended; who
 # opens a file reads what the other mount has closed, also after a rename over it, and beside others who open it; and
-# what one mount has cut off does not come back when another one makes the file longer. Set-id bits go with a write;
+# what one mount has truncated away does not come back when another one makes the file longer. Set-id bits go with a write;
 # what is removed can be looked at as long as it is open. A mount ends while somebody appends.
 . "$(dirname "$0")/lib.sh"
 begin t0031-appends

@@ -1,6 +1,6 @@
 #!/bin/bash
-# B1, B6 to B11, between hosts: each cut breaks the way between two of them, while each reaches all others. No call takes longer
-# than 8 s, none fails, what is read is right, and nobody is taken for dead. Then the way is mended, and taken again.
+# B1, B6 to B11, between hosts: each cut breaks the direct route between two of them, while each reaches all others. No call takes longer
+# than 8 s, none fails, what is read is right, and nobody is taken for dead. Then the route is mended, and taken again.
 . "$(dirname "$0")/lib.sh"
 begin t0042-broken-paths
 . "$here/rig.sh"

@@ -40,7 +40,7 @@ check "it makes files where anybody may" "$as" slip mkdir cairn:/all/made
 check "which are nobody's" test "$(stat -c %u:%g "$M/all/made")" = 65534:65534
 mounted() { mkdir "$work/$1.mnt" && "$as" "$1" mount "$(cut -d/ -f1 "$work/$1")" "$work/$1.mnt"; }
 check "a mount of it" mounted slip
-for who in 65534 1000; do # user 1000 is answered first (docs/internals/coherence.md)
+for who in 65534 1000; do # user 1000 gets metadata write-behind (docs/internals/coherence.md)
     (cd "$work/slip.mnt/all" && tar c -C "$here" . | setpriv --reuid ${who/65534/0} --regid ${who/65534/0} --clear-groups tar x --no-same-owner --one-top-level=of$who)
     check "what user $who unpacks there is complete" diff -r "$here" "$M/all/of$who"
     check "and his" test -z "$(find "$M/all/of$who" ! -uid $who)"

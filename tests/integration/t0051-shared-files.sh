@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two mounts use one file at once (docs/internals/coherence.md, "Contents of files"): appends, readers, mappings; and one of them stops or
+# Two mounts use one file at once (docs/internals/coherence.md, "Delegations"): appends, readers, mappings; and one of them stops or
 # dies while the other one waits for it. CASES="mapped appends": only these of share.py.
 . "$(dirname "$0")/lib.sh"
 begin t0051-shared-files

@@ -1,6 +1,6 @@
 /* The leader: all of metaserver/node that clients have to do with, above a log that only commits.
  * When it ends, some of what was not committed yet may still be by the next one, whose volatile
- * state begins anew. */
+ * state starts empty. */
 #include "tests/sim/behind_sim.h"
 
 #include <stdio.h>

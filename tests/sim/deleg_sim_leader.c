@@ -1,5 +1,5 @@
 /* The leader of sim-deleg, as metaserver/node is one: sessions that are heard or silent, numbers
- * that belong to a connection, and claims. What it decides about claims is not here. */
+ * that belong to a connection, and delegation requests. What it decides about them is not here. */
 #include "common/base/check.h"
 #include "tests/sim/deleg_sim.h"
 

@@ -148,7 +148,7 @@ static void told_place(struct world *w, unsigned place, uint64_t index)
     w->place_min[place] = max(w->place_min[place], w->log[index].since[place]);
 }
 
-/* ---- processes: as meta_ops.c does it ---- */
+/* ---- processes: as client/ops does it ---- */
 
 static void on_think(struct world *w, struct event *e);
 

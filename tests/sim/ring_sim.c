@@ -1,5 +1,5 @@
 /* Measures placement at 10, 100 and 1,000 targets: balance, bytes moved by changes, receivers of
- * repairs, cost. Prints the table of docs/internals/placement.md and fails when a bound of the
+ * repairs, cost. Prints a table of these figures and fails when a bound of the
  * design is broken. Times are judged with TIMES=1 only, because they say as much about the machine.
  *   SEED= first seed of the random lives, SEEDS= how many for each size, SIZES="10 100" */
 #include <math.h>

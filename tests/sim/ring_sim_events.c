@@ -5,7 +5,7 @@
 #include "common/base/check.h"
 #include "tests/sim/ring_sim.h"
 
-/* docs of the bounds: docs/internals/placement.md. */
+/* The bounds of the quality figures. docs/internals/placement.md, "Plans", has the rules. */
 static const double load_bound = 1.06, move_bound = 1.25, leave_bound = 1.05, hottest_bound = 1.3,
                     none_bound = 0.5, but_one_bound = 1.0501;
 

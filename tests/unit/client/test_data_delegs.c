@@ -1,5 +1,5 @@
-/* A mount's turn with a file when its leader, its session or the order of messages is against it
- * (docs/internals/coherence.md, "Contents of files"). */
+/* A mount's delegation when its leader, its session or the order of messages is against it
+ * (docs/internals/coherence.md, "Delegations"). */
 #include "client/file/deleg_driver.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/file/file.h"

@@ -1,5 +1,5 @@
-/* A close that is answered before its data is written (docs/internals/coherence.md, "What is
- * answered first"), and chunkservers that do not take it. */
+/* A close that is answered before its data is written (docs/internals/coherence.md, "Metadata
+ * write-behind"), and chunkservers that do not take it. */
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 

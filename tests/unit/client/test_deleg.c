@@ -1,5 +1,5 @@
-/* A mount's turn with a file: in which order it is given back. sim-deleg shows that it is right
- * together with others. */
+/* A mount's delegation on a file: the order of the steps that return it. sim-deleg checks it
+ * together with other mounts. */
 #include "client/pure/deleg.h"
 #include "tests/unit/client/test_client.h"
 

@@ -306,7 +306,7 @@ static unsigned asked(uint16_t code, int status, int expected)
     return count;
 }
 
-/* docs/internals/coherence.md: an inode that is asked back is forgotten with the names in it, and
+/* docs/internals/coherence.md: an inode that is recalled is forgotten with the names in it, and
  * nothing else; a new number ends all leases, and answers that are not leased are good once. */
 static void gives_back_what_was_leased(void)
 {

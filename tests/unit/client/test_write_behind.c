@@ -1,4 +1,4 @@
-/* What a mount answers first, and how the leader hears of it. */
+/* Metadata write-behind: which changes a mount queues, and how they reach the leader. */
 #include "tests/unit/client/fixture.h"
 
 #include <sys/stat.h>

@@ -1,7 +1,6 @@
-/* What a mount has as its own, and others want to see (docs/internals/coherence.md, "What is
- * answered first"). The leader is that of sim-behind, in simulated time; the mounts are written
- * here.
- */
+/* Private inodes of a mount that other clients ask for (docs/internals/coherence.md, "Metadata
+ * write-behind"). The leader is that of sim-behind, in simulated time; the mounts are written
+ * here. */
 #include <stdarg.h>
 #include <stdio.h>
 
