@@ -207,7 +207,7 @@ static int start_queries(struct metaserver *m, struct err_text *why)
                                  err_text(status));
 }
 
-/* To whom connections are carried on; 0 = to the leader. */
+/* The servers that connections may be relayed to; 0 = the leader. */
 static int find_member(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 {
     const struct metaserver *m = arg;

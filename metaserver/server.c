@@ -53,7 +53,7 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
     uint16_t code = 0;
     int status = 0;
     /* It waited, and the sessions are another leader's now; or what was acknowledged is not to be
-     * seen for want of room. */
+     * seen for want of free space. */
     if (!meta_is_ready(m) || meta_commit(m) != 0) {
         meta_refuse(m, take_request);
         return;

@@ -2,8 +2,8 @@
  *
  * The database is written without fsync, because the log is the durable truth. It may be trusted
  * when the last process closed it, or when that process died but the kernel that holds its pages
- * did not: same boot, same mount. Otherwise it is built anew from the newest good checkpoint, and
- * the log is replayed on top. */
+ * did not: same boot, same mount. Otherwise it is rebuilt from the newest good checkpoint, and the
+ * log is replayed on top. */
 #include "config.h"
 #include <dirent.h>
 #include <errno.h>
@@ -194,7 +194,7 @@ int meta_swap_database(struct metaserver *m, struct err_text *why)
         return err_set(ERR_IO, why, "cannot rename %.180s: %s", fresh, strerror(errno));
     status = open_state(m, why);
     if (status == 0)
-        (void)meta_mark_database(m, "open", NULL); /* else the next start builds it anew */
+        (void)meta_mark_database(m, "open", NULL); /* else the next start rebuilds it */
     return status;
 }
 
@@ -216,7 +216,8 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     int status = -ERR_NO_ENTRY, unread = 0;
     if (count < 0)
         return count;
-    /* Not to be trusted, and the new one needs the room. Left there, it could be taken for good. */
+    /* Not to be trusted, and the new one needs the space. Left there, it could be taken for
+     * good. */
     int removed = remove_dir(m->database, why);
     if (removed != 0)
         return removed;
@@ -317,7 +318,7 @@ _Static_assert((int)LOG_FORMAT_VERSION == (int)FS_COMMAND_VERSION, "raise both")
 
 /* Nothing there, or what is left of a first start that was killed before its member file was
  * stored: that comes before all else. A directory that cannot be read is not new: it would be
- * founded anew. */
+ * founded again. */
 static int is_new_dir(const char *path, bool *ret_is_new, struct err_text *why)
 {
     DIR *dir = opendir(path);

@@ -88,7 +88,7 @@ struct chain_options {
     uint32_t resync_lock_ms;  /* [100] writes never wait longer than this for a resync */
     uint32_t resync_burst;    /* [1 MiB] under a limit of bytes a second (CHAIN_EVENT_PACE): so much
                                * goes at once after a pause, or a quarter of a second's */
-    uint32_t resync_redo_max; /* [8192] chunks to look at again; beyond: the job starts anew */
+    uint32_t resync_redo_max; /* [8192] chunks to look at again; beyond: the job starts again */
 };
 
 void chain_options_defaults(struct chain_options *ret_options);
@@ -181,8 +181,8 @@ struct chain_done {
     bool lost; /* STORE_LOAD, STORE_RESOLVE: it has blocks whose bytes nobody had */
     struct chunk_version version;
     uint32_t blocks; /* STORE_WRITE, TRUNCATE, ZERO: that the chunk has data in now */
-    bool reserved;   /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: there was room for it. That
-                      * there was none is no error: nothing is missing of the contents */
+    bool reserved;   /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: the space was reserved.
+                      * A lack of space is no error: no contents are missing */
     /* STORE_LIST, RESYNC_INVENTORY: in the order of chunk_id_compare */
     const struct chain_inventory *entries;
     uint32_t entry_count;
@@ -200,7 +200,7 @@ struct chain_event {
     struct buf *payload; /* WRITE, CHAIN_OP, RESYNC_WRITE: bytes from data[0] on; may be NULL in
                           * the simulator */
     uint32_t payload_size;
-    bool space_ok; /* WRITE: the store has room for it now, or it needs none (D21); only the
+    bool space_ok; /* WRITE: the store has space for it now, or it needs none (D21); only the
                     * head asks */
     union {
         struct {

@@ -191,7 +191,7 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
 }
 
 /* Nothing of the copy can be used. With others in sync this one is wrong; alone, it decides. One
- * that is not in sync gets it anew. */
+ * that is not in sync gets a new copy. */
 static void loaded_damaged(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;

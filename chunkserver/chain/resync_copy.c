@@ -274,7 +274,7 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
 static void compare(struct chunk_copy *copy)
 {
     /* What the peer has behind our end becomes a hole: a write under way may make the chunk longer
-     * again before it is cut off. */
+     * again before it is truncated. */
     uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t own = i < copy->own_count ? copy->own_crcs[i] : 0;
@@ -291,7 +291,7 @@ static void compare(struct chunk_copy *copy)
 }
 
 /* The target may have what was lost here, as long as nothing is copied over it. It has told its
- * CRCs, so no earlier operation is under way there; both sides are compared anew afterwards. */
+ * CRCs, so no earlier operation is under way there; both sides are compared again afterwards. */
 static void heal(struct chain *c, struct chunk_copy *copy)
 {
     free(copy->own_crcs);

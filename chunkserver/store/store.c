@@ -18,7 +18,7 @@
 
 enum { RESERVE_PER_MILLE_DEFAULT = 50 };
 
-/* However small the disk: room for the index, the journal and one round of headers. */
+/* However small the disk: space for the index, the journal and one round of headers. */
 #define RESERVE_BYTES_MIN ((uint64_t)4 << 20)
 /* And inodes for a new index, and for the chunks that were accepted when the last one went. */
 enum { RESERVE_INODES_MIN = 64 };

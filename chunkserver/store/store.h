@@ -86,8 +86,8 @@ int store_open(const char *path, const struct store_options *options, struct sto
 
 /* For the whole process. The index is read through a mapping, so a page that the disk does not give
  * arrives as SIGBUS, not as an error. Then, and when a page is not what was written there, the
- * index is removed, which the next start makes anew from the files, and `end` is called, perhaps
- * from the signal handler. It must not return. */
+ * index is removed, which the next start rebuilds from the files, and `end` is called, perhaps from
+ * the signal handler. It must not return. */
 void store_catch_faults(void (*end)(void));
 
 /* Flushes everything, marks the target clean, unlocks. NULL is allowed. The store is gone even when
@@ -211,7 +211,7 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
  * a suspect or with its old version; the inventory check finds it. */
 int store_delete(struct store *s, const struct chunk_id *id, bool quarantine);
 
-/* The same for a copy that makes room for a loss: it may be all that is left, so it stays in trash/
+/* The same for a copy that is replaced by a loss: it may be all that is left, so it stays in trash/
  * until somebody removes it by hand. -ERR_NO_SPACE: no place for its name there; nothing was
  * changed. */
 int store_put_away(struct store *s, const struct chunk_id *id);
@@ -331,9 +331,9 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
                         const struct store_seen *seen);
 
 /* Takes the bytes of a suspect chunk's block as they are and gives them a new CRC, for the case
- * that no peer has a good copy. An append that never reached the disk is cut off instead: it
- * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, or the block
- * is known to be lost: rot is never declared good. */
+ * that no peer has a good copy. An append that never reached the disk is truncated away instead: it
+ * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, or the block is
+ * known to be lost: rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
 
 /* ---- a whole copy, from one target to another ---- */
@@ -400,11 +400,11 @@ int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost,
                      struct chunk_version *ret_version);
 
-/* Gives these blocks their place on the disk, so that writes there need no room any more, until
- * they are made holes or truncated; they go on reading as zeros. The chunk exists; its version
- * stays. NULL gives back the places that nothing was written to. -ERR_NO_SPACE: nothing was taken;
- * much is refused earlier than little, so that what may never be written does not fill the disk for
- * others. */
+/* Gives these blocks their place on the disk, so that writes there need no free space any more,
+ * until they are made holes or truncated; they go on reading as zeros. The chunk exists; its
+ * version stays. NULL gives back the places that nothing was written to. -ERR_NO_SPACE: nothing was
+ * taken; much is refused earlier than little, so that what may never be written does not fill the
+ * disk for others. */
 int store_reserve(struct store *s, const struct chunk_id *id, const struct block_map *wanted);
 /* False: no block is reserved, and `ret_map` stays as it is. It may be NULL. */
 bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map *ret_map);
@@ -413,8 +413,8 @@ bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map
  * there is none that can be used. */
 uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id);
 
-/* All of it lies in blocks that have their place on the disk: a write there needs no room, and a
- * full disk does not refuse it. */
+/* All of it lies in blocks that have their place on the disk: a write there needs no free space,
+ * and a full disk does not refuse it. */
 bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
 
 /* -ERR_LOST_CHUNK when a write there would have to be merged with lost bytes. */

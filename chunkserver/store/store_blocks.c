@@ -40,7 +40,7 @@ int source_parts(const struct block_source *source, uint32_t first, uint32_t las
     return count;
 }
 
-/* What a write that is refused has put into holes takes no room on a full disk. */
+/* What a write that is refused has put into holes takes no space on a full disk. */
 static void empty_holes(const struct chunk *c, uint32_t first, uint32_t last)
 {
     for (uint32_t block = first; block <= last; block++)

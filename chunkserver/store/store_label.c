@@ -21,7 +21,7 @@ enum {
     SLOT_SIZE = 512,
     SLOT_CRC_AT = SLOT_SIZE - 4,
     FLAG_CLEAN = 1,
-    FLAG_INDEX_GOOD = 4, /* 2 was of one without CRCs; who knows only that makes it anew, too */
+    FLAG_INDEX_GOOD = 4, /* 2 had no CRCs; a program that knows only 2 rebuilds it, too */
     FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
     FAILURE_SIZE = 20,
     LABEL_SIZE = FAILURE_AT + SLOT_SPACING,

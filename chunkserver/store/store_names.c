@@ -8,7 +8,7 @@
  * nothing but that there was a chunk.
  *
  * A block of trash/ itself may be bad: then it takes no names, or not all. That is as if it had no
- * room, and no reason to move anything. */
+ * free space, and no reason to move anything. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -124,7 +124,7 @@ static int finish_move(struct store *s, const char *aside, const char *name, con
     return error;
 }
 
-/* A move that ends halfway for lack of room takes the target out. */
+/* A move that ends halfway for lack of space takes the target out. */
 static bool has_room(struct store *s, const char *dir)
 {
     struct statvfs disk;

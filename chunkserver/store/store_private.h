@@ -282,7 +282,7 @@ void reserved_load(struct chunk *c);
 /* Blocks [first, end) are about to become holes. The caller writes the header. */
 int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end);
 
-/* Counts its placed_blocks anew. There is none from block `end` on. */
+/* Counts its placed_blocks again. There is none from block `end` on. */
 void chunk_count_blocks(struct chunk *c, uint32_t end);
 int chunk_want_tail(struct store *s, struct chunk *c, struct block_range range);
 static inline uint32_t chunk_crc(const struct chunk *c, uint32_t block)
@@ -290,7 +290,7 @@ static inline uint32_t chunk_crc(const struct chunk *c, uint32_t block)
     return header_crc(c->page, c->tail, block);
 }
 
-/* A write there needs no room: it was written before, or reserved. */
+/* A write there needs no free space: it was written before, or reserved. */
 static inline bool chunk_has_place(const struct chunk *c, uint32_t block)
 {
     return chunk_crc(c, block) != 0 || (c->reserved && block_map_has(c->reserved, block));

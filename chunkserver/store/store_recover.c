@@ -325,7 +325,7 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
     int status = log_whole ? read_log(r, &intents, &count) : 0;
-    if (status == -ERR_IO && store_disk_answers(s)) { /* it can be made anew, the chunks cannot */
+    if (status == -ERR_IO && store_disk_answers(s)) { /* it can be rebuilt, the chunks cannot */
         log_whole = false;
         status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
     }

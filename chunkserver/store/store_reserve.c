@@ -19,7 +19,7 @@ struct stored_map {
     uint8_t crc[4];
 };
 
-/* A map that is torn or cannot be read is none: it promises room, and holds no data. */
+/* A map that is torn or cannot be read is none: it promises space, and holds no data. */
 void reserved_load(struct chunk *c)
 {
     struct stored_map stored;
@@ -64,7 +64,7 @@ int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end
     if (memcmp(&map, c->reserved, sizeof map) == 0)
         return 0;
     int status = set_map(s, c, &map);
-    /* A file system that copies on write may have no room for it. It has promised nothing. */
+    /* A file system that copies on write may have no space for it. It has promised nothing. */
     return status == -ERR_NO_SPACE ? set_map(s, c, &(struct block_map){0}) : status;
 }
 
@@ -103,8 +103,8 @@ static int check_room(struct store *s, uint64_t bytes)
 }
 
 /* With the file's size, which says nothing about the chunk: ext4 makes no holes behind it, so what
- * lies there could not be given back. A file system without fallocate has had its room looked at:
- * it promises no more itself. */
+ * lies there could not be given back. A file system without fallocate has had its free space
+ * checked: it promises no more itself. */
 static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
 {
     off_t from = (off_t)(DATA_AT + (uint64_t)first * BLOCK_SIZE);

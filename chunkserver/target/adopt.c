@@ -126,7 +126,7 @@ static int put_piece(struct adoption *a)
     status = store_import_end(a->import);
     a->import = NULL;
     if (status == 0 &&
-        !block_map_is_empty(&a->reserved)) /* without room a copy is worth more than that */
+        !block_map_is_empty(&a->reserved)) /* without free space a copy is worth more than that */
         (void)store_reserve(store, &a->id, &a->reserved);
     if (status == 0)
         status = look(a, &now);

@@ -43,7 +43,7 @@ struct chunkserver_config {
 };
 
 enum chunkserver_end {
-    CHUNKSERVER_STOPPED, /* after chunkserver_stop, or to begin anew: another may be created */
+    CHUNKSERVER_STOPPED, /* after chunkserver_stop, or to restart: another may be created */
     CHUNKSERVER_FAILED,  /* the disk has failed, and the leader was told if it could be reached */
     CHUNKSERVER_REFUSED, /* the metadata knows this disk under another number, or not at all */
 };

@@ -361,8 +361,8 @@ static void change_chunk(struct taken_task *c, enum chunk_change_kind kind, uint
 }
 
 /* A write without bytes. A chunk of zeros, or one behind the end of the file, exists all the same:
- * its slot does (D8). And what was reserved in the old one is so in the new one, if there is room.
- */
+ * its slot does (D8). And what was reserved in the old one is so in the new one, if there is free
+ * space. */
 static void make_bare(struct taken_task *c)
 {
     c->size = c->run_at = c->run_size = 0;

@@ -250,7 +250,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
 }
 
 /* D4: the metadata was put back to an older state. Our table, and all that the core knows by it, is
- * of a state that never was; a new process of this target asks for everything anew. */
+ * of a state that never was; a new process of this target asks for everything again. */
 static void begin_anew(struct chunkserver *cs)
 {
     log_warn("metaserver.other_history",
@@ -332,7 +332,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
     (void)rpc_leader_call(cs->leader, &options, on_heartbeat, b);
 }
 
-/* D22: a disk that hangs returns no error. Its copies are made anew elsewhere only when the target
+/* D22: a disk that hangs returns no error. Its copies are rebuilt elsewhere only when the target
  * counts as dead, so we are silent until the disk answers. */
 static bool is_silent(struct chunkserver *cs)
 {

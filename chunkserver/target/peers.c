@@ -67,7 +67,7 @@ void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from)
         rpc_peer_doubt(peer->rpc);
 }
 
-/* To whom connections are carried on. */
+/* The servers that connections may be relayed to. */
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 {
     const struct chunkserver *cs = arg;

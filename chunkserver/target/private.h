@@ -63,8 +63,8 @@ struct store_action {
     struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
     uint8_t *states;
     struct block_map *reserved; /* NULL = none */
-    bool was_damaged;           /* a copy that could not be used made room for the source's */
-    bool put_away;              /* a copy of another version made room for a loss */
+    bool was_damaged;           /* an unusable copy was replaced by the source's */
+    bool put_away;              /* a copy of another version was replaced by a loss */
 };
 
 /* A call to another chunkserver that is an action of the core. */

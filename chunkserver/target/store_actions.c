@@ -202,7 +202,7 @@ static int run_crcs(struct store_action *a)
     struct store_entry e;
     int status = store_stat(a->cs->store, &w->chunk, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
-        /* The source asks: nothing of a chunk without header can be used, it is copied anew. */
+        /* The source asks: nothing of a chunk without header can be used, it is copied again. */
         a->was_damaged = true;
         status = store_delete(a->cs->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
@@ -277,7 +277,7 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
     if (status != -ERR_REFUSED)
         return status;
     /* What is here is of another version, so it must not be read as this one (D2); but it may be
-     * all that is left. The source begins anew, with nothing here. */
+     * all that is left. The source starts again, with nothing here. */
     status = store_put_away(store, &w->chunk);
     a->put_away = status == 0;
     return status == 0 ? -ERR_BUSY : status;
@@ -298,7 +298,7 @@ static int finish_copy(struct store_action *a, uint32_t length)
     if (status == 0 && e.length != length)
         status =
             store_truncate(a->cs->store, &w->chunk, (struct chunk_version){0}, length, &a->fault);
-    /* Where there is no room a copy without it is better than none. */
+    /* Without free space, a copy that lacks the reservation is better than none. */
     if (status == 0 && map_of(a) &&
         store_reserve(a->cs->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)
         status = -ERR_TARGET_FAILED;
@@ -419,8 +419,7 @@ static void action_free(struct driver_action *take_action)
     free(a);
 }
 
-/* The core has a copy that cannot be used made anew, and asks again until that is done: one line.
- */
+/* The core keeps asking for an unusable copy to be rebuilt. This logs it once. */
 static void log_damaged(struct chunkserver *cs, const struct chain_work *w)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];

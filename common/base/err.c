@@ -55,7 +55,7 @@ int err_from_errno(int errno_value)
         return -ERR_IO;
     if (errno_value == EAGAIN)
         return -ERR_BUSY;
-    if (errno_value == EDQUOT) /* a quota is room, too */
+    if (errno_value == EDQUOT) /* a quota limits free space, too */
         return -ERR_NO_SPACE;
     if (errno_value == EMFILE) /* the limit of the process; ENFILE is that of the machine */
         return -ERR_TOO_MANY_FILES;

@@ -65,8 +65,8 @@ static void on_state(void *arg, struct rpc_peer *peer, bool is_up, const char *w
 
 static void ask_next(struct rpc_leader *leader, unsigned after);
 
-/* It may be stopped, or out of our reach: the others know whether it still leads. Meanwhile a way
- * round is looked for (route.h). */
+/* It may be stopped, or out of our reach: the others know whether it still leads. Meanwhile the
+ * client looks for another route (route.h). */
 static void on_silent(struct leader_server *server)
 {
     struct rpc_leader *leader = server->leader;

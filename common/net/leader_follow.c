@@ -112,7 +112,7 @@ static void on_follow(void *arg)
     struct rpc_leader *leader = arg;
     struct bytes body = {0};
     if (!leader->found || leader->is_following)
-        return; /* the next leader_found begins anew */
+        return; /* the next leader_found starts again */
     leader->is_following = true;
     encode_meta_member(&body, &(struct msg_meta_member){0});
     struct rpc_call_options call = {.code = MSG_meta_member,

@@ -59,9 +59,9 @@ struct loop_timer {
 };
 
 void loop_timer_init(struct loop_timer *timer, struct loop *loop, loop_fn *fn, void *arg);
-/* One shot, delay_ms from now; a running timer is set anew. Moving a running timer to a later time
- * costs one comparison (it is put right when its old time comes), so a time-out may be restarted
- * on every message. The callback may start it again or free its struct. */
+/* One shot, delay_ms from now; a running timer is restarted. Moving a running timer to a later time
+ * costs one comparison (it is put right when its old time comes), so a time-out may be restarted on
+ * every message. The callback may start it again or free its struct. */
 void loop_timer_start_ms(struct loop_timer *timer, uint64_t delay_ms);
 /* The same with an absolute time of loop_now_ms; one that has passed fires in the next iteration.
  */

@@ -1,4 +1,4 @@
-/* Connections that are carried on to another server. */
+/* Connections that are relayed to another server. */
 #include "common/net/relay.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@
 
 enum {
     BUFFER_SIZE = 64 << 10,
-    CONNECT_MS = 1000, /* whoever asks compares ways: a slow one is none */
+    CONNECT_MS = 1000, /* the peer compares routes: a slow one is useless */
     ROUNDS_MAX = 8,    /* per event: then others get their turn */
     TOLD_MS = 3000,    /* shorter ones were tries */
 };
@@ -125,7 +125,7 @@ static void on_writable(void *arg)
     copy(other_of(arg));
 }
 
-/* ---- the way there ---- */
+/* ---- connecting to the far end ---- */
 
 static void refuse(struct relay *relay, int status, const char *why)
 {

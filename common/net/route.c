@@ -1,4 +1,4 @@
-/* Signs of life, and the race for a better way. */
+/* Signs of life, and the race for a better route. */
 #include "common/net/route.h"
 
 #include <linux/tcp.h>
@@ -74,7 +74,7 @@ static bool look_at_socket(struct route *route, uint64_t now_ms)
     return info.tcpi_retransmits > 0;
 }
 
-/* ---- taking a way ---- */
+/* ---- changing the route ---- */
 
 static void change_to(struct route *route, const char *via)
 {
@@ -233,8 +233,8 @@ static uint64_t last_sign_ms(struct route *route)
     return route->taken_ms > last_ms ? route->taken_ms : last_ms;
 }
 
-/* A server that is merely busy, or stopped, takes what we send: then no other way is better. Only
- * who carries a connection takes bytes that the server never sees. */
+/* A server that is merely busy or stopped still acknowledges bytes, and then no other route is
+ * better. Only a relay acknowledges bytes that the server never sees. */
 static bool is_silent(struct route *route, uint64_t now_ms)
 {
     bool is_stuck = route->peer->state != PEER_UP || look_at_socket(route, now_ms) || route->via[0];
@@ -273,7 +273,7 @@ static void on_look(void *arg)
         race_begin(route, true);
     if (silent_ms >= SILENT_MS && !route->is_told) {
         route->is_told = true;
-        tell(route, RPC_ROUTE_SILENT); /* last: it may take back all calls */
+        tell(route, RPC_ROUTE_SILENT); /* last: it may cancel all calls */
     }
 }
 

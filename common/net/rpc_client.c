@@ -196,7 +196,7 @@ static void refuse_stranger(struct rpc_peer *peer, const struct msg_hello_r *hel
     peer_down(peer, -ERR_UNREACHABLE, why);
 }
 
-/* Of a server that shall carry us: the one that we want, by its number (B10). */
+/* The request to a relay: it names the wanted server by number (B10). */
 static void ask_to_reach(struct rpc_peer *peer)
 {
     struct msg_reach reach = {.node = peer->options.node ? peer->options.node : peer->remote.node};
@@ -209,7 +209,7 @@ static void ask_to_reach(struct rpc_peer *peer)
 
 static void say_hello(struct rpc_peer *peer);
 
-/* From here on the bytes go to the far end, so all begins anew. */
+/* From here on the bytes go to the far end, so the handshake starts again. */
 static void on_reached(struct rpc_peer *peer, const struct conn_message *message)
 {
     if (message->header.code != MSG_done_r) {

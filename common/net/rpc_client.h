@@ -34,27 +34,27 @@ struct rpc_reply {
                             pointer and set it to NULL here */
     uint32_t payload_size;
     uint64_t table_version; /* of the server's shard table, 0 = none or no answer */
-    bool is_leased;     /* names and attributes in it may be kept (docs/internals/coherence.md) */
-    uint8_t hold;       /* enum deleg_mode: what this client has of the file now */
-    const char *detail; /* text for a person when status != 0, never NULL */
-    const char *leader; /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */
+    bool is_leased;         /* the reply carries a metadata lease (docs/internals/coherence.md) */
+    uint8_t hold;           /* enum deleg_mode: this client's delegation on the file now */
+    const char *detail;     /* text for a person when status != 0, never NULL */
+    const char *leader;     /* with -ERR_NOT_LEADER: "host:port" or ""; never NULL */
 };
 
 /* Called exactly once per call, on the loop, never from inside rpc_call. May make and cancel calls
  * and destroy the peer. */
 typedef void rpc_reply_fn(void *arg, struct rpc_reply *reply);
 
-/* What happened to the way of a connection (route.h). */
+/* What happened to the route of a connection (route.h). */
 enum rpc_route_event {
     RPC_ROUTE_SILENT,  /* no sign of life for a second, while something is under way */
-    RPC_ROUTE_RELAYED, /* another server carries it, at `via` */
+    RPC_ROUTE_RELAYED, /* another server relays it, at `via` */
     RPC_ROUTE_DIRECT,  /* no longer */
 };
 
 enum { ROUTE_HELPERS_MAX = 2 };
 
 struct rpc_peer_options {
-    const char *address; /* "host:port"; copied. A name is resolved anew at each connect */
+    const char *address; /* "host:port"; copied. A name is resolved again at each connect */
     const char *source;  /* "host:port" in figures, of whose host connections come; NULL = the
                             kernel chooses (sock_connect). Borrowed for the call */
     const struct rpc_identity
@@ -64,11 +64,11 @@ struct rpc_peer_options {
      * to (S11). 0 = any but ourselves; a number needs its role. */
     uint8_t role;
     uint32_t node;
-    /* Other servers of the same kind, that may carry the connection when the direct way is broken:
-     * their number. NULL: it always goes directly. */
+    /* Other servers of the same kind, that may relay the connection when the direct route is
+     * broken: their number. NULL: it alroutes goes directly. */
     unsigned (*helpers)(void *arg, struct rpc_peer *peer,
                         char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE]);
-    /* May be NULL. Must not destroy the peer; may take back calls and make others. */
+    /* May be NULL. Must not destroy the peer; may cancel calls and make others. */
     void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* Connection came up (hello answered) or went down; may be NULL. On the loop, before the
      * callbacks of the calls that this ends. Frames sent from inside an "up" are the first
@@ -104,8 +104,8 @@ void rpc_peer_reset(struct rpc_peer *peer, const char *why);
 /* It had to go round to reach us: perhaps we do not reach it either, and need not wait to find out.
  */
 void rpc_peer_doubt(struct rpc_peer *peer);
-/* 64 KiB there and back over a connection of its own, directly ("") or carried by the server at
- * `via`. How long it takes, up to a second, tells whether the way or the server is slow. `whom`:
+/* 64 KiB there and back over a connection of its own, directly ("") or relayed by the server at
+ * `via`. How long it takes, up to a second, tells whether the route or the server is slow. `whom`:
  * address, identity, role and node count. The caller destroys the peer. */
 struct rpc_peer *rpc_peer_try(struct loop *loop, const struct rpc_peer_options *whom,
                               const char *via, rpc_reply_fn *fn, void *arg);

@@ -48,7 +48,7 @@ enum peer_state {
     PEER_RESOLVING,
     PEER_CONNECTING,
     PEER_HELLO,
-    PEER_REACHING, /* another server shall carry us; then hello again */
+    PEER_REACHING, /* waiting for the relay to accept; then hello again */
     PEER_UP,
 };
 
@@ -92,7 +92,7 @@ bool peer_leave(struct rpc_peer *peer);
 /* ---- rpc_client.c: the connection ---- */
 void peer_connect_soon(struct rpc_peer *peer);
 void peer_down(struct rpc_peer *peer, int status, const char *why);
-/* Connects anew, now: the way has changed. Calls that wait go on waiting. */
+/* Reconnects now, because the route has changed. Calls that wait go on waiting. */
 void peer_again(struct rpc_peer *peer, const char *why);
 bool peer_send_frame(struct rpc_peer *peer, uint64_t request_id, uint16_t code, struct slice body,
                      const struct net_slice *payload, unsigned payload_count);

@@ -9,7 +9,7 @@
  * for it; when it is found all waiting calls leave at once, in the order they were made.
  *
  * A leader that is silent (route.h) is left, so that a paused one does not use up the whole
- * deadline. Where only the way to it is broken, another metaserver carries the connection. */
+ * deadline. Where only the route to it is broken, another metaserver relays the connection. */
 #ifndef CAIRN_NET_RPC_LEADER_H
 #define CAIRN_NET_RPC_LEADER_H
 
@@ -33,7 +33,7 @@ struct rpc_leader_options {
     /* The leader's connection was found (its address) or lost (NULL); may be NULL. On the loop. For
      * those who must tell a new leader something of their own accord (open files, sessions). */
     void (*changed)(void *arg, const char *address);
-    /* The leader is silent, or another metaserver carries a connection; may be NULL. */
+    /* The leader is silent, or another metaserver relays a connection; may be NULL. */
     void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* `list_file` could not be written; may be NULL. */
     void (*unkept)(void *arg, const char *why);

@@ -49,8 +49,8 @@ struct rpc_request {
     uint64_t received_ms;            /* loop clock */
     const struct rpc_remote *remote; /* valid as long as the request, even if its connection died */
     void *user;                      /* the handler's own, NULL at first */
-    bool is_leased; /* set by the handler: names and attributes of the answer may be kept */
-    uint8_t hold;   /* set by the handler: enum deleg_mode that the client has of the file now */
+    bool is_leased;                  /* set by the handler: the reply carries a metadata lease */
+    uint8_t hold; /* set by the handler: the client's enum deleg_mode on the file now */
 };
 
 /* Called once per request, on the loop; take_request is the handler's now (see above). */
@@ -80,7 +80,7 @@ struct rpc_server_options {
     rpc_server_event_fn *event;          /* may be NULL */
     rpc_table_version_fn *table_version; /* may be NULL: 0 */
     /* Where another server of this cluster is, of the kind that this one is: connections are
-     * carried on to it (relay.h). 0, or -ERR_NO_ENTRY. NULL: to nobody. */
+     * relayed to it (relay.h). 0, or -ERR_NO_ENTRY. NULL: this server does not relay. */
     int (*find)(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
     void *arg; /* of these functions */
 
@@ -113,8 +113,8 @@ void rpc_server_close(struct rpc_server *server);
 const char *rpc_server_address(const struct rpc_server *server);
 /* Requests that have no reply yet. */
 unsigned rpc_server_request_count(const struct rpc_server *server);
-/* Which hosts go through this server for want of a better way, and to whom: "10.0.0.5 3 10.0.0.7 3
- * " for two that do not reach node 3. As many as fit. */
+/* Which hosts go through this server for want of a better route, and to whom: "10.0.0.5 3 10.0.0.7
+ * 3 " for two that do not reach node 3. As many as fit. */
 void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
 /* Closes the connection with this remote->connection, if it is still there. Its event comes later.
  */

@@ -47,7 +47,7 @@ int sock_connect_result(int fd, struct err_text *why);
 struct uuid sock_meeting(int fd, bool is_server);
 int sock_local(int fd, struct sock_address *ret_address);
 /* The address of this machine from which it reaches `there`, by the kernel's routes: nothing is
- * sent. The port means nothing. -ERR_NOT_SUPPORTED for a name, -ERR_UNREACHABLE without a way. */
+ * sent. The port means nothing. -ERR_NOT_SUPPORTED for a name, -ERR_UNREACHABLE without a route. */
 int sock_toward(const char *there, struct sock_address *ret_here);
 
 /* Before closing: the kernel forgets what the other end has not taken. Else it goes on sending that

@@ -81,7 +81,7 @@ static void fill(struct plan_state *s)
 
 /* ---- 2 and 5: targets above their limit ---- */
 
-/* Only where another has room: above its limit is better than a spoiled chain. */
+/* Only where another has free space: above its limit is better than a spoiled chain. */
 static bool move_away(struct plan_state *s, uint32_t shard, unsigned slot, enum demand demand)
 {
     uint32_t others[COPIES_LIMIT], member;

@@ -1,6 +1,6 @@
 /* Placement in a real cluster: zones, racks and hosts, capacities, and changes that move little.
- * Pure; any thread. Built on the hash ring (ring.h); docs/internals/placement.md has the reasons
- * and figures.
+ * Pure; any thread. Built on the hash ring (ring.h); docs/internals/placement.md has the reasons,
+ * and `make sim-ring` prints the figures.
  *
  * A shard's copies stand as far apart as they can: each next one where the fewest of the others are
  * on its host, then in its zone, then in its rack. So no two share a host unless there are fewer

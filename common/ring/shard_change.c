@@ -503,7 +503,7 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copie
         return false;
     if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))
         return false;
-    /* One that could not be filled has no room, and is not to get its share back. */
+    /* One that could not be filled has no free space, and is not to get its share back. */
     bool was_lost = slot->state == SLOT_OFFLINE;
     slot_give(s, slot, new_target);
     shard_target_of(t, old_target)->rebalance =

@@ -72,7 +72,7 @@ void marks_settle(struct shard *s);
 
 /* The incoming target, in sync, takes the slot. */
 void move_finish(struct shard *s, unsigned copies);
-/* The outgoing target keeps its slot, in sync. `again`: the incoming one is filled anew. */
+/* The outgoing target keeps its slot, in sync. `again`: the incoming one is filled again. */
 void move_revert(struct shard *s, unsigned copies, bool again);
 /* Targets' states have changed: the incoming target in sync, or the one it follows, may be gone.
  * Nothing happens while nobody in sync is up. Before the slots are looked at. */

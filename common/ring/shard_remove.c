@@ -1,6 +1,6 @@
 /* Targets leave the table for good: empty ones at once; of those that are lost with what they hold
  * the slots are given up, by an operator's word only. This is the one place where a copy that is
- * not in sync becomes the authority (D19), or where slots begin anew without their data; chunks
+ * not in sync becomes the authority (D19), or where slots start again without their data; chunks
  * that are not there are errors afterwards, never zeros (D8). */
 #include <string.h>
 

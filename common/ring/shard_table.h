@@ -134,8 +134,8 @@ void shard_table_release(struct shard_table *t);
 
 /* NULL when there is none. Valid until the next change of the table. */
 const struct target *shard_table_target(const struct shard_table *t, uint32_t id);
-/* Others that are up, in other servers than `target` and `self` (0 = nobody), at most `max`: who
- * could carry a connection between these two. Not the same ones for all. */
+/* Others that are up, in other servers than `target` and `self` (0 = nobody), at most `max`: they
+ * could relay a connection between these two. Not the same ones for all. */
 unsigned shard_table_others(const struct shard_table *t, uint32_t target, uint32_t self,
                             const struct target **ret_others, unsigned max);
 /* On one machine: their addresses are the same but for the port. NULL is nowhere. */
@@ -217,7 +217,7 @@ bool shard_table_accept(struct shard_table *t, uint64_t version, uint32_t target
  * stay in sync, and the first one to return is the authority. */
 bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t *targets,
                          const uint64_t *incarnations, unsigned count);
-/* The target's disk has failed: as offline, and it gets no new slots until it registers anew. */
+/* The target's disk has failed: as offline, and it gets no new slots until it registers again. */
 bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t target);
 /* These live, and are much slower than the others: they count as down wherever another copy is in
  * sync, and nowhere else (B4). Or they are as quick as the others again. False: they were so
@@ -259,7 +259,7 @@ bool shard_table_change(struct shard_table *t, uint64_t version, const struct re
 /* While the incoming target is not in sync yet the move can be given up. */
 bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned copies,
                              uint32_t shard, uint64_t epoch);
-/* An OFFLINE slot, or a SYNCING one whose target has no room for it, gets another target, which
+/* An OFFLINE slot, or a SYNCING one whose target has no space for it, gets another target, which
  * starts SYNCING. Refused while no in-sync target is up: there is nothing to copy from, and the
  * OFFLINE copy may turn out to be the best that is left. Likewise while the shard waits, and for a
  * witness that is there. */
@@ -282,7 +282,7 @@ struct shard_removal {
 int shard_table_check_removal(const struct shard_table *t, const struct shard_removal *r);
 /* After that check. Where an in-sync slot stays nothing happens to the data. Else the copy that was
  * in sync last becomes the authority, although it lacks writes, also where its slot was given away
- * and is not filled yet; if there is none, the slots begin anew on others, which know nothing. */
+ * and is not filled yet; if there is none, the slots start again on others, which know nothing. */
 void shard_table_remove(struct shard_table *t, uint64_t version, const struct shard_removal *r);
 /* Forgets one that no shard holds. */
 void shard_table_drop(struct shard_table *t, uint32_t target);

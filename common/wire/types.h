@@ -98,7 +98,7 @@ typedef struct wire_shardref wire_shardref;
  *                                            on the disk, with headers and without holes
  *   lost_chunks                              with bytes that nobody has, of those it is the head of
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
- * The others only grow, and begin anew with each process. */
+ * The others only grow, and restart with each process. */
 #define TARGET_FIGURES(X) \
     X(bytes_total)        \
     X(bytes_used)         \
@@ -192,7 +192,8 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 #define LOCK_END \
     ((uint64_t)INT64_MAX) /* the last byte of one that goes to the end, wherever it is */
 
-/* What a mount may do with the contents of a file without asking (docs/internals/coherence.md). */
+/* The mode of a delegation: what a mount may do with a file's contents without asking
+ * (docs/internals/coherence.md). */
 enum deleg_mode { DELEG_MODE_NONE, DELEG_MODE_READ, DELEG_MODE_WRITE };
 
 /* The bits of renameat2. WHITEOUT: the old name becomes a character device 0:0. */
@@ -206,7 +207,7 @@ enum rename_flags {
 /* Of meta_change: a learner more, a learner becomes a voter, one less. */
 enum meta_change_kind { META_CHANGE_ADD = 1, META_CHANGE_PROMOTE, META_CHANGE_REMOVE };
 
-/* Room on a metaserver's disk: what is refused at each stands in metaserver/fs/ops.tbl. */
+/* Free space on a metaserver's disk: what is refused at each stands in metaserver/fs/ops.tbl. */
 enum space_level { SPACE_OK, SPACE_LOW, SPACE_SHORT, SPACE_NONE, SPACE_UNHEARD };
 enum member_role { MEMBER_FOLLOWER = 1, MEMBER_CANDIDATE, MEMBER_LEADER };
 /* What an operator wants of a target. DRAINING: it keeps nothing, its slots move to others.

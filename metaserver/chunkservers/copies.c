@@ -208,7 +208,7 @@ static bool has_given_up(const struct copies *c, const struct run *run, const st
            (f->given_up.runs & UINT64_C(1) << (run - c->runs)) != 0;
 }
 
-/* From another run, which gave it up or is paused, or from this one: the file was written anew. */
+/* From another run, which gave it up or is paused, or from this one: the file was written again. */
 static void take_over(struct metaserver *m, struct run *run, struct moving *f,
                       const struct copies_item *item)
 {
@@ -359,8 +359,8 @@ static void look_at_jobs(struct metaserver *m)
     }
 }
 
-/* Without room nothing new begins, nor before all clients have told a new leader what they have
- * open. */
+/* Without free space nothing new begins, nor before all clients have told a new leader what they
+ * have open. */
 static bool may_begin(struct metaserver *m)
 {
     return space_refusal(m, MSG_meta_set_copies) == 0 && sessions_have_told(m);

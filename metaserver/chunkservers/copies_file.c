@@ -131,7 +131,7 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
     set_state(c, f, MOVING_WAITING);
     f->reason = reason_of(status);
     f->was_asked = status == -ERR_BUSY && took_ms == 0 && !f->was_asked;
-    if (f->was_asked) { /* a mount that does not write just now gives it back */
+    if (f->was_asked) { /* an idle mount returns its delegation */
         f->due_ms = now + WAIT_ASKED_MS;
         return;
     }
@@ -281,7 +281,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
     bool is_stranded = status == -ERR_UNAVAILABLE && f->given == 0 &&
                        loop_now_ms() >= f->begun_ms + WAIT_SOURCE_MS;
     if (status == -ERR_NO_ENTRY)
-        moving_put_off(m, f, -ERR_FILE_OPEN); /* somebody cuts it */
+        moving_put_off(m, f, -ERR_FILE_OPEN); /* it is being truncated */
     else if (is_stranded)
         moving_put_off(m, f, status);
     else if (f->given == f->item.chunk_total) {

@@ -16,7 +16,7 @@ enum {
     LOOK_SOON_MS = 100, /* while a drain waits for heartbeats only */
 };
 
-/* When this leader first saw a maintenance; the next leader counts it anew. */
+/* When this leader first saw a maintenance; the next leader counts it again. */
 struct maintenance {
     uint32_t target;
     uint64_t version, since_ms;
@@ -253,8 +253,8 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
     return 0;
 }
 
-/* A leader that has not heard a target does not know what it holds and what room it has. One that
- * stays away is offline soon. */
+/* A leader that has not heard a target does not know what it holds and how much free space it has.
+ * One that stays away is offline soon. */
 static int may_reckon(const struct metaserver *m, struct err_text *why)
 {
     const struct shard_table *t = fs_shard_table(m->fs);

@@ -1,6 +1,6 @@
 /* Jobs as the leader sees them: the arithmetic before they begin, how far they are, how fast they
  * may go, and when they have ended. What must outlive a leader is in the replicated state
- * (metaserver/fs/job.h); what is here belongs to a term and is begun anew by the next leader.
+ * (metaserver/fs/job.h); what is here belongs to a term and is rebuilt by the next leader.
  *
  *   jobs.c       requests and proposals      job_rates.c   rates, measured and allowed
  *   jobs_text.c  refusals in words

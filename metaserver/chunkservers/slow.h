@@ -1,6 +1,6 @@
 /* Who is slow? A heartbeat is small, and comes through where nothing else does. So when a client
  * waits for a chain, the leader sends 64 KiB there and back to its servers and to others. Who does
- * not bring them back in time is tried once more, through two that did: neither a bad way of the
+ * not bring them back in time is tried once more, through two that did: neither a bad route of the
  * leader nor one bad witness is held against anybody (B2). What follows is for the planner
  * (cluster/aside.c). On the loop of the leader. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_SLOW_H

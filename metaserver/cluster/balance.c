@@ -70,7 +70,7 @@ static bool is_listed(const uint32_t *row, unsigned copies, uint32_t target)
     return false;
 }
 
-/* Everything lost comes first, but for what has no room: to make some may be what it takes. */
+/* Everything lost comes first, but for what lacks free space: a balance may be what frees it. */
 static bool is_every_slot_well(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;

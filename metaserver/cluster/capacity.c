@@ -141,7 +141,7 @@ static void mark_full(struct planning *p)
     }
 }
 
-/* When the whole has drifted from the mean by a factor of two all are set anew. */
+/* When the whole has drifted from the mean by a factor of two all are set again. */
 static void propose(struct planning *p, const struct weighing *w, uint64_t typical)
 {
     bool has_drifted = typical > 2000 || typical < 500;

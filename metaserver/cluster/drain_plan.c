@@ -17,7 +17,7 @@ struct place {
     const struct target_view *seen; /* NULL: not heard */
     char zone[PLACEMENT_NAME_MAX];  /* "" = not told */
     bool leaves;
-    bool leaves_too; /* by another drain: its slots take room first */
+    bool leaves_too; /* by another drain: its slots take space first */
     bool receives;   /* up, active, and it stays */
     bool stays;      /* it counts among the servers afterwards; one in maintenance returns */
     uint32_t slots;
@@ -184,7 +184,7 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     if (!p || !p->receives)
         return RING_CLOSED;
     if (d->heed_room && free_bytes(d, p) < d->moving_bytes)
-        return RING_BUSY; /* it waits for room, a nearer one would stay near */
+        return RING_BUSY; /* it waits for space, a nearer one would stay near */
     return p->added_slots;
 }
 

@@ -31,7 +31,7 @@ struct drain_plan {
 /* `copies`: of new files. Every check is good exactly when need <= have:
  *
  * SPACE      bytes that move; bytes free on those that can receive, above the reserve and what
- *            other drains will bring. Where one has no room for what placement must give it, less:
+ *            other drains will bring. Where one has no space for what placement must give it, less:
  *            what of `need` can be placed. `target`: when it is not good, one in maintenance, which
  *            could take more when it is back.
  * SERVERS    copies of new files; servers that stay. Hosts; targets where hosts are too few for the

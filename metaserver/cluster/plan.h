@@ -110,8 +110,8 @@ struct plan {
 
 /* Keeps between runs what takes tens of ms to make for 1,000 targets: the hash ring, which depends
  * on nothing but the table's targets, and the placement plan of a balance. That one is followed as
- * long as it fits the table; a planner that has none, of a new leader, makes the rest of it anew,
- * which moves no more than was left (docs/internals/placement.md, "Balance"). */
+ * long as it fits the table; a planner that has none, of a new leader, plans the rest again, which
+ * moves no more than was left (docs/internals/placement.md, "Balance"). */
 struct planner;
 
 struct planner *planner_create(void);

@@ -180,7 +180,7 @@ static const struct ring *ring_of(const struct planning *p)
 struct asking {
     const struct planning *p;
     uint32_t receptions_max;
-    uint32_t full; /* what a target without room is: RING_CLOSED, RING_BUSY, or 0 as good as any */
+    uint32_t full; /* what a target without space is: RING_CLOSED, RING_BUSY, or 0 as good as any */
     bool now;      /* limits of what goes on at a time count */
 };
 
@@ -204,8 +204,8 @@ static uint32_t pending_of(const void *arg, uint32_t id)
 
 /* -ERR_NO_SPACE: there are targets for it, all too full. A copy that is missing may stand nearer to
  * the others than it should rather than nowhere, but not on a full disk: that would refuse what it
- * is sent, and be of no use to those who write there either. One that is drained waits for room at
- * its place, because it is still there, and goes where a balance would fill anyway. */
+ * is sent, and be of no use to those who write there either. One that is drained waits for free
+ * space at its place, because it is still there, and goes where a balance would fill anyway. */
 static int choose(const struct planning *p, const struct ring *ring, const struct lost_slot *lost,
                   const uint32_t *taken, unsigned taken_count, uint32_t *ret_target)
 {

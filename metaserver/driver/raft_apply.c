@@ -1,5 +1,5 @@
 /* Giving committed entries to the state machine: at once for a leader, gathered for a follower,
- * later when the database has no room. */
+ * later when the database has no free space. */
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "metaserver/driver/raft_driver_private.h"
@@ -26,7 +26,7 @@ static int apply_some(struct raft_driver *d, uint64_t first, uint64_t last)
 }
 
 /* What is agreed stays in the log. The ballast is given up for it; the daemon makes it again when
- * there is room. */
+ * there is free space. */
 static void stall(struct raft_driver *d)
 {
     if (!d->is_stalled)

@@ -187,8 +187,8 @@ static void read_end(struct waiting_read *r, int status)
     done(arg, status);
 }
 
-/* A leader whose database has no room answers from what it has applied. That is not stale: all
- * entries before its own term are in, and of a later one only this leader could have told the
+/* A leader whose database has no free space answers from what it has applied. That is not stale:
+ * all entries before its own term are in, and of a later one only this leader could have told the
  * outcome; it did not, or the entry is in. */
 static bool is_current(const struct raft_driver *d, uint64_t index)
 {
@@ -197,7 +197,7 @@ static bool is_current(const struct raft_driver *d, uint64_t index)
             d->applied_index >= d->answered_index);
 }
 
-/* A callback may ask for another read: the list is looked at anew after each. */
+/* A callback may ask for another read: the list is looked at again after each. */
 void raft_driver_serve_reads(struct raft_driver *d)
 {
     struct list *node = d->reads.next;

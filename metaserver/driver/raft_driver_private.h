@@ -102,7 +102,7 @@ struct raft_driver {
     uint64_t answered_index; /* the last entry whose outcome was told: not above applied_index but
                               * after raft_driver_take_back */
     uint64_t reign_index;    /* leader: its first entry, the no-op of the term */
-    bool is_stalled;         /* entries after applied_index wait for room, tried by apply_timer */
+    bool is_stalled;         /* entries after applied_index wait for space, tried by apply_timer */
     struct loop_timer apply_timer;
     uint64_t term;
     enum raft_role role;

@@ -1,7 +1,7 @@
 /* Giving pieces of a checkpoint to another metaserver.
  *
  * A checkpoint that somebody fetches stays open until it was not asked for a while: newer ones may
- * push it out meanwhile, and a receiver that had to begin anew each time would never end (R24). */
+ * push it out meanwhile, and a receiver that had to start again each time would never end (R24). */
 #include <stdlib.h>
 
 #include "common/base/log.h"

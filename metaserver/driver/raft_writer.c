@@ -1,7 +1,7 @@
 /* The log writer: one worker writes what raft asked for, many entries per fdatasync.
  *
- * While one batch is being synced the next one gathers. Without room the batch waits and is tried
- * again by a timer, never on the loop: reads, votes and stepping down go on (R21). */
+ * While one batch is being synced the next one gathers. Without free space the batch waits and is
+ * tried again by a timer, never on the loop: reads, votes and stepping down go on (R21). */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -133,8 +133,8 @@ static void write_next(struct raft_driver *d)
     write_submit(d);
 }
 
-/* The same batch is tried again until there is room: appending it anew replaces what was taken of
- * it. A leader lets another one lead meanwhile. */
+/* The same batch is tried again until there is free space: appending it again replaces what was
+ * taken of it. A leader lets another one lead meanwhile. */
 static void wait_for_room(struct raft_driver *d)
 {
     struct raft_event event = raft_driver_event(RAFT_EV_STEP_DOWN);
@@ -194,7 +194,7 @@ static void drain(struct raft_driver *d)
 {
     loop_timer_stop(&d->space_timer);
     work_pool_destroy(d->writer); /* runs write_done */
-    if (d->is_writing) {          /* it waited for room: no work was under way */
+    if (d->is_writing) {          /* it waited for space: no work was under way */
         batch_clear(&d->writing);
         d->is_writing = false;
     }

@@ -1,5 +1,5 @@
 /* What of a tree has another number of copies than it shall have: the leader's cursor for a job of
- * copies, in memory only. A new leader walks anew and passes over what is right already.
+ * copies, in memory only. A new leader walks again and passes over what is right already.
  *
  * Depth first; of each directory on the way to where it stands it keeps the place. One thread. */
 #ifndef CAIRN_METASERVER_FS_COPIES_WALK_H

@@ -74,9 +74,9 @@ struct fs_command {
     int64_t time_ns; /* of the leader that proposed it */
     uint64_t victim; /* the inode that `holders` is about, FS_VICTIM_NONE when the name was free, 0
                         = not looked at. When a file loses its last link and it is another one,
-                        because the leader had no room and saw an older state, the result is
+                        because the leader had no space and saw an older state, the result is
                         -ERR_BUSY, nothing is done or remembered, and the caller asks again */
-    uint64_t private_from; /* of meta_many: smaller inodes are not the session's own any more */
+    uint64_t private_from; /* of meta_many: smaller inodes are not private any more */
     struct slice holders;  /* little-endian u64 sessions that hold open what loses its last link */
     struct slice body;     /* as received */
 };
@@ -87,7 +87,7 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret); /* -ERR_PR
 bool fs_is_command(uint16_t code);                                    /* belongs in the log */
 bool fs_is_query(uint16_t code);
 bool fs_has_caller(uint16_t code); /* a command whose body begins with session and sequence */
-/* With so little room on the disks of the metaservers. */
+/* With so little free space on the disks of the metaservers. */
 bool fs_is_refused_at(uint16_t code, enum space_level level);
 
 struct fs_result {
@@ -112,7 +112,7 @@ struct fs_result {
 
 /* A batch is one write transaction of the store. Between begin and commit: fs_apply and fs_skip
  * with ascending indexes. After an error of begin, apply or commit the batch is gone, the state is
- * that of the last commit, and the replica must stop or be opened anew: -ERR_IO, -ERR_NO_SPACE.
+ * that of the last commit, and the replica must stop or be opened again: -ERR_IO, -ERR_NO_SPACE.
  * -ERR_VERSION: an entry that this program does not understand; it is never passed over (R29). */
 int fs_begin_batch(struct fs *fs);
 int fs_commit_batch(struct fs *fs);

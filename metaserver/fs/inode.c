@@ -9,7 +9,7 @@
 enum {
     INODE_FIXED_SIZE = 64,
     NUMBERS_TRIED = 64, /* for a new file, while disks are full, */
-    CHUNKS_AHEAD = 8,   /* until so many of its chunks have room */
+    CHUNKS_AHEAD = 8,   /* until so many of its chunks fit */
     FILE_TAIL_SIZE = 12,
     MOVED_SIZE = 4,   /* behind the tail of a file that was moved, */
     SPARSE_SIZE = 14, /* and then of one with holes */
@@ -226,8 +226,8 @@ static bool meets_full_disk(const struct shard_table *t, uint8_t copies, uint64_
 }
 
 /* The place of a chunk follows from the file's number, so of the next numbers that one is taken
- * with which the file can become largest, as far as is looked. When no first chunk has room no
- * number is wasted: then it is for the chunkserver to refuse. */
+ * with which the file can become largest, as far as is looked. When no first chunk fits, no number
+ * is wasted: then it is for the chunkserver to refuse. */
 static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
 {
     struct fs_state *s = &o->fs->state;

@@ -71,7 +71,7 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
     return inode_access(v, ret, &m->caller, wanted_access(m->flags));
 }
 
-/* With OPEN_TRUNCATE the client cuts it next, when it is its turn with the contents. */
+/* With OPEN_TRUNCATE the client truncates it next, once it has the write delegation. */
 static int open_existing(struct op *o, const struct msg_meta_create *m, struct inode *i)
 {
     if ((m->flags & OPEN_WRITE) && i->moving_copies) {

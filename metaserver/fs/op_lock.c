@@ -3,7 +3,7 @@
 
 #include "common/base/banned.h"
 
-/* Of one session in one file: the row is written anew with each change. */
+/* Of one session in one file: the row is rewritten with each change. */
 enum { LOCKS_MAX = 1024 };
 
 static bool is_sane(const struct rec_lock *l)

@@ -1,4 +1,4 @@
-/* Clients that answer first: inode numbers in advance, and many changes in one entry
+/* Metadata write-behind: inode numbers in advance, and many changes in one entry
  * (docs/internals/coherence.md). */
 #include "metaserver/fs/state.h"
 
@@ -78,8 +78,8 @@ static int run_one(struct op *o, const struct rec_change *c)
     return status ? status : op_run(o, c->code, c->body);
 }
 
-/* What was done before the one that fails stays. What the client has answered behind it is lost
- * (L8), so its session ends here: nobody waits for what was its own. */
+/* The changes before the failed one stay. The client has acknowledged later ones, which are lost
+ * (L8). So its session ends here, and no other client waits for its private inodes. */
 int op_meta_many(struct op *o, const struct msg_meta_many *m)
 {
     struct slice cursor = m->changes.raw;

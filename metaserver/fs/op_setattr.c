@@ -34,7 +34,7 @@ static int size_check(struct fs_view *v, const struct inode *i, const struct msg
         return -ERR_FILE_TOO_BIG;
     if (m->by_handle)
         return 0;
-    /* As query_meta_open: by a name nothing is cut that has none any more. */
+    /* As in query_meta_open: a truncate by name fails if the file has no name any more. */
     return i->nlink == 0 ? -ERR_STALE_HANDLE : inode_access(v, i, &m->caller, MAY_WRITE);
 }
 

@@ -1,4 +1,4 @@
-/* Files: who has them open, who holds their contents, and who waits. */
+/* Open files, their delegations, and the requests that wait. */
 #include "metaserver/leases/claims.h"
 
 #include <stdlib.h>
@@ -22,7 +22,7 @@ struct claims {
     struct list recalls; /* struct hold */
 };
 
-/* Exists while somebody has it open, holds it or waits for it. */
+/* Exists while a session has the file open, holds a delegation on it or waits for one. */
 struct held_file {
     uint64_t inode;
     struct list holds, waiting; /* struct hold; struct claim, in order */
@@ -32,9 +32,9 @@ struct hold {
     struct list of_file, of_session, recall;
     struct held_file *file;
     uint64_t session;
-    uint64_t asked_ms; /* to say what it has; 0 = not since its last claim */
+    uint64_t asked_ms; /* when it was recalled; 0 = not since its last request */
     uint8_t hold;      /* DELEG_MODE_NONE: it only has the file open */
-    bool writes;       /* though it takes no turns */
+    bool writes;       /* it writes without a delegation */
 };
 
 struct claims *claims_create(uint64_t seed)
@@ -72,7 +72,7 @@ void claims_destroy(struct claims *c)
     free(c);
 }
 
-/* ---- holds ---- */
+/* ---- holders ---- */
 
 static struct held_file *file_of(struct claims *c, uint64_t inode)
 {
@@ -133,7 +133,7 @@ static void take_back(struct hold *h)
     free(h);
 }
 
-/* Who takes no turns is in the way of nobody but the leader. */
+/* A writer without a delegation conflicts only with the leader. */
 static bool is_against(const struct hold *h, uint64_t session, uint8_t hold)
 {
     if (h->session == session || h->hold == DELEG_MODE_NONE)
@@ -149,7 +149,7 @@ static bool is_free(const struct held_file *f, uint64_t session, uint8_t hold)
     return true;
 }
 
-/* ---- claims ---- */
+/* ---- requests ---- */
 
 static void ask(struct claims *c, struct hold *h, uint64_t now_ms)
 {
@@ -311,7 +311,7 @@ void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t
         }
 }
 
-/* ---- the leader's own ---- */
+/* ---- the leader as a holder ---- */
 
 static int in_its_way(const struct held_file *f)
 {
@@ -354,7 +354,7 @@ void claims_release(struct claims *c, uint64_t inode, uint64_t now_ms)
 
 /* ---- sessions ---- */
 
-/* Something was given back, perhaps of many files. */
+/* Delegations were returned, perhaps of many files. */
 static void go_on_all(struct claims *c, uint64_t now_ms)
 {
     struct list seen;
@@ -467,7 +467,7 @@ void claims_forget(struct claims *c, uint64_t inode)
 {
     struct held_file *f = map_get(&c->files, inode);
     if (!f || !list_empty(&f->waiting))
-        return; /* a claim finds out itself */
+        return; /* the waiting request will find that the file is gone */
     LIST_EACH(node, &f->holds)
     take_back(CONTAINER_OF(node, struct hold, of_file));
     tidy(c, f);

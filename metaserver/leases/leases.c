@@ -19,7 +19,7 @@ enum {
     CLEAN_LEASE = 64,
 };
 
-/* What was asked back of a session: `inodes` go out as they are. */
+/* The pending recalls of a session. `inodes` is sent as it is. */
 struct recalls {
     struct rec_recall *inodes;
     struct leases_change **changes; /* each waits for it; NULL: nobody does */
@@ -436,7 +436,8 @@ static bool is_settled(const struct leases *l, uint64_t inode, const struct leas
     return spot->count == 0 && spot->ended <= a->since && (is_own || now_ms >= spot->quiet_ms);
 }
 
-/* L10: who keeps most begins anew. That costs one message, whatever it keeps. */
+/* L10: the session with the most leases gets a new lease number. That costs one message, however
+ * many it has. */
 static void make_room(struct leases *l)
 {
     const struct holder *asked = find(l, l->largest);

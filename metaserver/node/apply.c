@@ -10,9 +10,9 @@
  * before it. A process that dies in between has the entries in its log and applies them again (R11:
  * the applied index is part of the transaction).
  *
- * Without room (R21) the open transaction is lost as a whole, and its entries come again: they are
- * in the log. While room is short, answers wait for the commit; where it ran out all the same
- * behind an answer, raft_driver_may_read is false until the entry is applied again. */
+ * Without free space (R21) the open transaction is lost as a whole, and its entries come again:
+ * they are in the log. While space is short, answers wait for the commit; where it ran out all the
+ * same behind an answer, raft_driver_may_read is false until the entry is applied again. */
 #include <stdlib.h>
 
 #include "common/base/check.h"

@@ -1,4 +1,4 @@
-/* The end of a process whose database can no longer be believed: the next start builds it anew.
+/* The end of a process whose database can no longer be believed: the next start rebuilds it.
  *
  * LMDB reads through a mapping, so a page that the disk does not give arrives as SIGBUS, not as an
  * error. Nothing is lost with the database: checkpoint and log are the truth. */

@@ -67,7 +67,7 @@ static void make_mark(const struct metaserver *m, const char *word, char ret_mar
 static int write_mark(const struct metaserver *m, const char *mark)
 {
     /* Over what is there: a start on a full disk must not need a new block (R21). A mark cut short
-     * by a crash equals no other, so the database would be built anew. */
+     * by a crash equals no other, so the database would be rebuilt. */
     int fd = open_file(m, META_MARK_NAME, O_WRONLY | O_CREAT);
     if (fd < 0)
         return err_from_errno(errno);

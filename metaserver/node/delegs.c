@@ -1,4 +1,4 @@
-/* Claims of mounts: from the request to the answer. */
+/* Delegations at the leader: from the request to the reply. */
 #include "metaserver/node/delegs.h"
 
 #include <stdlib.h>
@@ -58,8 +58,9 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     leasing_go_on(m);
 }
 
-/* What it was asked for is as old as the grant, not as the request. A client that has got another
- * number meanwhile claims again: it may say that it holds nothing before this answer reaches it. */
+/* The reply shows the file as of the grant, not of the request. A client that has got a new lease
+ * number meanwhile must request again: it may report that it holds nothing before this reply
+ * reaches it. */
 static void answer(struct metaserver *m, struct waiting_claim *take_claim)
 {
     struct rpc_request *request = take_claim->request;
@@ -101,8 +102,8 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
         tickets_wanted(m, inode);
 }
 
-/* A client that goes by another number gives back all that it holds, and this file with it. Until
- * it has done so it is in the way of others (L18). */
+/* A client with another lease number returns all its delegations, including this one. Until then it
+ * blocks other clients (L18). */
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode)
 {
     uint64_t session = load_u64(request->body.data);

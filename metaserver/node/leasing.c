@@ -311,7 +311,7 @@ static uint64_t made_by(const struct rec_change *change, uint8_t version)
     return 0;
 }
 
-/* Its client keeps what it has made, also when that is not its own any more. */
+/* The client caches the inodes that it has created, also when they are no longer private. */
 static void leasing_made(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t inodes[MANY_MAX];

@@ -4,8 +4,8 @@
  *   leader.c      is this the leader, and ready?  propose.c     envelopes, holders, answers
  *   apply.c       entries into the state          queries.c     queries on all cores
  *   sessions.c    who lives                       tickets.c     files whose chunks are being moved
- *   leasing.c        what clients may keep           locks.c       who waits for a lock
- *   checkpoint.c  checkpoints, log trimming       space.c       room on the disk
+ *   leasing.c     metadata leases                 locks.c       who waits for a lock
+ *   checkpoint.c  checkpoints, log trimming       space.c       free space on the disk
  *   state_hash.c  do all have the same state?     database_*.c  may the database be trusted?
  *
  * The volatile parts (opens, heartbeats) belong to the leader's term and are rebuilt by what
@@ -105,7 +105,7 @@ struct metaserver {
     } hashes[RAFT_MEMBERS_MAX];
 
     struct list proposals; /* requests that wait for their entry to be applied */
-    struct list commands;  /* the leader's own that wait for clients */
+    struct list commands;  /* the leader's commands that wait for recalls */
     struct leases *leases; /* leader: what clients keep; NULL = not ready */
     struct loop_defer leasing_hook;
     struct map sessions;      /* leader: id -> struct session_state */
@@ -116,13 +116,13 @@ struct metaserver {
         uint64_t index; /* allowlist_index when it was made */
     } allowlist;
     struct list lock_waits;              /* leader: of locks.c */
-    struct claims *claims;               /* whose turn it is with which file; with `leases` */
+    struct claims *claims;               /* delegations and open files; with `leases` */
     struct list waiting_claims, expired; /* of delegs.c */
-    bool awaits_sure;                    /* claims are answered when this read ends */
-    bool is_data_ample;                  /* the chunkservers have much room */
+    bool awaits_sure;                    /* delegations are granted when this read ends */
+    bool is_data_ample;                  /* the chunkservers have ample space */
     struct map privates; /* of private_inodes.c: block of inode numbers -> session, as a pointer */
     struct list private_waiters;
-    uint64_t own_ends;        /* so often has somebody given up what was his own, or ended */
+    uint64_t own_ends;        /* counts releases of private inodes, and ends of their blocks */
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
     struct map tickets;       /* leader: inode -> struct ticket */
     /* A process of a chunkserver has registered. */
@@ -177,10 +177,10 @@ void meta_vouch_for_database(const struct metaserver *m);
 /* Before meta_open: a page of the database that cannot be read (SIGBUS) ends the process with a
  * message, and the next start does not trust the database. `data`: the directory. */
 void meta_catch_faults(const char *data);
-/* The next start builds the database anew. For a process that ends; any thread. */
+/* The next start rebuilds the database. For a process that ends; any thread. */
 void meta_distrust_database(void);
 /* Ends the process, with a message, because the database holds what was never written to it; the
- * next start builds it anew. Any thread. */
+ * next start rebuilds it. Any thread. */
 void meta_end_by_damage(void);
 /* The same, when `status` of a request is -ERR_CORRUPT; but not when this process has built the
  * database itself: then checkpoint and log say so, too, and it would never end. Loop. */
@@ -190,28 +190,27 @@ void meta_note_status(const struct metaserver *m, int status);
 void meta_apply_init(struct metaserver *m);
 int meta_apply(void *arg, uint64_t first, uint64_t last); /* as raft_driver_ops.apply */
 /* Makes visible what was applied: before anybody else reads the state. Cheap when nothing was.
- * -ERR_NO_SPACE: there was no room, and what had been applied since the last commit is taken back.
- */
+ * -ERR_NO_SPACE: there was no free space, and what had been applied since the last commit is taken
+ * back. */
 int meta_commit(struct metaserver *m);
-/* The state as of the last applied entry; without room as of the last commit. */
+/* The state as of the last applied entry; without free space as of the last commit. */
 struct fs_view *meta_view(struct metaserver *m);
 
 /* ---- state_hash.c ---- */
 void hashes_tick(struct metaserver *m);
 void hashes_on_told(struct metaserver *m, struct rpc_request *take_request);
-/* Ends the process: its state is not that of the others. The next start builds it anew. */
+/* Ends the process: its state is not that of the others. The next start rebuilds it. */
 _Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
 
 /* ---- propose.c ---- */
 /* Proposes a client's request; the answer goes out when it is applied. Takes the request. While
- * there is no room it is refused with -ERR_NO_SPACE, but not when it was done before: then it gets
- * its first answer (R22). */
+ * there is no free space it is refused with -ERR_NO_SPACE, but not when it was done before: then it
+ * gets its first answer (R22). */
 void meta_propose_request(struct metaserver *m, struct rpc_request *take_request);
 /* Refuses a change; one that was done before gets its first answer (R22). Takes the request. */
 void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, int status,
                         const char *detail);
-/* The term has ended: ends what was not proposed yet, because clients had to give something back.
- */
+/* The term has ended. Ends the changes that still waited for recalls and were not proposed. */
 void meta_refuse_waiting(struct metaserver *m);
 /* Wall-clock time for names and files, never before what was used last (R25). */
 int64_t meta_time_ns(struct metaserver *m);
@@ -244,8 +243,7 @@ void sessions_disconnected(struct metaserver *m, uint64_t connection);
 void sessions_heard(struct metaserver *m, uint64_t session);
 /* How many with a client's key lack the new one, while it is changed. */
 unsigned sessions_behind(const struct metaserver *m);
-/* Keeps the request for up to a second: it is answered when the client has to give something back.
- */
+/* Keeps the request for up to a second, and replies earlier if there is a recall. */
 void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request);
 /* Answers the keep-alive of this session that waits, if there is one. */
 void sessions_answer(struct metaserver *m, uint64_t session);
@@ -274,12 +272,13 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
 const struct allowed_list *sessions_allowlist(struct metaserver *m);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
-/* It has said its number on this connection, and holds no file under an older one. */
+/* True if the session has echoed its lease number on this connection, and holds no delegation under
+ * an older one. */
 bool sessions_take_turns(const struct metaserver *m, uint64_t session, uint64_t connection);
-/* It takes no turns with files. */
+/* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
-/* Who may have something of files that the last leader granted: CLAIMS_ALL = nobody, a session =
- * only that one, 0 = several. */
+/* The sessions that may hold delegations from the last leader: CLAIMS_ALL = none, a session = only
+ * that one, 0 = several. */
 uint64_t sessions_unknown(const struct metaserver *m);
 
 /* ---- locks.c ---- */
@@ -325,7 +324,7 @@ void checkpointer_tick(struct metaserver *m);
 /* Somebody asks for one now: answers when one of all that is applied is there. Takes the request.
  */
 void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_request);
-/* There is room again: one that failed is tried now. */
+/* There is free space again: one that failed is tried now. */
 void checkpointer_hurry(struct metaserver *m);
 struct checkpoint_figures {
     uint64_t index, age_ms; /* age UINT64_MAX = none on disk */
@@ -340,15 +339,15 @@ void space_destroy(struct space *s); /* NULL is allowed */
 void space_tick(struct metaserver *m);
 void space_on_told(struct metaserver *m, struct rpc_request *take_request);
 /* 0: a change of this kind may be proposed. -ERR_NO_SPACE; -ERR_BUSY while the leadership goes to a
- * metaserver that has room. */
+ * metaserver that has free space. */
 int space_refusal(const struct metaserver *m, uint16_t code);
-/* What this leader refuses for lack of room. */
+/* What this leader refuses for lack of free space. */
 enum space_level space_of_cluster(const struct metaserver *m);
-/* The fields about room; borrowed until the loop goes on. */
+/* The fields about free space; borrowed until the loop goes on. */
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret);
-/* The database has room beyond doubt. */
+/* The database has free space beyond doubt. */
 bool space_is_ample(const struct metaserver *m);
-/* L8: enough metaservers have room for all that clients answer before they tell it. */
+/* L8: enough metaservers have free space for the write-behind queues of all clients. */
 bool space_is_for_all(const struct metaserver *m);
 
 #endif

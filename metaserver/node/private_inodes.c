@@ -1,4 +1,4 @@
-/* Which inodes are a session's own, and who waits for that to end. */
+/* The private inodes of each session, and the requests that wait for their recall. */
 #include "metaserver/node/private_inodes.h"
 
 #include <stdlib.h>
@@ -10,12 +10,12 @@
 
 enum {
     ASK_AGAIN_MS = 500, /* a client that has just got another number forgets what was asked */
-    PAUSE_MS = 900,     /* who is asked twice makes nothing own for a second */
+    PAUSE_MS = 900,     /* after two recalls a client makes nothing private for a second */
 };
 
 struct waiter {
     struct list node;            /* m->private_waiters */
-    uint64_t inode, until_ms;    /* until it is nobody's own any more, or this time */
+    uint64_t inode, until_ms;    /* waits until the inode is not private, or until then */
     struct rpc_request *request; /* a question, or NULL */
     meta_request_fn *ask;
     struct leasing_change *change;
@@ -64,8 +64,8 @@ void private_ended(struct metaserver *m, const struct private_block *p)
     go_on(m);
 }
 
-/* Changes that are under way may touch all that was its own when they came. So it is not given up
- * yet: the next keep-alive says the same. */
+/* Changes in flight may touch any inode that was private when they arrived. So `from` does not
+ * advance yet. The next keep-alive repeats it. */
 bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
 {
     struct private_block *p = sessions_private(m, session);
@@ -77,8 +77,8 @@ bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
     return p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS;
 }
 
-/* Who is silent ends, and who holds others up for too long: whatever he gives up meanwhile, and
- * whatever he has made since. */
+/* A session ends if it is silent, or if it blocks others for too long. It does not matter which
+ * inodes it has given up or created meanwhile. */
 static void ask_back(struct metaserver *m, uint64_t session)
 {
     struct private_block *p = sessions_private(m, session);

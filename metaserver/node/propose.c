@@ -110,7 +110,7 @@ struct pending {
     struct metaserver *m;
     struct rpc_request *request;
     struct leasing_change change;
-    bool is_proposed; /* false: it waits until clients have given back what it changes */
+    bool is_proposed; /* false: it waits for recalls */
     uint64_t term;    /* in which it came */
     uint64_t removes; /* inode that may lose its last name */
     uint64_t ticket;  /* of this file; 0 = none */
@@ -252,7 +252,7 @@ static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
     return 0;
 }
 
-/* ---- no room ---- */
+/* ---- no free space ---- */
 
 static bool read_caller(const struct rpc_request *r, struct wire_caller *ret_caller)
 {
@@ -278,8 +278,8 @@ static bool is_under_way(struct metaserver *m, const struct rpc_request *request
 
 /* A repeat of what was done must not be told that it failed (R22, R23). All entries of earlier
  * terms are applied here, and those of this one are in `proposals`, or they were answered; and
- * while an answered one is taken back for want of room, nobody can tell. Neither can a leader that
- * may have been deposed unawares: the next one may have done it (R15). */
+ * while an answered one is taken back for want of free space, nobody can tell. Neither can a leader
+ * that may have been deposed unawares: the next one may have done it (R15). */
 void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, int status,
                         const char *detail)
 {

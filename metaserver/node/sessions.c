@@ -28,12 +28,12 @@ struct session_state {
     uint64_t bytes_written, moved_ms; /* as it said last, and when that number changed */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
-    bool keeps;                       /* a mount: it is leased things, and takes turns with files */
+    bool keeps;                       /* a mount: it gets metadata leases and delegations */
     bool reclaimed;                   /* it has said what it has open */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
     bool may_hold;             /* contents of files, which the last leader granted */
-    uint64_t said;             /* the number under which it holds what we grant */
+    uint64_t said;             /* the lease number of its delegations */
     struct uuid key;           /* mark of the newest one that it has */
     struct rpc_request *alive; /* its keep-alive, to be answered with the next recall; or NULL */
     struct private_block privates;
@@ -399,8 +399,8 @@ uint64_t sessions_unknown(const struct metaserver *m)
     return one;
 }
 
-/* L16: what it has written to a file may be on its way, so it must end before others go on. A new
- * leader does not know which files it has: all wait until it has given them back. */
+/* L16: its writes may be in flight, so the session must end before others go on. A new leader does
+ * not know its delegations, so all wait until it has returned them. */
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s)
 {
     uint64_t now = loop_now_ms();
@@ -443,8 +443,8 @@ void sessions_tick(struct metaserver *m)
 
 /* ---- requests ---- */
 
-/* With a set the client says that it holds contents of no file. Under a new number that is true,
- * and all that we knew is void. Else the set only adds: what was opened since it was made stays. */
+/* With a set the client says that it holds no delegation. Under a new number that is true, and all
+ * that we knew is void. Else the set only adds: what was opened since it was made stays. */
 static void take_set(struct metaserver *m, struct session_state *s,
                      const struct msg_session_alive *ask, uint64_t said)
 {
@@ -495,8 +495,9 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     uint64_t said = leases_said(m->leases, s->id, connection);
     if (ask.reclaim && (said != 0 || ask.leased == 0))
         take_set(m, s, &ask, said);
-    /* Also while it still writes out what it holds: who lists its files does not wait for that
-     * (L18), nor who must change one of them to give something back himself (L24). */
+    /* Also while it still writes out its delegated files. A client that lists these files does not
+     * wait for that (L18). Nor does one that must change one of them to return a delegation
+     * (L24). */
     is_due = private_said(m, s->id, ask.private_from) || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);

@@ -1,12 +1,12 @@
-/* Room on the disk of log and database (R21): seen in time, told to the others, acted upon.
+/* Free space on the disk of log and database (R21): seen in time, told to the others, acted upon.
  *
  *   LOW    less than [store] reserve is free: nothing new gets a name, so that what is there can go
  *          on being changed and deleted
- *   SHORT  less than a quarter of it: only what makes room
+ *   SHORT  less than a quarter of it: only what frees space
  *   NONE   the log has no segment ahead, or the database could not be written: no change at all
  *
  * The ballast of the log counts as used, whether or not it had to be given up. A leader that is low
- * hands over to a metaserver that is not. Nothing here needs a person: when room is back, the next
+ * hands over to a metaserver that is not. Nothing here needs a person: when space is back, the next
  * look says so. Only the log and the database know for sure; this keeps them from the wall. */
 #include <stdlib.h>
 #include <string.h>
@@ -48,7 +48,7 @@ struct space {
     /* As of the last look. */
     bool is_known;
     uint64_t left;
-    const char *place; /* the directory to make room in; "" = the limit is database_max */
+    const char *place; /* the directory to free space in; "" = the limit is database_max */
     struct space_peer peers[RAFT_MEMBERS_MAX]; /* those heard last, members or not any more */
     uint64_t hand_over_at_ms, low_since_ms;
 };
@@ -152,7 +152,7 @@ static void change(struct space *s, enum space_level level)
     if (s->level == SPACE_OK)
         s->low_since_ms = loop_now_ms();
     if (level == SPACE_OK)
-        checkpointer_hurry(s->m); /* one that failed for lack of room need not wait */
+        checkpointer_hurry(s->m); /* one that failed for lack of space need not wait */
     s->level = level;
 }
 
@@ -253,7 +253,8 @@ void space_on_told(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- refusing ---- */
 
-/* The worst of the leader and of the best majority: without room there nothing can be committed. */
+/* The worst of the leader and of the best majority: without free space there nothing can be
+ * committed. */
 static enum space_level level_of_cluster(const struct space *s)
 {
     const struct metaserver *m = s->m;

@@ -1,8 +1,9 @@
 /* Changes of numbers of copies: what only the leader knows about them (docs/internals/replicas.md).
  *
- * While a file's chunks are copied nobody may write to it. So the leader itself holds it for
- * reading (claims.h), with a ticket here. A mount that wants to write gets it at once, and what was
- * copied is worthless; while a command about the file is on its way through the log, it waits. */
+ * While a file's chunks are copied nobody may write to it. So the leader itself holds a read
+ * delegation (claims.h), with a ticket here. A mount that wants to write gets it at once, and what
+ * was copied is worthless; while a command about the file is on its way through the log, it
+ * waits. */
 #include <stdlib.h>
 #include <sys/stat.h>
 

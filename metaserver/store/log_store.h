@@ -143,7 +143,7 @@ size_t log_store_entry_size_max(const struct log_store *store);
  * 0 to cut only. Gathers in memory; writes by itself when LOG_BATCH_SIZE_MAX is exceeded.
  *   -ERR_INVALID      a gap, index 0, or truncate_from not above the log's base
  *   -ERR_FILE_TOO_BIG an entry above log_store_entry_size_max(); nothing was taken
- *   -ERR_NO_SPACE     no room to write by itself: what log_store_range tells was taken, no more
+ *   -ERR_NO_SPACE     no space to write by itself: what log_store_range tells was taken, no more
  *   -ERR_FAULTY_LOG   the log is faulty and truncate_from > faulty_from: entries from a peer must
  *                     replace the whole faulty range and everything behind it
  *   -ERR_IO           for ever */

@@ -14,7 +14,7 @@ json_t *json_of_number(uint64_t n);
  * row is missing. */
 json_t *json_of_slice(struct slice s);
 json_t *json_of_text(const char *text);
-/* Room on a metaserver; null when nobody heard of it. */
+/* Free space on a metaserver; null when nobody heard of it. */
 json_t *json_of_space(uint8_t level, uint64_t bytes_free, struct slice place);
 /* To standard output, indented, with a line end. */
 void json_print(json_t *take_value);

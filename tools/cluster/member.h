@@ -14,7 +14,7 @@ int member_ask(const struct key *key, const char *address, uint16_t code, struct
                unsigned deadline_ms, uint16_t wanted_code, struct bytes *out, struct err_text *why);
 
 /* Whether the server at `address` can connect to another one of its kind (enum wire_role): it tries
- * (S25). *ret_is_theirs: the answer is its own, so it is not the way from here that is broken.
+ * (S25). *ret_is_theirs: the answer is its own, so it is not the route from here that is broken.
  * -ERR_NO_ENTRY: it does not know that one yet. */
 int server_reaches(const struct key *key, const char *address, uint8_t role, uint32_t node,
                    bool *ret_is_theirs, struct err_text *why);

@@ -65,7 +65,7 @@ struct job {
     struct entry from, to; /* mode 0: there is none */
     struct job *then;      /* of a removal: takes the place */
     char *mark;            /* for the pair that it becomes */
-    bool was_full;         /* there was no room for it once */
+    bool was_full;         /* there was no space for it once */
     bool is_unread;        /* it failed because of the source */
     char *target;          /* the name there; mostly the same */
     char name[];
@@ -116,7 +116,7 @@ struct bulk_copy {
     bool source_failed; /* what could not be read is not missing */
 
     uint64_t paced_us; /* when the next bytes may go, by the limit */
-    struct list full;  /* jobs that there was no room for: once more at the end */
+    struct list full;  /* jobs that there was no space for: once more at the end */
     unsigned full_count;
     struct failure *failures;
     size_t failure_count;

@@ -11,7 +11,7 @@ struct entry {
     uint32_t mode; /* with S_IFMT; 0 = nothing is there */
     uint32_t uid, gid, nlink, rdev;
     uint64_t device, inode, size;
-    uint64_t stored; /* bytes that take room; less than the size: there may be holes */
+    uint64_t stored; /* bytes that take space; less than the size: there may be holes */
     int64_t atime_ns, mtime_ns, ctime_ns;
     uint8_t copies;          /* in the cluster; 0 elsewhere */
     uint8_t may_have_xattrs; /* false: there surely are none */

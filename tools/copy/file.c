@@ -7,7 +7,7 @@
 #include "common/base/banned.h"
 
 enum {
-    FULL_MAX = 1000, /* files that there was no room for: then it is over */
+    FULL_MAX = 1000, /* files that there was no space for: then it is over */
     /* Large files have no name in a cluster until they are complete, so that half of one does not
      * stay when we are killed. A client that always has such a file in the making cannot tell a new
      * leader what it has open, so small ones, many at a time, have temporary names. */
@@ -44,7 +44,7 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
     struct job *j = take_job;
     if (j->from.nlink > 1)
         links_end(c, j, made, status);
-    if (status == -ERR_NO_SPACE && !j->was_full) { /* what is under way may give room back */
+    if (status == -ERR_NO_SPACE && !j->was_full) { /* what is under way may free space */
         j->was_full = true;
         list_append(&c->full, &j->node);
         if (++c->full_count == FULL_MAX)
