@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 struct deleg_range {
-    uint64_t from, end; /* `end` is behind the last byte */
+    uint64_t from, end; /* `end` is exclusive */
 };
 
 #endif

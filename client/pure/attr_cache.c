@@ -1,4 +1,4 @@
-/* Attributes and names, each with the lease that it is kept under. */
+/* The cache of attributes and directory entries. Each records the lease that covers it. */
 #include "client/pure/attr_cache.h"
 
 #include <stdlib.h>
@@ -10,36 +10,37 @@
 #include "common/base/banned.h"
 
 struct attr_entry {
-    struct list node;       /* in attrs_used */
-    uint64_t lease;         /* a number of its own; 0 = the inode is not leased */
-    struct wire_attr attr;  /* version 0: none was heard of */
-    uint64_t told, changed; /* `moment` at which the attributes were asked for, 0 = they are old;
-                               and of the last own change, */
-    uint64_t names_changed; /* and of the last own change of names in it */
-    uint64_t whole;         /* the lease under which all names in it are known; 0 = they are not */
-    uint32_t present;       /* so many of them lead somewhere, as long as it is whole */
-    uint64_t shown_ms;      /* somebody above us may go by it until then */
-    uint64_t calm_ms;       /* it is not shown before */
-    /* Under this lease: names in it that the leader has found one by one, and its list since. */
+    struct list node;      /* in attrs_used */
+    uint64_t lease;        /* a unique number; 0 = the inode is not leased */
+    struct wire_attr attr; /* version 0 = none received yet */
+    /* The `moment` of the request for the attributes (0 = they are stale), and of their last local
+     * change. */
+    uint64_t told, changed;
+    uint64_t names_changed; /* the `moment` of the last local change of an entry */
+    uint64_t whole;         /* the lease under which all entries are known; 0 = none */
+    uint32_t present;       /* the number of positive entries, while the directory is whole */
+    uint64_t shown_ms;      /* the kernel may cache the inode until then */
+    uint64_t calm_ms;       /* the inode is not shown before this time */
+    /* Under this lease: the lookups that the leader has served, and the prefetches. */
     uint32_t found, guesses;
-    uint64_t cookie; /* LISTED: to its end */
+    uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */
 };
 
 #define LISTED UINT64_MAX
 enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
 
-/* The key is parent (8 bytes) and name. */
+/* A directory entry. The key is the parent (8 bytes), then the name. */
 struct name_entry {
     struct list node; /* in names_used */
-    uint64_t inode;   /* 0 = there is none */
-    uint64_t lease;   /* of the parent, when this was heard */
+    uint64_t inode;   /* 0 = a negative entry */
+    uint64_t lease;   /* the parent's lease when the entry was stored */
     size_t key_size;
     uint8_t key[];
 };
 
 enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
 
-/* In name_entry.inode: a name of a whole directory that is being changed. */
+/* A value of name_entry.inode: the entry is being changed, and its directory is whole. */
 #define NAME_UNSURE UINT64_MAX
 
 void attr_cache_init(struct attr_cache *cache, unsigned entries_max, uint64_t seed)
@@ -109,13 +110,13 @@ static bool is_leased(const struct attr_cache *cache, const struct attr_entry *e
     return e && e->lease > cache->ended;
 }
 
-/* Its attributes are the present ones, if it is leased. */
+/* True if the attributes are current, provided that the inode is leased. */
 static bool is_known(const struct attr_entry *e)
 {
     return e->told != 0 && e->told >= e->changed;
 }
 
-/* The entry when it is leased, and may be believed now. It counts as used. */
+/* Returns the entry and marks it as used if its lease is valid now; otherwise NULL. */
 static struct attr_entry *believed(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_find(cache, inode);
@@ -140,7 +141,8 @@ void attr_cache_lease(struct attr_cache *cache, uint64_t inode)
     lease(cache, attr_get(cache, inode));
 }
 
-/* A recall that waits is rarely alone: the others will find nothing to wait for. */
+/* Returns the ms until `end_ms`. A recall that must wait is rarely the last one. So the cache stops
+ * showing replies, and the next recalls need not wait. */
 static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t now_ms)
 {
     if (end_ms <= now_ms)
@@ -170,8 +172,9 @@ bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, 
     struct attr_entry *dir = believed(cache, parent, now_ms);
     struct attr_entry *e = believed(cache, inode, now_ms);
     bool is_leased = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
+    /* A client that changes the directory will soon change this inode. */
     if (dir && e && e->calm_ms < dir->calm_ms)
-        e->calm_ms = dir->calm_ms; /* who changes names there will soon change this one */
+        e->calm_ms = dir->calm_ms;
     if (!is_leased || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
         (e && now_ms < e->calm_ms))
         return false;
@@ -221,7 +224,7 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
     e->attr.version = changed->version;
     if (changed->ctime_ns > e->attr.ctime_ns)
         e->attr.ctime_ns = changed->ctime_ns;
-    e->attr.mtime_ns = e->attr.ctime_ns; /* it may have been set to the future before */
+    e->attr.mtime_ns = e->attr.ctime_ns; /* the old mtime may be in the future */
     e->attr.nlink = (uint32_t)((int64_t)e->attr.nlink + nlink_delta);
 }
 
@@ -245,7 +248,7 @@ void attr_cache_drop(struct attr_cache *cache, uint64_t inode)
         attr_remove(cache, e);
 }
 
-/* ---- names ---- */
+/* ---- directory entries ---- */
 
 static struct slice name_key(uint64_t parent, struct slice name, uint8_t *space)
 {
@@ -280,7 +283,7 @@ bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uin
     return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
 }
 
-/* The one used longest ago goes. If it led somewhere, its directory is not known whole any more. */
+/* Evicts the least recently used entry. If it was positive, its directory is no longer whole. */
 static void name_evict(struct attr_cache *cache)
 {
     struct name_entry *e = CONTAINER_OF(cache->names_used.previous, struct name_entry, node);
@@ -330,7 +333,8 @@ enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struc
     return e->inode != 0 ? NAME_KNOWN : NAME_ABSENT;
 }
 
-/* Of a whole directory a name without an entry is known not to be there. */
+/* Makes an entry unknown. A whole directory needs a marker, because there a missing entry means
+ * that the name does not exist. */
 static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct slice key)
 {
     struct name_entry *e = map_get_bytes(&cache->names, key);
@@ -369,7 +373,7 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
     return e ? e->names_changed : 0;
 }
 
-/* ---- lists in the place of look-ups ---- */
+/* ---- prefetch ---- */
 
 void attr_cache_found(struct attr_cache *cache, uint64_t parent)
 {

@@ -1,4 +1,4 @@
-/* A mount's turn with one file. */
+/* The state machine of a mount's delegation of one file. */
 #include "client/pure/deleg.h"
 
 #include "common/base/check.h"
@@ -22,7 +22,7 @@ bool deleg_may_run(const struct deleg *t, const struct deleg_call *call)
     return holds_up_nobody || t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING;
 }
 
-/* Joins ranges that touch. The last place takes all for which there is no other one. */
+/* Adds a cached range, and merges it with one that it touches. The last slot takes the overflow. */
 static void note_cached(struct deleg *t, uint64_t from, uint64_t end)
 {
     if (from >= end)
@@ -45,7 +45,8 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
     for (unsigned i = 0; i < t->cached_count; i++)
         if (from < t->cached[i].end && t->cached[i].from < end)
             return true;
-    return t->phase == DELEG_INVALIDATING; /* it may still have what was forgotten here */
+    /* The kernel may still have the ranges being invalidated. */
+    return t->phase == DELEG_INVALIDATING;
 }
 
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
@@ -54,7 +55,7 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
     t->served_ms = now_ms;
     if (call->kind == DELEG_READ)
         note_cached(t, call->offset / page * page, (call->end + page - 1) / page * page);
-    else if (call->kind == DELEG_WRITE) /* of a part of a page the kernel believes nothing */
+    else if (call->kind == DELEG_WRITE) /* the kernel does not cache a partly written page */
         note_cached(t, (call->offset + page - 1) / page * page, call->end / page * page);
 }
 
@@ -80,7 +81,7 @@ void deleg_opened(struct deleg *t, uint8_t hold)
         t->hold = hold;
 }
 
-/* What the leader said before it had our claim is about what we had before: L3. */
+/* L3: a recall that arrives during a request is about the previous delegation. */
 void deleg_asked_back(struct deleg *t)
 {
     t->is_asked_back = t->phase != DELEG_CLAIMING;
@@ -96,7 +97,7 @@ void deleg_written(struct deleg *t)
     t->has_ended = t->has_ended || t->phase == DELEG_WRITING;
 }
 
-/* ---- what next ---- */
+/* ---- duties ---- */
 
 static uint64_t later(uint64_t a, uint64_t b)
 {
@@ -141,14 +142,15 @@ static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
     if (t->hold == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_asked_back))
         return claim(t, needs, now_ms);
     t->asked_ms = now_ms;
-    if (needs > t->hold) /* nobody may write here yet, so no page is locked by a write */
+    if (needs > t->hold) /* without WRITE, no write has locked a page */
         enter(t, DELEG_PAUSING, now_ms);
     else if (t->is_asked_back)
         enter(t, DELEG_LINGERING, now_ms);
     return DELEG_NOTHING;
 }
 
-/* What ran since the last invalidation began has left pages behind it. */
+/* Invalidates again if calls since the last invalidation have left pages or attributes in the
+ * kernel. Otherwise writes out. */
 static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
 {
     CHECK(t->phase == DELEG_PAUSING || t->phase == DELEG_INVALIDATING);
@@ -188,7 +190,7 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
     case DELEG_WRITING:
         if (t->has_ended && t->cached_count == 0)
             return claim(t, needs, now_ms);
-        if (t->has_ended) /* the kernel was shown the end of the file */
+        if (t->has_ended) /* a size push has touched the last page */
             enter(t, DELEG_PAUSING, now_ms);
         return DELEG_NOTHING;
     default:

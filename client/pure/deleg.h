@@ -1,16 +1,15 @@
-/* This mount's turn with the contents of one file (docs/internals/coherence.md, "Contents"): when
- * calls may run, when the turn is asked for, and how it is given back. Pure: the time is an
- * argument. One thread.
+/* This mount's delegation of one file (docs/internals/coherence.md, "Delegations"). The state
+ * machine decides when calls may run, and when to request and return the delegation. Pure: the time
+ * is an argument. One thread.
  *
- * The owner tells what happens, then calls deleg_next until it says DELEG_NOTHING. The order of
- * giving back is fixed here:
- *   1. Calls run on for a little, so that a turn does much work (L6).
- *   2. They wait for a moment: programs stand still, each in a call whose pages the kernel has
- * locked.
- *   3. The kernel drops what it has read or written since the last time, but for those pages.
- *      Somebody who came later may have locked one that is still to be dropped: then all that waits
- *      runs, for the turn is still ours, and 2 follows again (L4, L24).
- *   4. What is not written yet is written out. Nothing new can come. */
+ * The driver reports events, then calls deleg_next until it returns DELEG_NOTHING. A return has
+ * four steps:
+ *   1. Calls continue briefly, so that each grant does useful work (L6).
+ *   2. Calls wait briefly. Programs stop, each in a call whose pages the kernel has locked.
+ *   3. The kernel invalidates the pages read or written since the last invalidation, except those
+ *      locked pages. A later call may have locked a page that must go. Then all waiting calls run
+ *      under the old delegation, and step 2 follows again (L4, L24).
+ *   4. The driver writes out the dirty data. No new data can arrive. */
 #ifndef CAIRN_CLIENT_PURE_DELEG_H
 #define CAIRN_CLIENT_PURE_DELEG_H
 
@@ -21,13 +20,13 @@
 #include "common/wire/types.h"
 
 enum {
-    /* The clock has whole ms: 2 may be 1.001. */
-    DELEG_QUIET_MS = 2, /* a program that goes on does so within this time */
-    DELEG_MOST_MS = 20, /* but others wait */
+    /* The clock counts whole ms, so 2 ms may be only 1.001 ms. */
+    DELEG_QUIET_MS = 2, /* step 1 ends after this long without a call */
+    DELEG_MOST_MS = 20, /* or after this long in all, because other mounts wait */
     DELEG_PAUSE_MS = 2,
-    DELEG_CUT_MS = 100, /* a busy machine */
+    DELEG_CUT_MS = 100, /* see deleg_shortened; enough for a busy machine */
     DELEG_BLOCKED_MS = 2,
-    DELEG_PAGE = 4096, /* where pages are larger, more is dropped than must be */
+    DELEG_PAGE = 4096, /* with larger pages, more is invalidated than necessary */
     DELEG_RANGES = 8,
 };
 
@@ -42,35 +41,33 @@ enum deleg_phase {
 
 enum deleg_duty {
     DELEG_NOTHING,
-    DELEG_CLAIM, /* ask the leader for `mode_claimed`; with DELEG_MODE_NONE this only gives back */
-    DELEG_INVAL, /* have the kernel drop deleg_ranges; then deleg_invalidated */
-    DELEG_RUN,   /* run all calls that wait and need no more than `hold` */
-    DELEG_WRITE_OUT, /* until nothing is dirty; then deleg_written */
+    DELEG_CLAIM,     /* request `mode_claimed`; DELEG_MODE_NONE only returns the delegation */
+    DELEG_INVAL,     /* invalidate deleg_ranges, then call deleg_invalidated */
+    DELEG_RUN,       /* run all waiting calls that the mode `hold` allows */
+    DELEG_WRITE_OUT, /* write all dirty data, then call deleg_written */
 };
 
 struct deleg {
-    uint8_t hold, mode_claimed; /* enum deleg_mode */
+    uint8_t hold, mode_claimed; /* enum deleg_mode: the current and the requested one */
     uint8_t phase;
     bool is_asked_back, has_ended;
-    bool is_told;       /* the kernel goes by attributes for some ms: set by the owner */
-    uint64_t since_ms;  /* of the phase */
-    uint64_t asked_ms;  /* since when we want to give it back */
-    uint64_t served_ms; /* the last call that ran */
-    uint64_t cut_ms;    /* somebody was told that the file is shorter; or 0 */
-    /* What the kernel may believe since the last invalidation began: whole pages. */
+    bool is_told;       /* the kernel has cached the attributes; the driver sets it */
+    uint64_t since_ms;  /* when the phase began */
+    uint64_t asked_ms;  /* when the return began */
+    uint64_t served_ms; /* when the last call ran */
+    uint64_t cut_ms;    /* when the kernel was told of a truncate; 0 = never */
+    /* The whole pages that the kernel may have cached since the last invalidation began. */
     struct deleg_range cached[DELEG_RANGES];
     unsigned cached_count;
 };
 
 enum deleg_kind {
-    DELEG_READ,        /* into the kernel's pages, which it has locked */
-    DELEG_READ_DIRECT, /* not into them */
-    DELEG_SIZE,        /* where the file ends, for a read or seek there */
-    DELEG_WRITE,       /* the kernel has locked the last page, if it does not know the rest of it */
-    DELEG_WRITEBACK,   /* of a page that was changed through a mapping: an invalidation waits for it
-                          (L5) */
-    DELEG_CHANGE,      /* truncate, fallocate, a write past the kernel's pages; an open for writing
-                         of what we hold for reading */
+    DELEG_READ,        /* a read into the page cache; the kernel has locked the pages */
+    DELEG_READ_DIRECT, /* a read that bypasses the page cache */
+    DELEG_SIZE,        /* a size query, for a read or seek at the end */
+    DELEG_WRITE,       /* the kernel has locked the last page if it is partial and uncached */
+    DELEG_WRITEBACK,   /* a write of a dirty mapped page; an invalidation waits for it (L5) */
+    DELEG_CHANGE,      /* truncate, fallocate, direct write, or an open for writing under READ */
 };
 
 struct deleg_call {
@@ -79,35 +76,36 @@ struct deleg_call {
     uint64_t offset, end;
 };
 
-/* May it run now? Otherwise it waits, in order, for a grant or for DELEG_RUN. */
+/* True if the call may run now. Otherwise it waits, in order, for a grant or for DELEG_RUN. */
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call);
-/* The kernel may have a page of it that it has read in this turn. */
+/* True if the kernel may have cached a page of [from, end) under this delegation. */
 bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end);
-/* It runs. */
+/* Records that the call runs. */
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 
-/* The leader has answered the claim: `hold` is what we have now. */
+/* Records the leader's reply to the request. `hold` is the granted mode. */
 void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms);
-/* The kernel is told that another mount has cut the file. It throws that away when an invalidation
- * begins before the caller has it, and may have to ask once more. So calls run on for DELEG_CUT_MS.
- */
+/* Records that the kernel is told of another mount's truncate. The kernel discards the new size if
+ * an invalidation begins before the program has it, and may have to ask again. So calls continue
+ * for DELEG_CUT_MS. */
 void deleg_shortened(struct deleg *t, uint64_t now_ms);
-/* An open says what the leader has given besides. While we give back or claim, that is void. */
+/* Records the mode that the reply to an open has granted. Ignored during a request, and from step 2
+ * of a return on. */
 void deleg_opened(struct deleg *t, uint8_t hold);
-/* Another mount waits; or we cannot know any more whether one does. */
+/* Starts the return: another mount waits, or the client can no longer know whether one does. */
 void deleg_asked_back(struct deleg *t);
 void deleg_invalidated(struct deleg *t);
 void deleg_written(struct deleg *t);
 
-/* `needs`: the most that a call which waits needs; DELEG_MODE_NONE when none waits. Each duty is
- * said once. */
+/* Returns the next duty, each one once. `needs` is the highest mode that a waiting call needs, or
+ * DELEG_MODE_NONE if no call waits. */
 enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms);
-/* When to call it again though nothing happens; 0 = not at all. */
+/* Returns when to call deleg_next again if no event comes; 0 = never. */
 uint64_t deleg_wake_ms(const struct deleg *t);
 
-/* What an invalidation drops, besides attributes: what may be cached, but for pages that `waiting`
- * reads have locked, which are sorted by their offset. Returns how many ranges it has written: at
- * most DELEG_RANGES and `count`. The ranges are forgotten: what runs from now on counts for the
+/* Computes the ranges to invalidate, besides the attributes: all that may be cached, except the
+ * pages that the `waiting` reads have locked. `waiting` is sorted by offset. Returns the number of
+ * ranges, at most DELEG_RANGES + `count`. Forgets the cached ranges, so later calls count for the
  * next invalidation. */
 unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsigned count,
                       struct deleg_range *ret_ranges);

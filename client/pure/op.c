@@ -1,4 +1,4 @@
-/* One metadata operation as a stalling state machine. */
+/* The state machine of one metadata operation. */
 #include "client/pure/op.h"
 
 #include "common/base/check.h"
@@ -62,7 +62,7 @@ static unsigned on_no_session(struct op *op, const struct op_event *ev)
     if (ev->now_ms >= op->deadline_ms)
         return finish(op, -ERR_TIMEOUT) | OP_TELL_LOST;
     op->sends = 0;
-    /* The driver learns of the loss first and then knows whether a newer session is already up. */
+    /* The driver handles the loss first. Then it knows whether a newer session is already up. */
     return stall(op) | OP_TELL_LOST;
 }
 

@@ -1,17 +1,17 @@
-/* One metadata operation as a stalling state machine. Pure: the driver (meta_call.c) tells it what
- * happened and does what it answers.
+/* The state machine of one metadata operation. Pure: the driver (client/core/meta_call.c) reports
+ * events and carries out the returned duties.
  *
- * Finding the leader and sending the same bytes again after a lost connection is rpc_leader's duty.
- * Here is what lies above: no session yet, session lost, a leader that is busy, the deadline.
+ * rpc_leader finds the leader, and resends the same bytes after a lost connection. This layer
+ * handles a missing or lost session, a busy leader, and the deadline.
  *
- *   NEW -> STALLED   there is no session: waits for one
- *       -> SENT      the request is with rpc_leader
- *   SENT -> PAUSED   the leader says "later"; a pause, then the same sequence again
- *        -> STALLED  the session is gone and the request surely did not run: it goes into the next
+ *   NEW -> STALLED   there is no session; the operation waits for one
+ *       -> SENT      rpc_leader has the request
+ *   SENT -> PAUSED   the leader is busy; after a pause the same sequence is sent again
+ *        -> STALLED  the session is lost and the request did not run; it moves to the next session
  *   any -> DONE
  *
- * A change whose session is gone and that may have run ends with -ERR_IO: nobody remembers its
- * answer any more (R22, R23). */
+ * A change ends with -ERR_IO if its session is lost and it may have run. The metaservers no longer
+ * have its reply (R22, R23). */
 #ifndef CAIRN_CLIENT_PURE_OP_H
 #define CAIRN_CLIENT_PURE_OP_H
 
@@ -22,26 +22,26 @@ enum op_state { OP_NEW, OP_STALLED, OP_SENT, OP_PAUSED, OP_DONE };
 
 enum op_event_kind {
     OP_EV_START,
-    OP_EV_REPLY, /* of rpc_leader */
+    OP_EV_REPLY, /* from rpc_leader */
     OP_EV_TIMER, /* wake_at_ms has come */
     OP_EV_SESSION_UP,
-    OP_EV_CANCEL, /* it ends with `status` */
+    OP_EV_CANCEL, /* ends the operation with `status` */
 };
 
 struct op_event {
     enum op_event_kind kind;
     uint64_t now_ms;
-    bool session_up; /* there is a session now */
-    int status;      /* of a REPLY or CANCEL */
-    bool is_remote;  /* the server answered it */
-    bool sent_once;  /* the request left on one connection to one leader, once */
+    bool session_up; /* the client has a session now */
+    int status;      /* for REPLY and CANCEL */
+    bool is_remote;  /* the status comes from the server */
+    bool sent_once;  /* the request was sent once, on one connection to one leader */
 };
 
 enum op_todo {
-    OP_SEND = 1u << 0, /* with the present session; the same sequence if it is the same session */
-    OP_WAIT = 1u << 1, /* TIMER at wake_at_ms */
-    OP_TELL_LOST = 1u << 2, /* the session it was sent in is gone */
-    OP_FINISH = 1u << 3,    /* with op->status */
+    OP_SEND = 1u << 0,      /* send in the current session; within a session the sequence stays */
+    OP_WAIT = 1u << 1,      /* deliver OP_EV_TIMER at wake_at_ms */
+    OP_TELL_LOST = 1u << 2, /* report that the request's session is lost */
+    OP_FINISH = 1u << 3,    /* finish with op->status */
 };
 
 struct op {
@@ -50,10 +50,11 @@ struct op {
     unsigned sends;
     unsigned pause_ms;
     uint64_t deadline_ms, wake_at_ms;
-    int status; /* of the last answer; the outcome when DONE */
+    int status; /* of the last reply; in OP_DONE the result */
 };
 
 void op_init(struct op *op, bool is_change, uint64_t deadline_ms);
+/* Handles one event, and returns a set of enum op_todo. Must not be called in OP_DONE. */
 unsigned op_step(struct op *op, const struct op_event *ev);
 
 #endif
