@@ -1,4 +1,4 @@
-/* Reads what a person writes to name a cluster: addresses, or the directory of a local one. */
+/* Parses the text that identifies a cluster: addresses, or the directory of a local cluster. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>

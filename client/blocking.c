@@ -1,4 +1,4 @@
-/* The thread of a blocking client, and how a call sleeps until its answer. */
+/* The thread of a blocking client, and how a call sleeps until it ends. */
 #include "client/api/blocking.h"
 
 #include <pthread.h>

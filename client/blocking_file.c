@@ -25,7 +25,7 @@ struct file_args {
     struct bytes *out;
     struct err_text *why;
     struct client_opened opened;
-    struct client_dirent *entries; /* names point into `names` */
+    struct client_dirent *entries; /* the entries' names point into `names` */
     struct bytes names;
     unsigned count;
     bool end;
@@ -37,7 +37,7 @@ static void on_done(void *arg, int status)
     blocking_done(a->call, status);
 }
 
-/* ---- links, directories, statfs ---- */
+/* ---- links, directories ---- */
 
 static void on_link_target(void *arg, int status, struct slice link_target)
 {

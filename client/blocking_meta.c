@@ -1,4 +1,4 @@
-/* Blocking forms of the operations on names and attributes. */
+/* Blocking forms of the metadata operations. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -61,7 +61,7 @@ static void on_unkept(void *arg, const char *why)
     client_tell(arg, &(struct client_news){.event = CLIENT_LIST_UNKEPT, .text = why});
 }
 
-/* On a server it is a link: there the chunkserver keeps it. */
+/* On a server the list is a link, and the chunkserver maintains it. */
 static bool keeps_list(const struct client *c)
 {
     struct stat st;
@@ -161,7 +161,7 @@ void client_fail_start(struct client *c, int status, const char *why)
     struct client_start *start = c->start;
     start->status = status;
     (void)snprintf(start->why, sizeof start->why, "%s", why);
-    loop_timer_start_ms(&start->timer, 0); /* out of the call's own frames */
+    loop_timer_start_ms(&start->timer, 0); /* outside the caller's stack frames */
 }
 
 static void on_start_timeout(void *arg)
@@ -275,7 +275,7 @@ static void on_goodbye(void *arg, int status, uint16_t code, struct slice body, 
 {
     (void)status, (void)code, (void)body, (void)detail;
     struct client_end *closing = arg;
-    /* Out of the call's own frames, and not at all when the timer was first. */
+    /* Runs outside the caller's stack frames, and not at all if the timer fired first. */
     if (closing->c->magic == CLIENT_MAGIC && !closing->c->closing)
         loop_timer_start_ms(&closing->timer, 0);
 }
@@ -346,7 +346,7 @@ void client_close(struct client *c, client_done_fn *done, void *arg)
     queue_wait(c, 0, on_last_flush, closing);
 }
 
-/* ---- small answers ---- */
+/* ---- accessors ---- */
 
 const char *client_cluster_text(const struct client *c)
 {
@@ -417,7 +417,7 @@ void client_newest_attr(struct client *c, struct wire_attr *attr)
 {
     const struct client_file *f = file_find(c, attr->inode);
     const struct wire_attr *last = attr_cache_last(&c->cache, attr->inode);
-    /* Own changes that the leader has not heard of have raised no version. */
+    /* Queued changes have not raised the version yet. */
     if (f && f->attr.version >= attr->version)
         *attr = f->attr;
     if (last && last->version >= attr->version)

@@ -19,11 +19,10 @@
 enum {
     ALIVE_MS_MIN = 200,
     ALIVE_MS_MAX = 5000,
-    ALIVE_PARTS = 6,   /* keep-alives per session timeout: five may be lost */
-    REOPEN_MS = 200,   /* pause before the next try to open */
-    GIVE_BACK_MS = 20, /* between keep-alives while something is being given back */
-    META_LEASE_MS =
-        4000, /* the leader takes back after 5 s what it has leased (docs/internals/coherence.md) */
+    ALIVE_PARTS = 6,      /* keep-alives per session timeout: five may be lost */
+    REOPEN_MS = 200,      /* pause before the next try to open */
+    GIVE_BACK_MS = 20,    /* between keep-alives during a recall */
+    META_LEASE_MS = 4000, /* the leader revokes leases after 5 s (docs/internals/coherence.md) */
     SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
     SET_ROW = 12,             /* inode and writers of each */
     FILES_MAX = 1000000,      /* less: creates under way are not counted */
@@ -49,8 +48,8 @@ static void on_timer(void *arg)
         open_session(c);
 }
 
-/* D4: inode numbers may mean other files now, or nothing here is ours any more. So nothing is asked
- * for. */
+/* D4: inode numbers may mean other files now, or this host was removed. So the client sends no more
+ * requests. */
 void session_end_for_good(struct client *c, int status, const char *why)
 {
     if (c->session.over || c->closing)
@@ -135,8 +134,8 @@ void session_stop(struct client *c)
 
 /* ---- keep-alive and reclaim ---- */
 
-/* All files that are open, or about to be: too many costs the leader a question, too few would let
- * it drop an orphan that is in use. */
+/* All files that are open, or about to be. One too many costs the leader a recall. One too few
+ * would let it drop an orphan that is in use. */
 static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
 {
     struct rec_inode_ref *set = xcalloc(c->files.count + 1, sizeof *set);
@@ -158,9 +157,9 @@ static bool may_reclaim(const struct client_session *s)
     return s->reclaim_wanted && s->nameless == 0 && !s->gives_back && !s->recalls_wait;
 }
 
-/* What is recalled is forgotten at once; but the mount's kernel may go by it for a little longer.
- * Until then keep-alives say that it is not done, and are told of it again. So we hear meanwhile of
- * what others want besides: perhaps a file that we have. */
+/* The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
+ * then keep-alives report the recall as not done, and the leader repeats it. So the client still
+ * hears further recalls meanwhile, perhaps of a delegation. */
 static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
 {
     struct client_session *s = &c->session;
@@ -284,7 +283,7 @@ static void send_alive(struct client *c)
 void session_leader_changed(struct client *c, bool is_up)
 {
     c->session.leader_changes++;
-    /* What an earlier connection carried may or may not have arrived: say it all anew. */
+    /* Messages on the earlier connection may be lost, so the client reports everything again. */
     if (is_up)
         session_want_reclaim(c);
 }

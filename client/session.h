@@ -4,7 +4,7 @@
 
 #include "client/core/state.h"
 
-/* Opens a session; calls session_ready (client.c) or goes on trying until client_close. */
+/* Opens a session and calls client_progress. Retries until client_close. */
 void session_start(struct client *c);
 void session_stop(struct client *c);
 /* The leader's connection came or went: rpc_leader's `changed`. */

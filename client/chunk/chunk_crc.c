@@ -1,4 +1,4 @@
-/* Block checksums of write requests and of read answers. */
+/* Block checksums of write requests and of read replies. */
 #include <string.h>
 
 #include "client/chunk/chunk_io.h"

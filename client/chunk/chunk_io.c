@@ -1,4 +1,4 @@
-/* One operation on one chunk, driven until it is answered or its deadline is over. */
+/* One operation on one chunk, retried until it has a reply or its deadline has passed. */
 #include "client/chunk/chunk_io.h"
 
 #include <stdlib.h>
@@ -21,7 +21,7 @@ enum {
     READ_LATE_MS = 5000, /* the server lives, but its disk may hang: another replica is asked */
 };
 
-/* A wait for a newer table cannot be taken back: it outlives an operation that was cancelled. */
+/* A wait for a newer table. It cannot be cancelled, so it may outlive its operation. */
 struct table_wait {
     struct chunk_io *io; /* NULL when cancelled */
 };
@@ -40,7 +40,7 @@ static uint64_t load_bytes(const struct chunk_io *io)
     return has_data ? io->length : 0;
 }
 
-/* What the user of a file can be told: "again" means nothing to him. */
+/* Maps a status to one for the program, which cannot act on a request to retry. */
 static int final_status(int status)
 {
     enum err_retry retry = err_retry(status);
@@ -94,7 +94,7 @@ static void pause_io(struct chunk_io *io, int status)
                        until_ms < io->deadline_ms ? until_ms : io->deadline_ms, on_table, wait);
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static int take_crcs(struct chunk_io *io, struct slice crcs)
 {
@@ -168,8 +168,8 @@ static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
     return 0;
 }
 
-/* The head has flushed what it has. It answers in the epoch that it was asked in, so the table of
- * then tells whether it must have all. */
+/* The head has flushed what it has. It replies in the epoch of the request, so the table of that
+ * epoch tells whether it must have all writes. */
 static bool is_forgotten(const struct chunk_io *io)
 {
     return io->since_epoch != 0 && io->since_epoch < io->forgot_epoch;
@@ -220,8 +220,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (answered)
         status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
     if (reply->is_remote && status == -ERR_NO_SESSION) {
-        /* The leader says whether it has ended, and session_lost then fails the write. If it failed
-         * now, a program that begins anew would do so in the same dead session. */
+        /* The leader says whether the session has ended, and session_lost then fails the write. If
+         * the write failed now, a program would start again in the same dead session. */
         session_want_reclaim(c);
         if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE)
             pause_io(io, -ERR_UNAVAILABLE);
@@ -291,7 +291,7 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     struct bytes body = {0};
     struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
     const struct client_file *f = file_find(io->c, io->id.inode);
-    /* Anew for each try: more may have been acknowledged, and lost, since the last one. */
+    /* Read again for each try: more may have been acknowledged, and lost, since the last one. */
     io->known_length = f ? file_chunk_length(f, io->id.index, io->id.generation) : 0;
     encode(io, shard, &body, &options);
     options.body = bytes_slice(&body);
@@ -308,7 +308,7 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     bytes_release(&body);
 }
 
-/* All who may be read were asked and none has good data. */
+/* True if all readable replicas were asked and none has good data. */
 static bool nowhere(const struct chunk_io *io, const struct chain_view *chain)
 {
     unsigned useless = 0;
@@ -323,8 +323,9 @@ static bool nowhere(const struct chunk_io *io, const struct chain_view *chain)
     return useless == chain->reader_count;
 }
 
-/* The file has moved, and nobody has so many copies any more: what was opened before looks for a
- * chunk that is not there. A table that we do not know yet may have been formed since. */
+/* True if the file has moved and no file has its old number of copies any more. An earlier open
+ * then looks for a chunk that is gone. A table that the client does not know yet may have been
+ * formed since. */
 static bool has_moved_away(const struct chunk_io *io)
 {
     const struct client_table *t = &io->c->table;
@@ -413,7 +414,7 @@ static void take_back(struct chunk_io *io)
     list_remove(&io->node);
 }
 
-/* The one that is asked is still the one to ask. */
+/* True if the request's server is still the right one. */
 static bool may_answer(const struct chunk_io *io, uint64_t unused)
 {
     (void)unused;
@@ -432,7 +433,7 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
 
 typedef bool may_stay_fn(const struct chunk_io *io, uint64_t than);
 
-/* Sends again, elsewhere, what need not stay where it is. An end may cancel others. */
+/* Resends requests whose server is no longer the right one. A callback may cancel others. */
 static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
 {
     struct list *calling = &c->peers->calling, round;
@@ -477,8 +478,8 @@ void chunk_io_table_changed(struct client *c)
     look_through(c, may_answer, 0);
 }
 
-/* Nobody else may tell us of a newer table: who waits for a dead server asks nobody. And one of the
- * servers may be slow: that is for the leader to find out. */
+/* Reports late requests to the leader. A client that waits for a dead server would not hear of a
+ * newer table otherwise. The leader also checks whether one of the servers is slow. */
 void chunk_io_look(void *arg)
 {
     struct client *c = arg;

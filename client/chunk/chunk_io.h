@@ -1,15 +1,15 @@
 /* One operation on one chunk: a write or change at the head of its chain, or a read from any
- * in-sync member, tried again until it has an answer or its deadline is over.
+ * in-sync member. It is retried until it has a reply or its deadline has passed.
  *
- * A repeated write carries the same (session, op), so it takes effect once. Which server is asked
- * again after which error is the retry class of the error table:
+ * A repeated write has the same (session, op), so it takes effect once. The error's retry class
+ * decides where and when to retry:
  *   REFRESH, LATER  wait for a newer shard table, or a pause of 50 ms growing to 500 ms
  *   ELSEWHERE       reads: another in-sync member at once; writes: as REFRESH, the chain gets a new
  *                   head
  *   NEVER           final
- * There is no time limit for a try (B7): a write ends by its answer, the end of its connection, a
- * newer table or its deadline. A read goes to another member when its server is silent, or late.
- * On the client's loop thread. */
+ * A try has no time limit (B7). A write ends with its reply, the end of its connection, a newer
+ * table or its deadline. A read goes to another member if its server is silent or late. On the
+ * client's loop. */
 #ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 #define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 
@@ -35,13 +35,13 @@ struct chunk_io {
     struct chunk_id id;
     uint8_t copies;
     uint32_t offset, length; /* READ: whole blocks */
-    uint32_t unwanted;       /* READ: bytes at the end of the last block that nobody will look at */
+    uint32_t unwanted;       /* READ: bytes at the end of the last block that the caller ignores */
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
     struct net_slice slices[NET_SLICES_MAX];
-    uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = give back */
+    uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
     unsigned slice_count; /* WRITE: the bytes; references are the caller's until the end */
     chunk_io_fn *done;
-    uint64_t deadline_ms; /* of the call that it is a part of; 0 = it is one of its own */
+    uint64_t deadline_ms; /* of the enclosing call; 0 = the operation has its own */
     uint64_t since_epoch; /* of a sync: of the oldest write it is for. -ERR_FORGOTTEN when that may
                              have been lost since (P1) */
 
@@ -86,13 +86,13 @@ void chunk_io_silent(struct client *c, uint32_t target);
 /* Timer of chunk_peers; arg = the client. */
 void chunk_io_look(void *arg);
 
-/* ---- chunk_crc.c: checksums of requests and answers ---- */
+/* ---- chunk_crc.c: checksums of requests and replies ---- */
 
 /* One little-endian u32 for each block that `slices`, lying at `offset` of the chunk, touch. */
 void chunk_crc_of_slices(const struct chunk_id *id, uint32_t offset, const struct net_slice *slices,
                          unsigned slice_count, struct bytes *ret_crcs);
-/* Checks an answer of `size` bytes from block `first_block` on; blocks with crc 0 become zeros. 0,
- * -ERR_PROTOCOL (too few crcs), or -ERR_CORRUPT with the first bad block. */
+/* Checks a reply of `size` bytes that starts at block `first_block`. Blocks with CRC 0 become
+ * zeros. Returns 0, -ERR_PROTOCOL (too few CRCs), or -ERR_CORRUPT with the first bad block. */
 int chunk_crc_check(const struct chunk_id *id, uint32_t first_block, uint8_t *data, uint32_t size,
                     struct slice crcs, uint32_t *ret_block);
 
@@ -111,7 +111,7 @@ struct chunk_peers {
     struct map map;          /* target id -> struct chunk_peer */
     struct list calling;     /* struct chunk_io under way, the oldest first */
     struct loop_timer timer; /* while there are any */
-    uint64_t next_op;        /* with the session, it names a write */
+    uint64_t next_op;        /* with the session, it identifies a write */
 };
 
 void chunk_peers_create(struct client *c); /* sets c->peers */

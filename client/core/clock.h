@@ -5,19 +5,18 @@
 
 #include "client/core/state.h"
 
-/* The leader's time, for the times of files: theirs are all by its clock. What it said last and
- * what has passed since it arrived here; so it is late by the way of one answer, but never before a
- * change that was heard of, or an own earlier one. */
+/* The time for file timestamps, by the leader's clock: its last reported time plus the time elapsed
+ * since. It lags by the travel time of one reply. It never precedes a change that this client has
+ * seen or made. */
 int64_t client_time_ns(struct client *c);
 void client_heard_time(struct client *c, int64_t leader_ns);
-/* A change that the leader has made at that time. */
+/* Records that the leader has made a change at that time. */
 void client_heard_change(struct client *c, int64_t ctime_ns);
-/* The clock by which what is leased ends: it goes on while the machine sleeps. */
+/* The clock by which leases expire. It runs during suspend. */
 uint64_t client_lease_ms(void);
-/* NULL unless they are leased; else nobody has changed them. Valid until the next answer. */
+/* The inode's current attributes, or NULL without a lease. Valid until the next reply. */
 const struct wire_attr *client_known_attr(struct client *c, uint64_t inode);
-/* When a call that begins now ends at the latest (of loop_now_ms). Its stages inherit that: each of
- * the functions below is told when the call that it is a part of ends. */
+/* The deadline of a call that begins now, by loop_now_ms. All stages of the call inherit it. */
 uint64_t client_deadline(const struct client *c);
 
 #endif

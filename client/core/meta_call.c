@@ -1,4 +1,4 @@
-/* Drives the operations of op.c over rpc_leader. */
+/* Drives the operations of client/pure/op.c over rpc_leader. */
 #include "client/core/meta_call.h"
 
 #include <stdlib.h>
@@ -28,8 +28,8 @@ static bool session_is_up(const struct client *c)
     return c->session.state == SESSION_UP;
 }
 
-/* Own changes, and the size of a file, are about the state of their session: none of them goes into
- * the next one. */
+/* Queued changes and commits depend on the state of their session, so they never move to the next
+ * one. */
 static bool is_void(const struct meta_call *call)
 {
     return (call->code == MSG_meta_many || call->code == MSG_meta_commit) && call->asked_in != 0 &&
@@ -46,7 +46,7 @@ static struct op_event event_of(const struct meta_call *call, enum op_event_kind
     };
 }
 
-/* Calls of an older session are no longer waited for by anybody's window. */
+/* Calls of an older session do not count: no window waits for them. */
 static uint64_t lowest_unanswered(const struct client *c)
 {
     LIST_EACH(node, &c->calls.started[META_CHANGE])
@@ -100,7 +100,8 @@ static void translate(struct meta_call *call)
     }
 }
 
-/* The attributes of the root come back as an answer about it alone. They begin with its number. */
+/* The root's attributes come back only in a reply about the root alone. They begin with its
+ * number. */
 static void translate_back(const struct client *c, const struct rpc_reply *reply)
 {
     if (c->session.root != 0 && reply->status == 0 && reply->code == MSG_meta_entry_r &&
@@ -108,7 +109,7 @@ static void translate_back(const struct client *c, const struct rpc_reply *reply
         store_u64((uint8_t *)(uintptr_t)reply->body.data, ROOT_INODE);
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static void on_rpc(void *arg, struct rpc_reply *reply)
 {
@@ -203,11 +204,10 @@ static void begin(struct meta_call *call)
     step(call, &ev, NULL);
 }
 
-/* ---- behind what was answered before it was told (queue.h) ---- */
+/* ---- waiting for the write-behind queue (queue.h) ---- */
 
-/* `rm -r` lists each directory while the removals of the one before are on their way. What has
- * changed of the files in such a directory is put right when the list is here
- * (write_behind_is_newer). */
+/* `rm -r` lists each directory while the removals of the previous one are in flight. The client
+ * patches the changed attributes of its files into the reply (write_behind_is_newer). */
 static bool is_told(void *arg, uint64_t *inode)
 {
     const struct client *c = arg;
@@ -215,8 +215,9 @@ static bool is_told(void *arg, uint64_t *inode)
            attr_cache_is_whole_since(&c->cache, *inode, c->queue.moment);
 }
 
-/* Changes always wait: else a power cut could leave this one and not those before. A question does
- * when it names what the leader may not know yet. So many changes are in its answer. */
+/* Returns how many queued changes the call must wait for; its reply includes them. A change always
+ * waits, or a power cut could keep it and lose earlier ones. A query waits if it refers to an inode
+ * that the leader may not know yet. */
 static uint64_t after_of(const struct meta_call *call)
 {
     struct client *c = call->c;
@@ -261,7 +262,7 @@ void meta_calls_go_on(struct client *c)
             ;
 }
 
-/* A lock, and the size of a file, are right without what stood before them. */
+/* Locks and commits do not depend on the changes before them. */
 void meta_calls_stop_behind(struct client *c)
 {
     LIST_EACH(node, &c->calls.queued[META_CHANGE])
@@ -271,7 +272,7 @@ void meta_calls_stop_behind(struct client *c)
         if (is_alone || call->after <= c->queue.answered)
             continue;
         call->after = AFTER_LOSS;
-        loop_timer_start_ms(&call->timer, 0); /* out of the caller's own frames */
+        loop_timer_start_ms(&call->timer, 0); /* outside the caller's stack frames */
     }
 }
 
@@ -297,7 +298,8 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
     call->after = after_of(call);
     bool is_behind = call->after > c->queue.answered;
     if (code == MSG_meta_many || (has_room(c, kind) && !is_behind)) {
-        begin(call); /* L24: changes that wait for others must not hold up what others wait for */
+        /* L24: changes that wait for other clients must not block what those clients wait for. */
+        begin(call);
         return;
     }
     list_append(&c->calls.queued[kind], &call->node);
@@ -325,7 +327,7 @@ void caller_release(struct client_caller *kept)
     free((void *)(uintptr_t)kept->groups);
 }
 
-/* Moves the calls into a list of their own first: their callbacks start new ones. */
+/* Moves the calls to a separate list first, because their callbacks start new ones. */
 static void each_call(struct list *from, enum op_event_kind kind)
 {
     struct list all;

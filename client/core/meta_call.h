@@ -1,8 +1,9 @@
-/* One metadata rpc: drives op.c over rpc_leader, with sequence numbers, sessions and limits.
+/* One metadata rpc: drives client/pure/op.c over rpc_leader, with sequence numbers, sessions and
+ * limits.
  *
- * A caller embeds struct meta_call, fills `body` with the encoded request and starts it; `fn` runs
- * once, never from inside meta_call_start. Requests whose first field is a wire_caller get session,
- * sequence and lowest_unanswered written into the encoded body at every send. */
+ * A caller embeds struct meta_call, fills `body` with the encoded request and starts it. `fn` runs
+ * once, never from inside meta_call_start. If the request's first field is a wire_caller, each send
+ * writes session, sequence and lowest_unanswered into the encoded body. */
 #ifndef CAIRN_CLIENT_CORE_META_CALL_H
 #define CAIRN_CLIENT_CORE_META_CALL_H
 
@@ -19,7 +20,7 @@ struct meta_call {
     struct client *c;
     enum meta_call_kind kind;
     uint16_t code;
-    uint64_t deadline_ms; /* of what it is a part of; 0 = it is a call of its own */
+    uint64_t deadline_ms; /* of the enclosing call; 0 = the call has its own */
     struct bytes body;    /* released when the call ends */
     struct op op;
     struct loop_timer timer;
@@ -29,8 +30,9 @@ struct meta_call {
     uint64_t leader_changes;    /* of the session struct, when it was sent */
     bool leader_known;          /* when it was sent */
     bool started;
-    uint64_t after; /* it waits until so many queued changes are answered; UINT64_MAX: some of them
-                       are lost, and it ends */
+    /* The call waits until this many queued changes have a reply. UINT64_MAX = some of them are
+     * lost, and the call fails. */
+    uint64_t after;
     meta_call_fn *fn;
 };
 
@@ -42,9 +44,10 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
 void meta_call_cancel(struct meta_call *call);
 
 void meta_calls_init(struct client *c);
-/* Queued changes are answered: what waited for them begins. */
+/* Starts the calls that waited for queued changes which now have a reply. */
 void meta_calls_go_on(struct client *c);
-/* Some are lost: changes that waited for them may be built on them, and end with -ERR_IO. */
+/* Queued changes are lost. Fails the changes that waited for them with -ERR_IO, because they may
+ * depend on them. */
 void meta_calls_stop_behind(struct client *c);
 void meta_calls_session_up(struct client *c);
 /* False when their callbacks have started others. */

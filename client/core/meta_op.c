@@ -34,8 +34,9 @@ struct meta_op *meta_op_new(struct client *c, meta_finish_fn *finish, void *arg)
     return meta_op_new_named(c, finish, arg, slice_of(NULL, 0), slice_of(NULL, 0));
 }
 
-/* Before a change leaves: others may see it before we hear of it, so what it changes is not known
- * until then. (Of its directories only the names: who walks through one needs its mode.) */
+/* Call it before sending a change. Other clients may see the change first, so what it touches is
+ * unknown until the reply. Its directories keep their attributes, because a path walk needs their
+ * mode. */
 static void change_name(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode = 0;
@@ -46,9 +47,8 @@ static void change_name(struct client *c, uint64_t parent, struct slice name)
     attr_cache_name_change(&c->cache, parent, name);
 }
 
-/* What the answer says about a directory that was named in the request. When a change of ours may
- * have happened and nothing is leased, times and links of the directory are not known, nor is the
- * name. */
+/* Applies a reply to a directory of the request. If the change may have happened and the reply has
+ * no lease, the entry and the directory's times and link count are unknown. */
 static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool may_have_changed)
 {
     struct attr_cache *cache = &op->c->cache;

@@ -1,5 +1,5 @@
-/* What the operations on names, attributes and open files have in common: one struct from the
- * request to the callback. */
+/* What the operations on metadata and open files share: one struct from the request to the
+ * callback. */
 #ifndef CAIRN_CLIENT_CORE_META_OP_H
 #define CAIRN_CLIENT_CORE_META_OP_H
 
@@ -7,7 +7,7 @@
 #include "common/wire/codec.h"
 
 struct meta_op;
-/* Ends the operation: turns the answer into the callback. The op is freed behind it. */
+/* Ends the operation: passes the reply to the callback. The op is freed afterwards. */
 typedef void meta_finish_fn(struct meta_op *op, int status, struct rpc_reply *reply);
 
 struct meta_op {
@@ -28,11 +28,11 @@ struct meta_op {
     uint64_t inode, parent, new_parent;
     uint32_t flags;
     uint32_t uid, gid;
-    uint64_t asked_at;  /* the cache's `moment` when it was asked */
-    uint64_t leased_at; /* the same, once it has an answer that is leased; else 0 */
-    uint64_t reclaims;  /* sets of open files sent when it was asked */
+    uint64_t asked_at;                   /* the cache's `moment` at the request */
+    uint64_t leased_at;                  /* the same if the reply has a lease; else 0 */
+    uint64_t reclaims;                   /* sets of open files sent when it was asked */
     uint64_t private_from, private_next; /* of client_write_behind, when it was asked */
-    struct client_file *file;            /* held, or NULL */
+    struct client_file *file;            /* a reference, or NULL */
     struct slice name, new_name;         /* in `text` */
     uint8_t text[];
 };
@@ -44,16 +44,16 @@ struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void
                                   struct slice name, struct slice new_name);
 /* op->call.body holds the encoded request. */
 void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
-/* A change of ours that may take the inode's last name, and says that it is closed here, is not
- * answered yet. */
+/* True if a change awaits its reply that may remove the inode's last entry and reports it
+ * closed. */
 bool meta_is_removing(struct client *c, uint64_t inode);
-/* Of one that ends another way. */
+/* Frees an operation that ends without its finish function. */
 void meta_op_free(struct meta_op *op);
 /* Ends one that was not started. */
 void meta_op_fail(struct meta_op *op, int status);
 /* uid, gid and groups as the wire wants them; session and numbers are written at each send. */
 struct wire_caller meta_caller(const struct client_caller *who);
-/* Decodes the answer of an operation that ends with meta_entry_r: 0 or an error. */
+/* Decodes the reply of an operation that ends with meta_entry_r. Returns 0 or an error. */
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry);
 
 #endif

@@ -1,4 +1,4 @@
-/* The queue of changes that are answered before the leader knows them. */
+/* The queue of metadata write-behind. */
 #include "client/core/queue.h"
 
 #include <stdlib.h>
@@ -13,10 +13,10 @@
 
 enum {
     MANY_BYTES = 256 << 10, /* in a message, about */
-    NEVER_MS = 1u << 30,    /* L20: what was answered with success has no deadline */
-    PLACE_MS = 20000,       /* the leader ends who holds others up for 30 s */
-    /* Between two messages that nobody waits for. Each one costs all metaservers a flush, however
-     * little is in it. */
+    NEVER_MS = 1u << 30,    /* L20: an acknowledged change has no deadline */
+    PLACE_MS = 20000,       /* the leader ends a session that blocks others for 30 s */
+    /* The pause between two messages, unless a caller waits. Each message costs all metaservers a
+     * flush, however small it is. */
     PAUSE_MS = 10,
 };
 
@@ -24,7 +24,7 @@ struct queued {
     struct list node; /* queue.items */
     uint16_t code;    /* 0: nothing came of it */
     bool is_ready;
-    struct queued **owner; /* of a place: he has this pointer to it, as long as it is one */
+    struct queued **owner; /* of a place: the pointer to it, until it is filled or left */
     uint64_t since_ms;     /* of a place */
     uint64_t moment;       /* of the cache, when it was added */
     int64_t time_ns;
@@ -34,7 +34,7 @@ struct queued {
     void *arg;
 };
 
-/* What the leader has said of many changes. */
+/* The leader's reply to a batch. */
 struct many_answer {
     int status;
     uint8_t hold;
@@ -52,7 +52,7 @@ struct queue_waiter {
 
 static void send(struct client *c);
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static void end_waiter(struct queue_waiter *w, int status)
 {
@@ -79,8 +79,8 @@ static void wake(struct client *c, int status)
     meta_calls_go_on(c);
 }
 
-/* Of a new file that is not in use nobody can hear: it is not there. A directory's sync tells of
- * it. Numbers rise. */
+/* A file created in the lost batch does not exist. If it is not open, only fsync of a directory can
+ * report the error. Inode numbers rise, so `made` identifies these files. */
 static bool has_hearer(struct client *c, uint64_t file, const struct many_answer *answer)
 {
     bool is_new = answer->made != 0 && number_of_inode(file) >= answer->made;
@@ -97,7 +97,7 @@ static void end_item(struct client *c, struct queued *item, struct many_answer *
     for (unsigned i = 0; i < 2; i++)
         if (is_lost && has_hearer(c, item->files[i], answer))
             file_lost(c, item->files[i], answer->status);
-    /* The leader goes by another number of ours, and has not noted whose turn it is. */
+    /* The leader has another lease number for this client, and has not recorded the delegation. */
     if (item->code == MSG_meta_create && answer->status == 0 && answer->hold != DELEG_MODE_WRITE)
         delegs_recalled(c, item->files[0]);
     if (item->done)
@@ -224,10 +224,10 @@ void queue_hurry(struct client *c)
 {
     c->queue.awaited = c->queue.added;
     if (loop_timer_is_running(&c->queue.pause))
-        loop_timer_start_ms(&c->queue.pause, 0); /* out of the caller's own frames */
+        loop_timer_start_ms(&c->queue.pause, 0); /* outside the caller's stack frames */
 }
 
-/* Until then names wait for contents. What waits behind them has not run out of its time yet. */
+/* Until then, later changes wait for the file's data. Calls behind them still have time left. */
 static uint64_t place_end_ms(const struct client *c, const struct queued *place)
 {
     return place->since_ms + (c->deadline_ms / 3 < PLACE_MS ? c->deadline_ms / 3 : PLACE_MS);
@@ -301,7 +301,7 @@ void queue_leave(struct client *c, struct queued *place)
     *place->owner = NULL;
     place->owner = NULL;
     place->is_ready = true;
-    loop_timer_start_ms(&c->queue.timer, 0); /* out of the caller's own frames */
+    loop_timer_start_ms(&c->queue.timer, 0); /* outside the caller's stack frames */
 }
 
 void queue_add(struct client *c, uint16_t code, struct bytes *take_body, uint64_t file,

@@ -1,6 +1,5 @@
-/* The state of a client: struct client, its files and their handles. Each part names the source
- * file that changes it. ARCHITECTURE.md describes the rooms. All is used on the client's loop only.
- */
+/* The state of a client: struct client, its files and their handles. Each banner gives the source
+ * file that changes that part. ARCHITECTURE.md describes the rooms. On the client's loop only. */
 #ifndef CAIRN_CLIENT_CORE_STATE_H
 #define CAIRN_CLIENT_CORE_STATE_H
 
@@ -19,9 +18,9 @@ enum {
     CLIENT_MAGIC = 0x434c4e54,
     CLIENT_FILE_MAGIC = 0x46494c45,
     CLIENT_HANDLE_MAGIC = 0x48414e44,
-    /* Metadata rpcs in flight, of each kind; more wait in order. Together fewer than a metaserver
-     * takes from one connection (1,024): changes may wait there for what other clients keep, and
-     * the keep-alive by which we give back what they wait for must not wait behind ours. */
+    /* Limits of metadata rpcs in flight, by kind; further ones wait in order. The sum is less than
+     * a metaserver accepts from one connection (1,024). Changes may wait there for other clients'
+     * leases, and the keep-alive that completes this client's recalls must not wait behind them. */
     CLIENT_READS_MAX = 320,
     CLIENT_DELEGS_MAX = 224,
     CLIENT_CHANGES_MAX = 256,
@@ -41,7 +40,7 @@ enum { CLIENT_UNSYNCED_MS = 15000 }; /* chunkservers flush in the background wit
 
 struct chunk_peers;
 struct shard_table;
-struct client_data; /* the data path's part of a client; its own header says what is inside */
+struct client_data; /* the data path's part of a client; see file/data.h */
 struct client_start;
 struct file_data; /* the data path's part of a file */
 
@@ -53,29 +52,30 @@ struct client_session {
     uint64_t id; /* 0 unless UP */
     struct uuid client;
     uint32_t timeout_ms;
-    uint64_t term_seen, index_seen; /* the entry that the last keep-alive was told of */
+    uint64_t term_seen, index_seen; /* the log entry in the last keep-alive's reply */
     int over;                       /* not 0: why no other session follows; see client_on_over */
     uint8_t rights;                 /* enum client_rights */
-    uint64_t root;                  /* what the metaservers call ROOT_INODE for us; 0 = the same */
-    bool is_leaving;                /* we are closing it: its end is no loss */
-    uint64_t leader_changes;        /* leader connections found or lost so far */
-    uint64_t reclaims;              /* complete sets of open files sent so far */
-    size_t files_max;               /* that may be open: a set is one message */
+    uint64_t root;   /* the metaservers' number for this client's ROOT_INODE; 0 = the same */
+    bool is_leaving; /* we are closing it: its end is no loss */
+    uint64_t leader_changes; /* leader connections found or lost so far */
+    uint64_t reclaims;       /* complete sets of open files sent so far */
+    size_t files_max;        /* that may be open: a set is one message */
     bool reclaim_wanted, alive_sent;
     uint64_t alive_sent_ms; /* by client_lease_ms */
-    uint64_t leased; /* names and attributes are leased to us under this number; 0 = none are */
-    bool gives_back; /* files that were granted under an older number are still ours */
+    uint64_t leased;        /* the lease number; 0 = no metadata is leased */
+    bool gives_back;        /* delegations from an older lease number are not all returned yet */
     uint32_t recalls_heard, recalls_done;
-    bool recalls_wait; /* the kernel still goes by something that was recalled */
-    unsigned nameless; /* files without a name that are being made: a set that lacks one would be
-                          its end, so none is sent meanwhile */
+    bool recalls_wait; /* the kernel still caches a recalled inode */
+    /* Orphans being created. A set of open files that lacks one would delete it, so none is sent
+     * meanwhile. */
+    unsigned nameless;
     struct loop_timer timer; /* keep-alive, and the next try to open */
 };
 
-/* ---- table.c ---- */
+/* ---- core/table.c ---- */
 struct client_table {
     struct shard_table *table; /* version 0 until the first fetch */
-    bool answered;             /* a leader has answered a fetch */
+    bool answered;             /* a leader has replied to a fetch */
     uint64_t version;          /* of `table`; 0 = none */
     uint64_t heard;            /* the newest version seen in any frame */
     bool fetching;
@@ -83,13 +83,12 @@ struct client_table {
     struct loop_timer timer; /* a fetch that failed is repeated */
 };
 
-/* ---- meta_call.c ---- */
+/* ---- core/meta_call.c ---- */
 enum meta_call_kind {
     META_READ,   /* a wire_caller comes first; not logged, sequence 0 */
-    META_DELEG,  /* the same, but its answer waits for other clients: it holds up no other question
-                  */
+    META_DELEG,  /* the same, but the reply waits for other clients; blocks no other query */
     META_CHANGE, /* a wire_caller comes first; logged, exactly once */
-    META_WAIT,   /* as READ, for a lock that somebody else has: for as long as he wants */
+    META_WAIT,   /* as READ, but waits for another owner's lock, without a deadline */
     META_PLAIN,  /* no caller in the request: needs no session */
     CALL_KINDS,
 };
@@ -102,43 +101,44 @@ struct client_calls {
     uint64_t next_sequence;
 };
 
-/* ---- queue.c ---- */
+/* ---- core/queue.c ---- */
 struct client_queue {
     struct list items;        /* struct queued, in order */
-    uint64_t added, answered; /* so many so far */
-    uint64_t awaited;         /* somebody waits until so many are answered */
-    uint64_t moment;          /* what was changed in the cache up to this one is answered */
+    uint64_t added, answered; /* changes queued so far; those with a reply */
+    uint64_t awaited;         /* a caller waits until `answered` reaches this */
+    uint64_t moment;          /* all cache changes up to this moment have a reply */
     unsigned under_way;       /* of the first items */
     struct meta_op *sent;     /* the message with them */
-    uint64_t losses;          /* times that something in it was lost, */
-    uint64_t losses_told;     /* and those that somebody was told of */
+    uint64_t losses;          /* losses of queued changes so far */
+    uint64_t losses_told;     /* those that were reported */
     struct list waiters;
     struct loop_timer timer; /* ends places that are not filled */
     struct loop_timer pause; /* runs for a moment after each message */
 };
 
-/* ---- write_behind.c ---- */
+/* ---- ops/write_behind.c ---- */
 struct client_write_behind {
-    uint64_t from, next, end; /* numbers: ours alone since `from`, given to inodes up to `next` */
-    uint32_t generation;      /* of the chunks of files with these numbers */
-    bool is_asked;            /* for numbers */
-    bool is_recalled;         /* somebody waits: nothing is answered early meanwhile */
-    uint64_t said, gone_ms;   /* what keep-alives say of `from`; and from when on the new one */
-    uint64_t calm_ms;         /* until then nothing new is our own */
-    bool is_unleased;         /* the leader has not noted that we keep all that we made */
-    bool has_room;            /* as the leader said last */
+    /* Reserved inode numbers: private from `from` on, used below `next`. */
+    uint64_t from, next, end;
+    uint32_t generation;    /* of the chunks of files with these numbers */
+    bool is_asked;          /* a request for numbers is in flight */
+    bool is_recalled;       /* another client waits, so write-behind pauses */
+    uint64_t said, gone_ms; /* `from` as keep-alives report it; when they may report the new one */
+    uint64_t calm_ms;       /* no new inode becomes private until then */
+    bool is_unleased;       /* the leader has not leased all new inodes */
+    bool has_room;          /* the leader last reported enough free space */
 };
 
-/* ---- atime.c ---- */
+/* ---- file/atime.c ---- */
 struct client_reads {
-    struct map
-        times; /* inode -> when it was read, in ns, as a pointer: not known to the leader yet */
-    struct rec_read_time told[READ_TIMES_MAX]; /* on their way there */
+    /* Inode -> atime in ns, stored as a pointer. The leader does not have these yet. */
+    struct map times;
+    struct rec_read_time told[READ_TIMES_MAX]; /* in flight to the leader */
     unsigned told_count;
     struct loop_timer timer;
 };
 
-/* ---- deleg_driver.c ---- */
+/* ---- file/deleg_driver.c ---- */
 struct client_delegs {
     struct map files; /* inode -> struct file_deleg */
     struct list used; /* most recently used first */
@@ -146,7 +146,7 @@ struct client_delegs {
     struct loop_timer silence;
 };
 
-/* ---- open_ahead.c ---- */
+/* ---- ops/open_ahead.c ---- */
 struct client_ahead {
     struct map notes;  /* inode -> struct note */
     struct list order; /* the same, as they were listed */
@@ -158,7 +158,7 @@ struct client_ahead {
 struct client {
     uint32_t magic;
     struct loop *loop;
-    struct client_start *start; /* client.c: NULL once client_create is answered */
+    struct client_start *start; /* client.c: NULL once client_create has called back */
     char *cluster_text, *name, *mount, *source;
     struct client_cluster cluster;
     unsigned deadline_ms;
@@ -186,9 +186,9 @@ struct client {
     struct client_write_behind behind;
     struct client_ahead ahead;
     bool waits;                /* for each change: -o sync_metadata */
-    struct list opens_waiting; /* open.c */
-    struct list changes;       /* replicas.c */
-    struct list lock_calls;    /* lock.c */
+    struct list opens_waiting; /* ops/open.c */
+    struct list changes;       /* ops/replicas.c */
+    struct list lock_calls;    /* ops/lock.c */
     uint64_t lock_waits;       /* so far */
     int64_t clock_ns;          /* the leader's clock less our monotonic one */
     int64_t newest_ns;         /* no time that is given out is before it */
@@ -206,8 +206,8 @@ static inline bool client_is_mount(const struct client *c)
     return c->inval != NULL;
 }
 
-/* ---- file.c: files and handles ---- */
-/* What all handles of one inode share. Exists while somebody holds a reference: each handle, each
+/* ---- file/file.c: files and handles ---- */
+/* What all handles of one inode share. It exists while it has a reference: from each handle, each
  * operation under way, and the data path while it has dirty or in-flight data. */
 struct client_file {
     uint32_t magic;
@@ -216,39 +216,40 @@ struct client_file {
     unsigned references;
     struct list handles;
 
-    /* file.c, open.c */
-    struct wire_attr attr;   /* the leader's last word; never older than an earlier one */
-    bool is_opened;          /* by an answer of the leader */
+    /* file/file.c, ops/open.c */
+    struct wire_attr attr;   /* the newest attributes from the leader */
+    bool is_opened;          /* by a reply of the leader */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     uint64_t chunks_version; /* attr.data_version when the map was loaded */
     bool chunks_loaded;      /* `chunks` is the whole map */
-    bool
-        chunks_unsynced; /* another client may have written some a moment before they were loaded */
-    bool chunks_doubtful;  /* nobody knows whether the file was cut */
+    /* Another client may have written chunks shortly before the map was loaded. */
+    bool chunks_unsynced;
+    bool chunks_doubtful;  /* it is unknown whether the file was truncated */
     uint8_t chunks_copies; /* whose table the chunks of the map are in: attr may know of a later
                               change, and a map and its table belong together */
     uint32_t chunks_generation; /* attr.chunk_generation when the map was loaded */
     uint32_t dirty_generation;  /* of the map that the oldest uncommitted write was made with: what
                                    commits say */
-    struct map chunks;    /* index -> generation and length (chunk_map.c): slots the metadata knows,
-                             and those    that the data path created and has not committed yet */
+    /* Index -> generation and length (file/chunk_map.c): the committed slots, and those that the
+     * data path has created and not committed yet. */
+    struct map chunks;
     int error;            /* the last write-back error, sticky (D11, D28) */
     uint64_t error_count; /* raised with each error: a handle that saw fewer has one to report */
 
-    /* lock.c */
+    /* ops/lock.c */
     struct list lockers;
-    unsigned unlocks; /* under way that nobody waits for */
+    unsigned unlocks; /* in flight, with no caller waiting */
 
-    /* data path writes these, file.c reads them for answers to getattr */
+    /* The data path writes these. file/file.c reads them for getattr. */
     bool dirty;                      /* data unflushed, or size, mtime or chunks uncommitted */
     bool dirty_has_grown;            /* a chunk is longer than its last commit says */
     uint64_t dirty_end;              /* end of the furthest uncommitted write, 0 when clean */
-    int64_t dirty_mtime_ns;          /* local time of the last uncommitted write */
+    int64_t dirty_mtime_ns;          /* of the last uncommitted write, by client_time_ns */
     uint64_t blocks_written;         /* of 4 KiB, by each write so far, */
     uint64_t blocks_told;            /* and when the last commit was made */
     uint32_t writer_uid, writer_gid; /* of the last handle that wrote: the caller of commits */
     struct queued *place;            /* in the queue, for the commit of what is being written out */
-    bool is_promised;                /* a close was answered before all was written */
+    bool is_promised;                /* a close has returned before all data was written */
     struct file_data *data;          /* data path, NULL until it needs it */
 };
 
@@ -261,13 +262,13 @@ struct client_handle {
     uint64_t errors_told; /* file->error_count this handle knows */
     unsigned uses;        /* flushes under way: a killed process releases before they end */
     bool released;        /* only waits for them */
-    bool is_lost; /* what had been locked in the file is not any more, and nobody was asked */
+    bool is_lost;         /* the file's locks were lost without an unlock */
 };
 
-/* ---- state.c ---- */
+/* ---- core/state.c ---- */
 
 void client_tell(const struct client *c, const struct client_news *news);
-/* A connection's way has changed (common/net/route.h). */
+/* Reports that a connection's route has changed (common/net/route.h). */
 void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address);
 /* Whether one more file may be opened, or this one (0 = a new one) is open already. */
 bool session_may_open(const struct client *c, uint64_t inode);
@@ -275,7 +276,7 @@ bool session_may_open(const struct client *c, uint64_t inode);
 void session_want_reclaim(struct client *c);
 struct client_file *file_find(struct client *c,
                               uint64_t inode); /* NULL when there is none; no reference */
-/* It may be changed here first. */
+/* True for a private inode, which write-behind may change. */
 bool inode_is_private(const struct client *c, uint64_t inode);
 
 #endif

@@ -183,7 +183,7 @@ void client_newer_table(struct client *c, uint64_t than_version, uint64_t deadli
 void table_init(struct client *c)
 {
     c->table.table = xcalloc(1, sizeof *c->table.table);
-    shard_table_init(c->table.table, 1); /* the first answer replaces it */
+    shard_table_init(c->table.table, 1); /* the first reply replaces it */
     list_init(&c->table.waiters);
     loop_timer_init(&c->table.timer, c->loop, on_retry, c);
 }

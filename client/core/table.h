@@ -1,4 +1,4 @@
-/* The shard table of this client: fetch, refresh, those who wait for a newer one. */
+/* The shard table of this client: fetch, refresh, and waits for a newer one. */
 #ifndef CAIRN_CLIENT_CORE_TABLE_H
 #define CAIRN_CLIENT_CORE_TABLE_H
 
@@ -11,13 +11,13 @@ void table_release(struct client *c);
 
 /* Version 0 while none is formed. Valid until the next callback. */
 const struct shard_table *client_shard_table(const struct client *c);
-/* Every answer of every server goes through here: a newer version starts a fetch. */
+/* Call it for every reply of every server: a newer version starts a fetch. */
 void client_heard_table(struct client *c, uint64_t version);
-/* A server of this chain owes us an answer. The leader looks whether one is slow, and says with its
- * answer which version of the table it has. Nothing when no leader is known. */
+/* Reports that a reply from this chain is late. The leader checks whether a server is slow, and
+ * replies with its table version. Does nothing if no leader is known. */
 void client_tell_late(struct client *c, unsigned copies, uint32_t shard);
-/* `done` runs when a table newer than `than_version` is here, or with -ERR_TIMEOUT at deadline_ms
- * (of loop_now_ms). After a STALE answer: than_version = the version that was used. */
+/* `done` runs when a table newer than `than_version` has arrived, or with -ERR_TIMEOUT at
+ * deadline_ms (by loop_now_ms). After a STALE reply, pass the version that was used. */
 void client_newer_table(struct client *c, uint64_t than_version, uint64_t deadline_ms,
                         client_done_fn *done, void *arg);
 /* The version of our table, for frame headers; arg = the client. */

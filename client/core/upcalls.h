@@ -23,8 +23,8 @@ void opens_go_on(struct client *c);
 
 /* Returns a reference; the last one frees the file. */
 void file_drop(struct client_file *f);
-/* Something of it is lost that programs believe to be there: every handle of the file reports it,
- * until its next sync. When none of them syncs, the next program that syncs the file is told. */
+/* Records the loss of acknowledged data or changes of the file. Every handle reports it until its
+ * next sync. If none of them syncs, the file's next sync reports it. */
 void file_lost(struct client *c, uint64_t inode, int status);
 /* How long each copy of that chunk must be: the end of the last acknowledged write, committed or of
  * this client. 0 for a chunk that the map does not have. */

@@ -1,7 +1,6 @@
-/* When files were read last (atime), by the rule of relatime: noted when the last time is not newer
- * than the last change, or a day old. It is shown at once. The leader is told about once a second,
- * of many files together, and nobody waits for that: what gets lost is noted again at the next
- * read. */
+/* atime, by the relatime rule: a read updates it if it is not newer than the last change, or is a
+ * day old. This client shows it at once. The leader gets the times of many files about once a
+ * second, and no call waits for that. The next read repeats a lost update. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -31,7 +30,7 @@ static int64_t unpack(const void *value)
 
 /* ---- telling ---- */
 
-/* The leader has them now, and answers with them from here on. */
+/* The leader has these times now, and its replies include them. */
 static void forget_told(struct client_reads *reads, struct client *c)
 {
     for (unsigned i = 0; i < reads->told_count; i++) {
@@ -101,8 +100,8 @@ void client_note_read(struct client *c, uint64_t inode)
 {
     const struct client_file *f = file_find(c, inode);
     const struct wire_attr *last = attr_cache_last(&c->cache, inode);
-    /* The commit of what is written here may have a later time. That of a close that was answered
-     * first has the one that we know. */
+    /* The commit of local writes may have a later time. The commit of a write-behind close has the
+     * known time. */
     bool is_changing = f && f->dirty && !f->is_promised;
     if (!last || !S_ISREG(last->mode) || is_changing || c->reads.times.count >= FILES_MAX)
         return;

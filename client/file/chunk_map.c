@@ -208,7 +208,8 @@ bool chunk_map_restore(struct client_file *f, const struct kept_chunks *kept,
 {
     struct wire_attr as_of = *attr;
     struct map map;
-    /* 0: made or written here under the same turn, and the leader's answer named no version. */
+    /* 0: created or written here under the same delegation, and the leader's reply had no
+     * version. */
     bool is_same = kept->data_version == 0 || kept->data_version == attr->data_version;
     if (!is_same || kept->copies != attr->copies ||
         kept->chunk_generation != attr->chunk_generation)
@@ -226,7 +227,7 @@ bool chunk_map_restore(struct client_file *f, const struct kept_chunks *kept,
 /* ---- loading in pieces ---- */
 
 struct map_load {
-    struct client_file *file; /* held */
+    struct client_file *file; /* a reference */
     struct map map;
     uint32_t next;
     struct wire_attr as_of; /* data_version: when it began, what came later is found by the next
@@ -282,7 +283,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
         load_end(load, status);
 }
 
-/* The map of a file is no secret to who may open it; this runs in the name of the mount. */
+/* Runs in the name of the mount: a caller that may open a file may also see its map. */
 static void load_piece(struct map_load *load)
 {
     struct meta_op *op = meta_op_new(load->file->c, finish_piece, load);
@@ -308,7 +309,7 @@ void chunk_map_load(struct client_file *f, uint64_t deadline_ms, client_done_fn 
 /* ---- refresh: attributes, then the map ---- */
 
 struct refresh {
-    struct client_file *file; /* held */
+    struct client_file *file; /* a reference */
     uint64_t deadline_ms;
     client_done_fn *done;
     void *arg;
@@ -356,8 +357,8 @@ static void slots_are_known(struct client_file *f, struct slice slots)
     }
 }
 
-/* It came with others, whose answer has no attributes: they are what we know. An answer that was
- * read before may still come: it is older than this entry. */
+/* The commit was part of a batch, whose reply has no attributes, so the known ones apply. A reply
+ * that was read earlier may still arrive; it is older than this log entry. */
 static void on_queued(void *arg, int status, uint64_t index)
 {
     struct meta_op *op = arg;

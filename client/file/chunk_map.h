@@ -8,8 +8,8 @@
  * for an index beyond the largest file. */
 int chunk_map_install(struct client_file *f, const struct wire_list *slots,
                       const struct wire_attr *attr);
-/* Fetches the map in pieces; the old one stays in use until the new one is complete. Holds the
- * file. */
+/* Fetches the map in pieces. The old map stays in use until the new one is complete. Keeps a
+ * reference to the file. */
 void chunk_map_load(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg);
 
 /* What is kept of a file that is closed, so that it can be opened again without asking. */

@@ -12,8 +12,8 @@
 #include "common/base/banned.h"
 
 enum {
-    /* Bytes written behind closes. Who else looks waits for them; and they have no deadline, so
-     * they must not take all room of a file's requests. */
+    /* The limit of bytes written after close. Other clients wait for them. They have no deadline,
+     * so they must not use up a file's capacity for requests. */
     BEHIND_MAX = FILE_FLYING_MAX / 2,
     BEHIND_PIECES_MAX = PIECES_MAX / 2,
 };
@@ -45,7 +45,7 @@ static void cancel_file(struct client_file *f, void *arg)
 void client_data_destroy(struct client *c)
 {
     struct client_data *data = c->data;
-    files_each(c, cancel_file, NULL); /* reads that are still under way hold their files */
+    files_each(c, cancel_file, NULL); /* reads in flight keep references to their files */
     chunk_peers_destroy(c);
     CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
           data->fetched_bytes == 0);
@@ -153,7 +153,7 @@ void file_data_clean(struct file_data *fd)
     file_cleaned(fd->f);
     if (fd->held) {
         fd->held = false;
-        file_drop(fd->f); /* the caller holds it too */
+        file_drop(fd->f); /* the caller has a reference, too */
     }
 }
 
@@ -205,8 +205,8 @@ void file_data_abandon(struct client_file *f, int status)
         gate_end_call(call, status);
     }
     if (!f->c->closing)
-        write_send_others(f->c->data); /* there is room for what others write */
-    delegs_check(f->c, f->inode);      /* its turn may have waited for what was to be written */
+        write_send_others(f->c->data); /* the buffer has space for other writers */
+    delegs_check(f->c, f->inode); /* the return of the delegation may have waited for this data */
     file_drop(f);
 }
 
@@ -301,7 +301,7 @@ static void on_closed_behind(void *arg, int status)
     file_drop(f);
 }
 
-/* L20: what is under way, and what will be sent, is not given up while chunkservers are away. */
+/* L20: the file's current and future requests do not time out while chunkservers are away. */
 static void promise(struct client_file *f)
 {
     size_t cursor = 0;

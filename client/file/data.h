@@ -1,22 +1,26 @@
-/* The data of files: what is buffered, under way, fetched ahead, and in which order it happens.
+/* The data of files: what is buffered, in flight or prefetched, and in which order calls run.
  *
- *   data.c   life of a file's data; the gate; writes; truncate and fallocate in resize.c
+ *   data.c        life of a file's data; the calls for flush, truncate and fallocate
+ *   gate.c        the order of calls; waits for a delegation or an exclusive operation
+ *   write.c       writes and appends
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
- *   write_send.c  pieces -> requests, limits in flight, what follows an answer
- *   flush.c  flush, fsync, commit
- *   read.c   a read from buffered pieces, holes and fetches
- *   seek.c   where data and holes are
+ *   write_send.c  pieces -> requests, limits in flight, replies
+ *   flush.c       flush, fsync, commit
+ *   resize.c      truncate, fallocate
+ *   read.c        a read from buffered pieces, holes and fetches
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
+ *   seek.c        where data and holes are
  *   unsynced.c    chunks of closed files that are not stable yet
- *   chunk_io.c, chunk_peer.c, chunk_crc.c   one operation on one chunk
+ *
+ * client/chunk/chunk_io.h runs each operation on a chunk.
  *
  * The invariants:
- *   - unsent pieces of a file never overlap; a request lies in one window; two requests under way
- *     never touch the same block (chain.h relies on it);
- *   - every byte written and not acknowledged is in a piece, so a read that captures the pieces
- *     when it begins sees every earlier write;
- *   - a file is held while it is dirty.
- * All on the client's loop thread. */
+ *   - Unsent pieces of a file never overlap. A request lies in one window. Two requests in flight
+ *     never touch the same block (chunkserver/chain/chain.h relies on it).
+ *   - Every unacknowledged byte is in a piece. So a read that captures the pieces when it begins
+ *     sees every earlier write.
+ *   - A dirty file has a reference.
+ * All on the client's loop. */
 #ifndef CAIRN_CLIENT_FILE_DATA_H
 #define CAIRN_CLIENT_FILE_DATA_H
 
@@ -31,7 +35,7 @@ enum {
     ALL_FLYING_MAX = 64 << 20,               /* and over all files */
     PIECES_MAX = 2048,       /* over all files: each may be a request, however small */
     GATHER_SIZE = 128 << 10, /* small writes that follow one another are copied together */
-    IDLE_SEND_MS = 1000,     /* unsent data of a file nobody writes to any more leaves */
+    IDLE_SEND_MS = 1000,     /* unsent data leaves after this long without a write */
     COMMIT_MS = 5000,        /* a long writer's data is flushed this often (D11) */
     ZERO_SIZE = 1 << 20,     /* of the shared zeros that holes are read from */
 };
@@ -43,9 +47,9 @@ struct client_data {
     uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
     unsigned piece_count;    /* of all files; bounded by PIECES_MAX */
     uint64_t flying_bytes;
-    struct list senders;      /* files that wait for room in ALL_FLYING_MAX */
+    struct list senders;      /* files that wait for capacity in ALL_FLYING_MAX */
     struct list dirty_files;  /* files with unsent pieces */
-    struct list room_waiters; /* writes that are answered when there is room */
+    struct list room_waiters; /* writes whose callback waits for buffer space */
     struct list fetched;      /* cached fetches, the oldest first */
     uint64_t fetched_bytes;   /* of them; bounded by read_ahead_bytes */
     struct buf *zeros;
@@ -59,7 +63,7 @@ struct piece {
     struct list node; /* window->pieces or request->pieces, in order of offset */
     uint64_t offset;
     uint32_t size;
-    uint32_t room; /* bytes that may still be copied in behind: it is a gather buffer of ours */
+    uint32_t room; /* free bytes at the end of a gather buffer */
     struct buf *buf;
     size_t at;
 };
@@ -98,12 +102,12 @@ struct chunk_state {
 
 struct file_data {
     struct client_file *f;
-    bool held; /* we hold f: it is dirty */
+    bool held; /* f is dirty, so this has a reference to it */
 
     /* write_buf.c, write_send.c */
     struct map windows;         /* index -> struct window */
     struct list windows_unsent; /* in order of their first piece */
-    struct list windows_full;   /* those of them that may leave before anybody pushes */
+    struct list windows_full;   /* those that may leave without a push */
     unsigned piece_count;       /* unsent or under way */
     uint64_t buffered_bytes;    /* of them; bounded by FILE_BUFFERED_MAX */
     unsigned request_count;
@@ -187,11 +191,11 @@ struct chunk_state *chunk_state_get(struct file_data *fd, uint32_t index);
 /* Something that took effect in that epoch of the chunk's shard, in the table of so many copies,
  * awaits a sync. */
 void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch);
-/* If it was made here and the metadata does not know it: it is none of the file's. */
+/* Removes the chunk from the file if it was created here and is not committed. */
 void chunk_state_unmake(struct file_data *fd, struct chunk_state *state);
 /* Sends what may be sent. */
 void write_send(struct file_data *fd);
-/* There is room again, or memory has run short. */
+/* Call it when capacity is free again, or when memory has run short. */
 void write_send_others(struct client_data *data);
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd);
@@ -210,8 +214,8 @@ void unsynced_release(struct client_data *data);
 /* Something ended: flushes whose data is acknowledged go on. */
 void flush_check(struct file_data *fd);
 void flush_abandon(struct file_data *fd, int status);
-/* Much data on a slow way is no stall: a call that waits for it has `timeout` since a write was
- * acknowledged last. */
+/* The deadline of a flush: `timeout` after the last acknowledged write. Much data on a slow route
+ * is no stall. */
 uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms);
 /* Ends at that deadline with -ERR_TIMEOUT while data is under way: this stays dirty, and the next
  * flush waits for it (B14). */
@@ -226,14 +230,14 @@ enum call_kind {
     CALL_FLUSH,
     CALL_RESIZE,
     CALL_SIZE, /* only waits until the size is known */
-    CALL_OPEN, /* for writing: only waits until nobody reads here who holds up others */
+    CALL_OPEN, /* for writing: only waits until the mount has given up READ */
 };
 
-/* A call that waits for its turn. */
+/* A call that waits at the gate. */
 struct data_call {
     struct list node; /* fd->waiting */
     enum call_kind kind;
-    struct client_file *f; /* held */
+    struct client_file *f; /* a reference */
     uint64_t deadline_ms;
     uint64_t offset;
     struct client_append *append; /* NULL: a write to `offset` */
@@ -244,15 +248,16 @@ struct data_call {
     enum flush_kind flush;
     bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
     bool is_direct, is_writeback, has_waited;
-    uint64_t invalidated_size; /* of the file when it was given back while this call waited; or 0 */
+    /* The size when the delegation was returned while this call waited; or 0. */
+    uint64_t invalidated_size;
     struct resize *resize;
     client_read_fn *read_done;
     client_done_fn *done;
     void *arg;
 };
-/* Runs it when its turn comes: at once, or from a copy. */
+/* Runs the call at once, or queues a copy until it may run. */
 void gate_submit(struct data_call *call);
-/* Answers a call that will not run. */
+/* Fails a call that will not run. */
 void gate_refuse(const struct data_call *call, int status);
 /* Refuses a call that was taken from fd->waiting, and frees it. */
 void gate_end_call(struct data_call *take_call, int status);
@@ -263,10 +268,11 @@ void gate_close(struct file_data *fd);
 void gate_open(struct file_data *fd);
 /* The data stage of a flush ended: writes that waited go on. */
 void gate_check(struct file_data *fd);
-/* What waits and needs no more than `hold` (enum deleg_mode), though the turn is about to end. */
+/* Runs the waiting calls that the mode `hold` (enum deleg_mode) allows, although the delegation is
+ * being returned. */
 void gate_run(struct file_data *fd, uint8_t hold);
-/* The turn does not come: what waits for it ends with that error. If that may pass, calls that have
- * time left wait for the next claim, to its end at most. */
+/* Fails the calls that wait for a delegation which was not granted. If the error is temporary,
+ * calls with time left wait for the next request, at most until it ends. */
 void gate_fail(struct file_data *fd, int status);
 
 /* ---- write.c ---- */
@@ -287,14 +293,14 @@ enum resize_kind {
 struct resize {
     struct list node; /* fd->resizes */
     struct file_data *fd;
-    struct client_file *f; /* held from its start on */
+    struct client_file *f; /* a reference, from the start on */
     enum resize_kind kind;
     struct client_caller who;
     bool by_handle;
     bool commits;                       /* ZERO: tells the leader that contents changed */
     uint64_t size;                      /* TRUNCATE: the new size; GROW: its lower bound */
     uint64_t zero_from, zero_end;       /* asked for: reads as zeros afterwards */
-    uint64_t reserve_from, reserve_end; /* gets its place on the disks; both 0 = nothing */
+    uint64_t reserve_from, reserve_end; /* gets disk space; both 0 = nothing */
     uint64_t gap_from;    /* the end moves from here to `size`; UINT64_MAX = it does not */
     client_attr_fn *done; /* or done_plain */
     client_done_fn *done_plain;
@@ -308,7 +314,7 @@ struct resize {
     uint32_t first_chunk, next_chunk, end_chunk;
     bool is_map_old, refreshed; /* a chunk is gone: it may have moved to another table */
     int status;
-    struct wire_attr attr; /* TRUNCATE: before the leader was told, then of its answer */
+    struct wire_attr attr; /* TRUNCATE: from before the request, then from the leader's reply */
 };
 /* The gate is closed for it. Takes the memory. */
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);
@@ -322,7 +328,7 @@ void resize_insert(const struct data_call *call, struct resize *take_resize);
 bool resize_renews(struct file_data *fd, const struct data_call *call);
 /* The end moves to `size` over a chunk that may have old bytes behind the present end. */
 bool resize_meets_old_bytes(const struct client_file *f, uint64_t size);
-/* Its turn does not come: tells the caller so. */
+/* Fails a resize that will not run. */
 void resize_refuse(struct resize *take_resize, int status);
 void resize_abandon(struct file_data *fd, int status);
 
@@ -348,14 +354,14 @@ struct fetch {
     struct file_data *fd;
     uint64_t offset;
     uint32_t size;
-    uint32_t served; /* bytes that reads took: all of them = nobody will come again */
+    uint32_t served; /* bytes that reads took; after all of them no read will come again */
     bool cached, ready;
     unsigned readers; /* segments that point to it */
     struct chunk_io io;
 };
-/* Cached data, there or on its way, that covers the start of [offset, end), which lies in one
- * window; or begins to fetch it, up to generous_end when that is more (then it is kept for later
- * reads). The caller has a reference: fetch_unref. */
+/* Returns the cached or pending fetch that covers the start of [offset, end), which lies in one
+ * window. Otherwise starts one, up to generous_end if that is further; it is then kept for later
+ * reads. The caller drops its reference with fetch_unref. */
 struct fetch *read_ahead_fetch(struct file_data *fd, uint64_t offset, uint64_t end,
                                uint64_t generous_end, uint32_t generation, uint64_t deadline_ms);
 void fetch_served(struct fetch *fetch, uint32_t size);

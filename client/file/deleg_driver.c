@@ -1,4 +1,4 @@
-/* Turns with files: claims, invalidations, and writing out. */
+/* The driver of delegations: requests, invalidations, and writing out. */
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
@@ -15,27 +15,27 @@
 #include "common/base/banned.h"
 
 enum {
-    FILES_MAX = ATTR_CACHE_ENTRIES, /* the one used longest ago is given back */
+    FILES_MAX = ATTR_CACHE_ENTRIES, /* the least recently used one is returned */
     AGAIN_MS = 50,                  /* something could not be written out yet */
 };
 
-/* It outlives the open file. */
+/* The delegation of one file. It outlives the open file. */
 struct file_deleg {
     struct deleg deleg;
     struct client *c;
     uint64_t inode;
-    struct list node;   /* c->turns.used */
-    struct list queued; /* c->turns.queued: its claim waits for room */
+    struct list node;   /* c->delegs.used */
+    struct list queued; /* c->delegs.queued: its request waits for capacity */
     struct loop_timer timer;
     uint64_t told_size;   /* the end that the kernel heard of last */
-    bool is_told;         /* in this turn */
-    bool is_shared;       /* it was claimed or given back: other mounts use it, too */
-    uint8_t hold_loading; /* granted, but the list of chunks is on its way */
-    bool is_wanted;       /* asked back meanwhile */
-    bool was_silent;      /* others may have had it meanwhile */
-    bool was_lost;        /* with the session: what was written may not go out in the next one */
+    bool is_told;         /* under this delegation */
+    bool is_shared;       /* it was requested or returned: other mounts use the file, too */
+    uint8_t hold_loading; /* the granted mode, while the chunk map is loading */
+    bool is_wanted;       /* recalled meanwhile */
+    bool was_silent;      /* other mounts may have had the file meanwhile */
+    bool was_lost;        /* with the session: its writes must not go out in the next one */
     bool is_unclean;      /* see delegs_is_unclean */
-    bool is_busy;         /* in pump */
+    bool is_busy;         /* in deleg_pump */
     bool is_writing;
     bool is_counted;          /* the leader was told that it is open here */
     struct kept_chunks *kept; /* of the file while it is closed; or NULL */
@@ -120,7 +120,7 @@ static bool needs_none(const struct data_call *call)
     return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
 }
 
-/* The leader has heard this client lately, so its delegations still hold. */
+/* True if the leader has heard this client lately, so its delegations are still valid. */
 static bool delegs_are_sure(const struct client *c)
 {
     return client_lease_ms() < c->cache.until_ms;
@@ -133,7 +133,7 @@ bool delegs_may_run(const struct data_call *call)
         return true;
     const struct file_deleg *t = deleg_find(c, call->f->inode);
     struct deleg_call asked = deleg_call_of(call);
-    bool is_writeback = asked.kind == DELEG_WRITEBACK; /* it is ours until the session ends */
+    bool is_writeback = asked.kind == DELEG_WRITEBACK; /* WRITE lasts until the session ends */
     if ((call->gap_zeroed || call->has_renewed) && t && t->deleg.hold == DELEG_MODE_WRITE)
         return true; /* it has begun */
     return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
@@ -155,7 +155,8 @@ static uint64_t page_size(void)
     return (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-/* The kernel takes the file for longer than it is. It asks for no page behind the end. */
+/* True if the read shows the kernel a truncate: it assumes a longer file. The kernel reads no page
+ * beyond the end that it knows. */
 static bool shows_cut(const struct data_call *call)
 {
     uint64_t size = file_size(call->f), end = call->offset + call->size;
@@ -163,8 +164,8 @@ static bool shows_cut(const struct data_call *call)
            (size < call->invalidated_size || end - size >= page_size());
 }
 
-/* A read of several pages is always asked anew, so it may be refused in case of doubt. One of a
- * single page may be the kernel's last try. */
+/* The kernel always retries a read of several pages, so the mount may refuse it when in doubt. A
+ * read of one page may be the kernel's last try. */
 bool delegs_is_asked_anew(const struct data_call *call)
 {
     bool is_doubtful = call->has_waited && call->size > page_size();
@@ -211,7 +212,8 @@ static void granted(struct file_deleg *t, uint8_t hold)
     deleg_pump(t);
 }
 
-/* The leader may believe that it is ours: then it asks for it when somebody wants it. */
+/* The leader may believe that it has granted the delegation. It then recalls it when another mount
+ * needs it. */
 static void refused(struct file_deleg *t, int status)
 {
     const struct client_file *f = file_find(t->c, t->inode);
@@ -261,7 +263,7 @@ static void claim_queued(struct client *c)
 static void finish_giving_back(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct file_deleg *t = op->arg;
-    (void)status, (void)reply; /* the claim says it, too */
+    (void)status, (void)reply; /* the request returns it, too */
     if (op->c->closing)
         return;
     list_append(&op->c->delegs.queued, &t->queued);
@@ -276,7 +278,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     struct msg_meta_open_r r;
     if (c->closing && status != 0)
         return;
-    /* It was opened anew since, perhaps, or the leader has not heard of it. */
+    /* The file may have been opened again since, or the leader has not got the request. */
     t->is_counted = op->flags != 0 || status == -ERR_TIMEOUT;
     claim_queued(c);
     if (status == 0 && reply->code != MSG_meta_open_r)
@@ -290,7 +292,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     uint8_t hold = reply->hold;
     t->is_unclean = r.is_unclean != 0;
     t->is_shared = t->is_shared || hold != DELEG_MODE_NONE || f;
-    /* Nobody will ask for it. */
+    /* No recall will come for an unlinked file. */
     t->is_wanted = t->is_wanted || (!f && hold != DELEG_MODE_NONE && r.attr.nlink == 0);
     if (f)
         file_absorb(c, &r.attr, op->leased_at);
@@ -305,8 +307,8 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         chunk_map_load(f, client_deadline(c), on_map_loaded, t);
 }
 
-/* Somebody whom we wait for may wait for this very file: he must hear that it is not ours though
- * the claim itself has no room yet. */
+/* Returns the delegation now, and queues the request until there is capacity. A mount that this one
+ * waits for may itself wait for this file. */
 static void queue(struct file_deleg *t)
 {
     list_remove(&t->queued);
@@ -326,7 +328,7 @@ static void claim(struct file_deleg *t)
     }
     if (hold == DELEG_MODE_NONE && c->session.gives_back) {
         t->is_counted = f != NULL;
-        granted(t, DELEG_MODE_NONE); /* the next keep-alive says it of all files at once */
+        granted(t, DELEG_MODE_NONE); /* the next keep-alive returns all files at once */
     } else if (hold == DELEG_MODE_NONE)
         ask(t, hold, META_READ, finish_claim);
     else if (has_room(c))
@@ -335,7 +337,7 @@ static void claim(struct file_deleg *t)
         queue(t);
 }
 
-/* ---- giving back ---- */
+/* ---- returning ---- */
 
 static void on_written(void *arg, int status)
 {
@@ -469,7 +471,7 @@ void delegs_recalled(struct client *c, uint64_t inode)
 {
     if (!client_is_mount(c) || c->closing)
         return;
-    struct file_deleg *t = deleg_get(c, inode); /* made anew: to say that we have nothing */
+    struct file_deleg *t = deleg_get(c, inode); /* created if missing, to report mode NONE */
     if (!list_empty(&t->queued))                /* an open has brought it meanwhile */
         queue(t);
     ask_back(t);
@@ -527,8 +529,8 @@ void delegs_release(struct client *c)
 
 /* ---- opens ---- */
 
-/* Who may write here needs WRITE, also to read: a page that is changed through a mapping can be
- * written back under nothing less, and would hold up all invalidations. */
+/* A mount with a writer needs WRITE, also to read. Writing back a dirty mapped page needs WRITE,
+ * and under READ that page would block all invalidations. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
@@ -536,13 +538,13 @@ void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_count
         return;
     struct file_deleg *t = deleg_get(c, inode);
     t->is_counted = is_counted;
-    if (hold != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else it is asked for when wanted */
+    if (hold != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else requested when needed */
         deleg_opened(&t->deleg, hold);
     if (!is_counted)
         deleg_pump(t);
 }
 
-/* The kernel has looked at the caller's rights, but for a host whose root is nobody. */
+/* The kernel has checked the caller's permissions. That is not enough if root is squashed. */
 bool delegs_reopen(struct client_file *f)
 {
     struct client *c = f->c;
@@ -570,7 +572,7 @@ void delegs_closed(const struct client_file *f)
         return;
     free(t->kept);
     t->kept = t->deleg.hold != DELEG_MODE_NONE ? chunk_map_keep(f) : NULL;
-    if (f->attr.nlink == 0 && f->attr.inode != 0) /* nobody will ask for it */
+    if (f->attr.nlink == 0 && f->attr.inode != 0) /* no recall will come */
         deleg_asked_back(&t->deleg);
     deleg_pump(t);
 }
@@ -607,7 +609,7 @@ bool delegs_is_doubtful(const struct client *c, uint64_t inode)
     return t && t->deleg.hold != DELEG_MODE_NONE && (t->was_silent || !delegs_are_sure(c));
 }
 
-/* Of a file that is open here the size must be right, or asked for. */
+/* For an open file the kernel must have the right size, or query it. */
 bool delegs_may_show(const struct client *c, uint64_t inode)
 {
     struct file_deleg *t = deleg_find(c, inode);

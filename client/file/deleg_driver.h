@@ -1,6 +1,7 @@
-/* The turns of a mount with its files: between deleg.h, the gate of data.c, and the leader. A
- * turn outlives the open files, for the kernel keeps pages. Only who has set client_on_inval takes
- * turns: tools have no pages above them, and write only to files that they have made. */
+/* The delegations of a mount. This driver connects client/pure/deleg.h, the gate (gate.c) and the
+ * leader. A delegation outlives the open file, because the kernel keeps pages. Only a client that
+ * has called client_on_inval takes delegations. Tools have no page cache, and write only files that
+ * they have created. */
 #ifndef CAIRN_CLIENT_FILE_DELEG_DRIVER_H
 #define CAIRN_CLIENT_FILE_DELEG_DRIVER_H
 
@@ -15,53 +16,54 @@ void delegs_release(struct client *c);
 /* ---- for the gate ---- */
 
 bool delegs_may_run(const struct data_call *call);
-/* Though others wait in front of it. */
+/* True if the call may pass those that wait before it. */
 bool delegs_overtakes(const struct data_call *call);
 void delegs_ran(const struct data_call *call);
 /* It is a read into the kernel's pages. */
 bool delegs_fills_pages(const struct data_call *call);
-/* The file was cut, and this read must end with an error, upon which the kernel asks once more. It
- * has dropped pages since it asked: so it would not believe a short answer, and show zeros. */
+/* True if the read must fail so that the kernel retries it. The file was truncated, and the kernel
+ * has invalidated pages since it sent the read. It would discard a short reply and show zeros. */
 bool delegs_is_asked_anew(const struct data_call *call);
 /* Calls wait, or something has ended: goes on with what there is to do. May run calls. */
 void delegs_check(struct client *c, uint64_t inode);
 
 /* ---- for opens and writes ---- */
 
-/* Nobody else has changed the file since it was open here, and the leader still counts it as open:
- * it may be opened without asking. Then its attributes and chunks are known. */
+/* True if the file may be opened without an rpc: no other client has changed it since it was open
+ * here, and the leader still counts it as open. Its attributes and chunks are then known. */
 bool delegs_reopen(struct client_file *f);
-/* `hold`: what the answer to an open or create says. `is_counted`: the leader knows still that the
+/* `hold`: the mode in the reply to an open or create. `is_counted`: the leader still knows that the
  * file is open here. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted);
-/* Nobody here uses the file any more. The leader is told if it would not ask. */
+/* This mount no longer uses the file. Tells the leader if no recall would come. */
 void delegs_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said);
-/* This mount holds the file, for reading at least. */
+/* True if this mount has a delegation of the file, in any mode. */
 bool delegs_has(const struct client *c, uint64_t inode);
-/* It is read here, or about to be: nobody may open it for writing yet. */
+/* True if the mount has or requests READ. An open for writing must wait. */
 bool delegs_bar_writers(const struct client *c, uint64_t inode);
-/* Others may have it though it was ours, and the kernel shows the pages that it has: nobody may
- * open it yet. */
+/* True if the leader may have revoked the delegation while the kernel still has pages. An open must
+ * wait. */
 bool delegs_is_doubtful(const struct client *c, uint64_t inode);
-/* The kernel may go by its attributes for a moment. */
+/* True if the kernel may cache the file's attributes briefly. */
 bool delegs_may_show(const struct client *c, uint64_t inode);
-/* The session in which it was ours has ended. Pages that the kernel still writes back are older
- * than what others write now (L16). */
+/* True if the delegation's session has ended. Pages that the kernel still writes back are older
+ * than what other mounts write now (L16). */
 bool delegs_was_lost(const struct client *c, uint64_t inode);
-/* D9: a client that has died may have left bytes in chunks that the metadata does not know of. The
- * leader says so with each open and claim. It ends when the file has a new chunk generation. */
+/* D9: a dead client may have left uncommitted bytes in chunks. The leader reports that with each
+ * open and delegation request. A new chunk generation ends it. */
 bool delegs_is_unclean(const struct client *c, uint64_t inode);
 void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* ---- for the session ---- */
 
-/* All files are given back: another number, or we are not heard any more. */
+/* Returns all delegations: the lease number has changed, or the leader no longer hears this
+ * client. */
 void delegs_recall_all(struct client *c, bool was_silent);
 bool delegs_hold_nothing(const struct client *c);
-/* Before a keep-alive's answer prolongs what is believed. */
+/* Call it before a keep-alive's reply extends the leases. */
 void delegs_look_for_silence(struct client *c);
 
 #endif

@@ -42,7 +42,7 @@ static void finish_closed(struct meta_op *op, int status, struct rpc_reply *repl
     (void)op, (void)status, (void)reply; /* else it is closed when the session ends */
 }
 
-/* Who takes no turns holds nothing that the leader could ask for. */
+/* Tells the leader of a close. A client without delegations gets no recall that would ask. */
 static void file_closed(const struct client_file *f)
 {
     struct client *c = f->c;
@@ -137,7 +137,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
     if (!f->dirty)
         f->dirty_generation = f->chunks_generation;
     f->dirty = true;
-    f->is_promised = false; /* who writes now hears of what fails */
+    f->is_promised = false; /* the new writer learns of failures */
     if (end > f->dirty_end)
         f->dirty_end = end;
     f->blocks_written += blocks_of(end) - offset / BLOCK_SIZE;
@@ -177,12 +177,12 @@ void file_lost(struct client *c, uint64_t inode, int status)
 void file_fail(struct client_file *f, int status)
 {
     file_lost(f->c, f->inode, status);
-    if (f->is_promised && f->attr.nlink > 0) /* else nobody misses it */
+    if (f->is_promised && f->attr.nlink > 0) /* else no program misses it */
         queue_lost(f->c);
 }
 
-/* A close is not a program's last word: fork, exec and dup cause closes whose result nobody sees.
- * A tool has no such closes. */
+/* A mount keeps the error over a close, because fork, exec and dup cause closes whose result is
+ * ignored. A tool has no such closes. */
 int file_take_error(struct client_handle *h, bool is_sync)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
@@ -217,7 +217,7 @@ static void on_written_out(void *arg, int status)
     free(w);
 }
 
-/* The queue alone is not enough: names go ahead of data that is slow. */
+/* The queue alone is not enough: metadata goes ahead of slow data. */
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
 {
     size_t count = 0, cursor = 0;

@@ -11,7 +11,7 @@
 /* Finds or makes; both give a reference that file_drop returns. */
 struct client_file *file_get(struct client *c, uint64_t inode);
 struct client_file *file_hold(struct client_file *f);
-/* Calls `visit` for each file of the client. All of them are held first, so `visit` may run
+/* Calls `visit` for each file of the client. It references all of them first, so `visit` may run
  * callbacks that close files. */
 void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg);
 /* The size as this client sees it. */
@@ -22,14 +22,14 @@ static inline uint64_t file_size(const struct client_file *f)
 /* Keeps the newer of the known attributes and these; also tells the attribute cache. leased_at as
  * in attr_cache_put. */
 void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at);
-/* Copies `attr` with this client's own unflushed size and time laid over it. */
+/* Applies this client's unflushed size and time to `attr`. */
 void file_overlay(struct client *c, struct wire_attr *attr);
 /* The slot of a chunk. True and its generation when it exists (committed, or made here); false = a
  * hole: it reads as zeros without asking anyone (D8). Only when chunks_loaded. */
 bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation);
 /* A write up to `end` of the chunk was acknowledged. */
 void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
-/* A client that takes no turns can hear of a change before it knows its chunks. */
+/* A client without delegations can hear of a change before it knows the new chunks. */
 bool file_map_is_old(const struct client_file *f);
 /* It exists, and a truncate or a dead writer may have left bytes in it behind the file's end. A
  * chunk of the file's present generation has only what was written since. */
@@ -40,15 +40,16 @@ void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation)
 /* A chunk that was made here is none of the file's: its generation is too old. No effect on one
  * that the metadata knows. */
 void file_chunk_unmade(struct client_file *f, uint32_t index);
-/* Forgets the slots and lengths behind `size`: an own truncate. */
+/* Forgets the slots and lengths beyond `size`, after a truncate by this client. */
 void file_chunks_cut(struct client_file *f, uint64_t size);
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
                                          uint32_t flags);
 /* 0 when it was opened for one of these; -ERR_BAD_HANDLE, or -ERR_IO when it is lost. */
 int file_handle_check(const struct client_handle *h, uint32_t flags);
-/* Somebody may change its contents through this client: open for writing, or not finished. */
+/* True if this client may change the contents: the file is open for writing, or has unfinished
+ * changes. */
 bool file_may_write(const struct client_file *f);
-/* Or is about to be. */
+/* True if the file is open for writing, or about to be. */
 bool file_has_writer(const struct client_file *f);
 /* Keeps the handle's memory over client_release, for a flush under way. */
 void file_handle_hold(struct client_handle *h);
@@ -57,7 +58,7 @@ void file_handle_drop(struct client_handle *h);
 void file_handle_free(struct client_handle *h);
 /* Says that data of it is lost. */
 void file_tell_dropped(const struct client_file *f, int status);
-/* The same of data that could not be written. */
+/* Like file_lost, for data that could not be written. */
 void file_fail(struct client_file *f, int status);
 /* The error that no sync of this handle has reported yet, or 0. `is_sync`: also what happened
  * before it was opened, and it counts as reported now. */
@@ -67,7 +68,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
                 uint64_t end);
 /* Flushed and committed: nothing of it is only here any more. */
 void file_cleaned(struct client_file *f);
-/* Whoever caches pages of it elsewhere must drop them. */
+/* Tells the mount to invalidate the file's cached pages. */
 void file_discard_pages(struct client_file *f);
 
 /* ---- chunk_map.c: requests to the leader ---- */
@@ -77,10 +78,10 @@ struct client_slot {
     uint32_t length; /* file_chunk_length */
     bool is_touched; /* nothing else is told of it */
 };
-/* meta_commit in the name of the file's last writer: the size becomes at least size_min (0 =
- * unchanged), mtime_ns (INT64_MIN = the leader's time), chunks made or written to. Call after all
- * replicas acknowledged the data. `slots` are borrowed for the call. The file is held until `done`.
- */
+/* Sends meta_commit in the name of the file's last writer. It raises the size to size_min (0 =
+ * unchanged), sets mtime_ns (INT64_MIN = the leader's time), and lists the chunks created or
+ * written. Call it after all replicas have acknowledged the data. `slots` are borrowed for the
+ * call. Keeps a reference to the file until `done`. */
 void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                  const struct client_slot *slots, unsigned count, uint64_t deadline_ms,
                  client_done_fn *done, void *arg);
@@ -95,12 +96,12 @@ void client_data_destroy(struct client *c); /* no file is dirty any more */
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
 enum flush_kind { FLUSH_CLOSE, FLUSH_FSYNC, FLUSH_FDATASYNC };
-/* client_flush without a handle: `done` gets the status of this flush; errors are also kept with
- * file_fail. Holds the file itself. */
+/* client_flush without a handle. `done` gets the status of this flush; file_fail also keeps errors.
+ * Takes its own reference to the file. */
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
                      client_done_fn *done, void *arg);
-/* As its `done` (file.c): there is no hurry. An error is kept with file_fail, or told by
- * client_close. */
+/* A `done` for a flush that no caller waits for (file.c). file_fail keeps an error, or client_close
+ * reports it. */
 void flush_nobody_waits(void *arg, int status);
 /* The session is lost: unflushed data is dropped (the caller has set the error), requests in flight
  * are abandoned, waiting callbacks end with `status`, the file is clean. */

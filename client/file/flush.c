@@ -22,13 +22,12 @@ enum {
 struct flush {
     struct list node; /* fd->flushes */
     struct file_data *fd;
-    struct client_file *f; /* held */
+    struct client_file *f; /* a reference */
     enum flush_stage stage;
     enum flush_kind kind;
     bool abandoned;
     bool stays_dirty; /* it has left the commit to the next one */
-    int late; /* a stage did not end in time: nothing is lost, the next flush begins it anew (B14)
-               */
+    int late;         /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
     uint64_t deadline_ms;    /* of the whole call */
     struct loop_timer timer; /* until its own requests keep that deadline */
     uint64_t errors_before;  /* f->error_count */
@@ -196,7 +195,7 @@ static void on_synced(struct chunk_io *io, int status)
 {
     struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
     struct flush *flush = sync->flush;
-    /* One that was deleted is cut off, or copied to other servers and stable there. */
+    /* A deleted chunk was truncated away, or copied to other servers and is stable there. */
     if (status != 0 && status != -ERR_STALE_HANDLE) {
         if (status != -ERR_FORGOTTEN) /* then no other sync brings it back */
             chunk_state_unsynced(chunk_state_get(flush->fd, io->id.index), io->copies,
@@ -379,7 +378,7 @@ void flush_abandon(struct file_data *fd, int status)
         list_remove(&flush->node);
         flush->done(flush->arg, status);
         if (flush->stage == FLUSH_COMMIT)
-            flush->abandoned = true; /* freed when the commit is answered */
+            flush->abandoned = true; /* freed at the commit's reply */
         else
             flush_free(flush);
     }

@@ -11,7 +11,7 @@
 
 #include "common/base/banned.h"
 
-enum { OVER_MS = 500 }; /* a claim may end so long before its deadline (op.c) */
+enum { OVER_MS = 500 }; /* a delegation request may end this early (client/pure/op.c) */
 
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
 {
@@ -108,7 +108,7 @@ static bool is_held_up(const struct file_data *fd, const struct data_call *call)
            (fd->flushes_of_data != 0 && (call->kind == CALL_WRITE || call->kind == CALL_RESIZE));
 }
 
-/* In order, but for what holds up nobody. */
+/* Calls run in order, except those that may overtake (delegs_overtakes). */
 static struct data_call *next_call(const struct file_data *fd)
 {
     bool is_first = true;

@@ -24,7 +24,7 @@ struct segment {
 
 struct read {
     struct list node;      /* fd->reads */
-    struct client_file *f; /* held */
+    struct client_file *f; /* a reference */
     uint64_t offset, end;
     struct list segments;
     unsigned pending; /* segments that wait, and one while it is being set up */
@@ -64,7 +64,7 @@ static void free_read(struct read *r)
     file_drop(f);
 }
 
-/* ---- the answer ---- */
+/* ---- the reply ---- */
 
 struct pieces {
     struct slice *slices;
@@ -118,7 +118,7 @@ static void add_segment(struct pieces *p, const struct segment *s)
     }
 }
 
-/* More pieces than an answer may have are copied together. */
+/* Copies the pieces together if there are more than a reply may have. */
 static void answer(struct read *r)
 {
     struct pieces p = {0};
@@ -141,9 +141,9 @@ static void answer(struct read *r)
     free(p.slices);
 }
 
-/* The kernel takes the size from one short answer only, of all reads that are under way. That must
- * be the one nearest to the begin of the file. So an empty answer waits for those, for others that
- * may be on their way to us, and until the kernel has got their answers. */
+/* Of all reads in flight, the kernel takes the size from only one short reply. That must be the one
+ * with the lowest offset. So an empty reply waits for those reads, for others that may still
+ * arrive, and until the kernel has their replies. */
 static bool goes_before(const struct read *r, const struct read *other)
 {
     return r->is_for_pages && r->is_short && r->offset < other->offset;

@@ -48,7 +48,7 @@ static void uncache(struct fetch *fetch)
         fetch_free(fetch);
 }
 
-/* Room for a fetch of `size` bytes among what is kept. */
+/* Frees cache space for a fetch of `size` bytes. */
 static bool make_room(struct file_data *fd, uint32_t size)
 {
     struct client *c = fd->f->c;

@@ -1,5 +1,5 @@
-/* Truncate and fallocate: earlier writes are flushed, ranges become zeros on the chunkservers or
- * get their place there, then the leader is told. The gate is closed meanwhile (D9). */
+/* Truncate and fallocate. Earlier writes are flushed, the chunkservers zero or reserve ranges, and
+ * then the leader is told. The gate is closed meanwhile (D9). */
 #include <stdlib.h>
 
 #include "client/file/data.h"
@@ -100,7 +100,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
-    if (status == 0 && attr->size == 0) /* who writes it anew misses nothing */
+    if (status == 0 && attr->size == 0) /* a program that rewrites the file misses nothing */
         (void)map_remove(&r->f->c->untold, r->f->inode);
     if (status != 0 || !trim_begin(r, attr))
         finish(r, status, attr);
@@ -156,7 +156,7 @@ static void tell_leader(struct resize *r)
     }
 }
 
-/* ---- places on the disks ---- */
+/* ---- reservations ---- */
 
 static struct chunk_change *change_new(struct resize *r, uint32_t index, uint32_t generation,
                                        chunk_io_fn *done)
@@ -192,8 +192,8 @@ static void on_released(struct chunk_io *io, int status)
         tell_leader(r);
 }
 
-/* The chunks that were made for a reservation that has failed are none of the file's, and give back
- * their places. What older ones got stays theirs. */
+/* After a failed reservation, the chunks created for it leave the file and release their space.
+ * Older chunks keep what they got. */
 static void release(struct resize *r)
 {
     size_t cursor = 0;
@@ -274,7 +274,8 @@ static void reserve_more(struct resize *r)
         tell_leader(r);
 }
 
-/* What is larger than all disks together is not begun: it would take their room for a while. */
+/* A reservation larger than all disks together does not start: it would take their free space for a
+ * while. */
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
 {
     struct resize *r = arg;
@@ -301,9 +302,9 @@ static void reserve_begin(struct resize *r)
     client_statfs(r->f->c, on_room, r);
 }
 
-/* ---- the chunk with the new end gives its room back ---- */
+/* ---- trimming the chunk with the new end ---- */
 
-/* If it fails, bytes stay behind the end, where nobody reads them. */
+/* If the trim fails, bytes stay beyond the end, where no read reaches them. */
 static void on_trimmed(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
@@ -318,9 +319,9 @@ static void on_trimmed(struct chunk_io *io, int status)
     finish(r, 0, &r->attr);
 }
 
-/* D9: only of the version that was read, for the request may arrive after later writes. At the end
- * of a block, which is not written anew. And never to a greater length, which would hide a loss
- * (D8). */
+/* D9: trims only the version that was read, because the request may arrive after later writes. It
+ * trims at a block boundary, so no block is rewritten. It never extends the chunk, which would hide
+ * a loss (D8). */
 static void on_version_known(struct chunk_io *io, int status)
 {
     struct chunk_change *asked = CONTAINER_OF(io, struct chunk_change, io);
@@ -342,8 +343,8 @@ static void on_version_known(struct chunk_io *io, int status)
     chunk_io_start(&trim->io);
 }
 
-/* The leader has the new size: `attr`. False: there is nothing to do. A tool leaves it, for it has
- * no turn with the file. */
+/* Starts the trim, after the leader has set the new size in `attr`. False if there is nothing to
+ * do. A tool does not trim, because it has no delegation. */
 static bool trim_begin(struct resize *r, const struct wire_attr *attr)
 {
     uint32_t generation, index = (uint32_t)(r->size / CHUNK_SIZE);
@@ -386,7 +387,8 @@ static void on_zeroed(struct chunk_io *io, int status)
     zero_more(r);
 }
 
-/* What was asked for, and of a chunk that was cut the gap, which ends where that ends. */
+/* Zeroes the chunk's part of the requested range. In a truncated chunk it also zeroes the gap up to
+ * the new size. */
 static void zero_chunk(struct resize *r, uint32_t index, uint32_t generation)
 {
     uint64_t start = (uint64_t)index * CHUNK_SIZE;
@@ -522,7 +524,7 @@ void resize_abandon(struct file_data *fd, int status)
             free(zero);
         }
         tell(r, status, NULL);
-        r->abandoned = true; /* freed when the leader answers, or now */
+        r->abandoned = true; /* freed at the leader's reply, or now */
         if (r->at_leader)
             continue;
         file_drop(r->f);
@@ -532,7 +534,7 @@ void resize_abandon(struct file_data *fd, int status)
 
 /* ---- before another call ---- */
 
-/* The call that comes next holds the file. */
+/* The next call has a reference to the file. */
 static void on_inserted(void *arg, int status)
 {
     struct file_data *fd = arg;

@@ -9,13 +9,13 @@
 
 #include "common/base/banned.h"
 
-/* What is asked for at first and at most. Where data and holes follow each other closely a short
- * answer is enough; elsewhere few questions shall do. */
+/* The span of the first query, and its growth. A short reply is enough where data and holes
+ * alternate closely. Elsewhere a few long queries should do. */
 enum { SPAN_FIRST = 1 << 20, SPAN_GROWTH = 8 };
 
 struct seek {
     struct list node;      /* fd->seeks */
-    struct client_file *f; /* held */
+    struct client_file *f; /* a reference */
     enum client_seek what;
     uint64_t offset; /* there is none before it */
     uint32_t span;
@@ -190,7 +190,7 @@ void seek_abandon(struct file_data *fd, int status)
         struct seek *seek = CONTAINER_OF(fd->seeks.next, struct seek, node);
         list_remove(&seek->node);
         seek->done(seek->arg, status, 0);
-        seek->abandoned = true; /* freed when the leader answers, or now */
+        seek->abandoned = true; /* freed at the leader's reply, or now */
         if (seek->refreshing)
             continue;
         chunk_io_cancel(&seek->io);

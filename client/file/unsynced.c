@@ -74,7 +74,7 @@ bool unsynced_known(const struct client_file *f)
     return f->chunks_unsynced || map_get(&f->c->data->unsynced, f->inode) != NULL;
 }
 
-/* Nobody tells which chunks the other one has written, nor in which epoch. */
+/* The client cannot know which chunks another mount has written, nor in which epoch. */
 void unsynced_of_others(struct file_data *fd)
 {
     struct client_file *f = fd->f;

@@ -37,7 +37,7 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
 
 struct room_waiter {
     struct list node;
-    struct file_data *fd; /* its file is held */
+    struct file_data *fd; /* has a reference to its file */
     client_done_fn *done;
     void *arg;
 };
@@ -52,7 +52,7 @@ static bool is_file_full(const struct file_data *fd)
     return fd->buffered_bytes > FILE_BUFFERED_MAX;
 }
 
-/* The first whose file has room; NULL = none. */
+/* The first waiter whose file has buffer space; NULL = none. */
 static struct room_waiter *next_waiter(const struct client_data *data)
 {
     LIST_EACH(node, &data->room_waiters)
@@ -167,13 +167,13 @@ static void request_end(struct write_request *r, int status)
     uint64_t offset = file_offset(r), lost_from = offset;
     struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
     if (state->made && (status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE)) {
-        chunk_state_unmake(fd, state); /* the next write makes it anew */
+        chunk_state_unmake(fd, state); /* the next write creates it again */
         lost_from -= r->io.offset;     /* or its earlier bytes would be a hole */
     }
     if (status == 0) {
         written(r);
     } else {
-        if (fd->fail_floor == UINT64_MAX) /* once until somebody is told */
+        if (fd->fail_floor == UINT64_MAX) /* once, until the error is reported */
             file_tell_dropped(f, status);
         file_fail(f, status);
         file_discard_pages(f); /* pages above us show what is lost */
@@ -321,7 +321,7 @@ void write_send_abandon(struct file_data *fd, int status)
             continue;
         list_remove(node);
         waiter->done(waiter->arg, status);
-        file_drop(fd->f); /* the caller holds it too */
+        file_drop(fd->f); /* the caller has a reference, too */
         free(waiter);
     }
 }

@@ -1,6 +1,6 @@
-/* Locks of files. To take one is a change like any other, which the leader refuses while somebody
- * else is in the way. Who wants to wait for that has the leader say when it is free, and then tries
- * again. So who waits can always be interrupted, and holds nothing that he does not know of. */
+/* File locks. Taking a lock is an ordinary change, which the leader refuses if another owner has a
+ * conflicting lock. A waiter asks the leader to report when the lock is free, and then tries again.
+ * So a waiter can always be interrupted, and never has a lock without knowing it. */
 #include <stdlib.h>
 
 #include "client/core/meta_op.h"
@@ -12,12 +12,12 @@
 #include "common/base/banned.h"
 
 enum {
-    PAUSE_MS = 100,         /* between two tries of those that the leader does not tell */
-    PATIENCE_MS = 86400000, /* the leader may be away: what nobody waits for is tried for a day */
+    PAUSE_MS = 100,         /* between the tries of a waiter that the leader does not notify */
+    PATIENCE_MS = 86400000, /* the leader may be away: a background unlock is tried for a day */
     WAIT_MS = 86400000,
 };
 
-/* Who has locked something in a file, or may have. */
+/* An owner that has, or may have, a lock in a file. */
 struct locker {
     struct list node; /* f->lockers */
     enum lock_kind kind;
@@ -28,7 +28,7 @@ struct locker {
 
 struct lock_call {
     struct list node;        /* c->lock_calls */
-    struct client_handle *h; /* held */
+    struct client_handle *h; /* a reference */
     struct client_lock lock;
     bool waits, is_interrupted;
     bool is_behind;           /* something is being unlocked in this file */
@@ -68,7 +68,7 @@ static struct meta_op *new_op(const struct client_file *f, meta_finish_fn *finis
     return meta_op_new(f->c, finish, arg);
 }
 
-/* ---- who has locked something ---- */
+/* ---- lock owners ---- */
 
 static struct locker *find_locker(const struct client_file *f, enum lock_kind kind, uint64_t owner)
 {
@@ -87,7 +87,7 @@ static void drop_locker(struct locker *take_l)
     free(take_l);
 }
 
-/* Answers may come in another order than the one in which things happened. */
+/* Replies may arrive out of log order. */
 static void note(const struct lock_call *call, uint64_t index)
 {
     struct client_file *f = call->h->file;
@@ -120,8 +120,8 @@ void locks_lost(struct client_file *f)
 /* ---- unlocking behind the caller's back ---- */
 
 struct unlocking {
-    struct client_file *f;   /* held */
-    struct client_handle *h; /* held for `done`, or NULL */
+    struct client_file *f;   /* a reference */
+    struct client_handle *h; /* a reference for `done`, or NULL */
     struct client_lock lock;
     client_done_fn *done;
     void *arg;
@@ -158,7 +158,7 @@ static void on_unlocked(struct meta_op *op, int status, struct rpc_reply *reply)
     u->done(u->arg, status);
     u->h = NULL;
     if (status != 0 && !op->c->closing)
-        send_unlock(u); /* nobody waits for it any more, but others for the lock */
+        send_unlock(u); /* the caller no longer waits, but others wait for the lock */
     else
         finish_unlocking(u);
     file_handle_drop(h);
@@ -262,7 +262,7 @@ static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
         loop_timer_start_ms(&call->pause, PAUSE_MS);
 }
 
-/* Programs that wait must not take the room of others that do something. */
+/* Waiters have a limit of their own, so that they do not use up the capacity for other calls. */
 static void wait(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
@@ -295,7 +295,7 @@ static void on_refused(struct lock_call *call)
         wait(call);
 }
 
-/* Nobody knows whether it was done. Whoever had locked something there cannot go on. */
+/* The outcome of a lock change is unknown. So no owner of a lock in the file can continue. */
 static void give_up(const struct lock_call *call)
 {
     struct client_file *f = call->h->file;
@@ -326,7 +326,7 @@ static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
 
 static void look(struct lock_call *call);
 
-/* What this host unlocks in the file comes first, or it would be in its own way. */
+/* This host's pending unlocks of the file go first, or they would conflict with the new lock. */
 static void start(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
@@ -374,7 +374,8 @@ static void on_left(struct meta_op *op, int status, struct rpc_reply *reply)
     (void)op, (void)status, (void)reply;
 }
 
-/* Or the leader would give it a turn, and keep others waiting. */
+/* Tells the leader that the waiter has left. Otherwise it would get its head start, and delay
+ * others. */
 static void leave(const struct client_file *f, const struct client_lock *lock, uint64_t number)
 {
     struct meta_op *op = new_op(f, on_left, NULL);

@@ -1,4 +1,4 @@
-/* Names and attributes: each operation's request, its answer, what the caches learn from it. */
+/* Metadata operations: each one's request, its reply, and what the cache learns from it. */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -73,11 +73,11 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     }
     struct meta_op *op = meta_op_new_named(c, finish_lookup, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
-    op->parent = is_dots ? 0 : parent; /* they are none of the names that are remembered */
+    op->parent = is_dots ? 0 : parent; /* the cache has no entries for "." and ".." */
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
-    if (!is_dots) /* its answer then comes before the program can ask for the next name */
+    if (!is_dots) /* the listing then arrives before the program's next lookup */
         meta_guess_list(c, parent);
     meta_op_start(op, META_READ, MSG_meta_lookup);
 }
@@ -90,8 +90,8 @@ static void finish_getattr(struct meta_op *op, int status, struct rpc_reply *rep
     if (status == 0) {
         meta_answer_attr(op, &entry.attr);
     } else if (status == -ERR_STALE_HANDLE && last && last->nlink == 0 && !S_ISREG(last->mode)) {
-        /* Its name went here, and somebody has a descriptor: nothing of it changes any more. (A
-         * file may have been open, and changed, at another client.) */
+        /* This client has removed the inode, and a program still has a descriptor. The inode no
+         * longer changes. (Another client may have had a file open and changed it.) */
         struct wire_attr attr = *last;
         op->fn.attr(op->arg, 0, &attr);
     } else {
@@ -112,9 +112,9 @@ void client_getattr(struct client *c, const struct client_caller *who, uint64_t 
     meta_op_start(op, META_READ, MSG_meta_getattr);
 }
 
-/* ---- new names ---- */
+/* ---- new entries ---- */
 
-/* A name now leads to the inode of this answer. */
+/* An entry now leads to the inode of this reply. */
 static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -142,7 +142,7 @@ static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice n
     return op;
 }
 
-/* The encoder takes names of any length: what cannot be sent is refused here. */
+/* The encoder accepts names of any length, so this refuses those that cannot be sent. */
 static bool refuse_name(struct slice name, client_attr_fn *done, void *arg)
 {
     if (name.size <= NAME_LENGTH_MAX)
@@ -215,9 +215,10 @@ void client_link(struct client *c, const struct client_caller *who, uint64_t ino
     meta_op_start(op, META_CHANGE, MSG_meta_link);
 }
 
-/* ---- names that go ---- */
+/* ---- removing entries ---- */
 
-/* Somebody may still ask: a descriptor of a directory, a pipe or O_PATH is none of ours. */
+/* A program may still query the inode: the client has no handle for a directory, a pipe or
+ * O_PATH. */
 static void remember_removed(const struct meta_op *op, const struct wire_attr *attr)
 {
     struct client *c = op->c;
@@ -250,8 +251,8 @@ static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
         remember_removed(op, &entry.attr);
 }
 
-/* The file that the name means, if it is not open here: then the leader need not keep it for us.
- * Until the answer is here an open of it waits. */
+/* Returns the entry's file if it is not open here. The leader then need not keep it for this
+ * client. An open of the file waits for the reply. */
 static uint64_t closed_file(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode = 0;
@@ -302,7 +303,7 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
     int moved = link_change(&r->moved), other = link_change(&r->replaced);
     /* Renaming one link of an inode onto another link of it does nothing: both stay. */
     bool is_known = exchange || replaced || r->moved.nlink == 1 || moved;
-    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the answer does not tell of that one */
+    if (is_known && !(op->flags & RENAME_FLAG_WHITEOUT)) /* the reply does not describe that one */
         attr_cache_name_put(&c->cache, op->parent, op->name, exchange ? r->replaced.inode : 0,
                             op->leased_at);
     attr_cache_name_put(&c->cache, op->new_parent, op->new_name, r->moved.inode, op->leased_at);

@@ -22,12 +22,12 @@
 struct opening {
     struct list node; /* in c->opens_waiting */
     struct client *c;
-    struct client_file *file; /* held; NULL until a create is answered */
+    struct client_file *file; /* a reference; NULL until a create has its reply */
     struct client_caller who; /* kept */
     uint32_t flags;
     bool may_write;  /* counted in writes_pending of the file */
     bool truncate;   /* still to do: an open is not logged, so the size is set behind it */
-    bool is_counted; /* no set of open files was made while it was on its way */
+    bool is_counted; /* no set of open files was made while it was in flight */
     uint64_t deadline_ms;
     struct client_opened opened;
     client_open_fn *done;
@@ -100,8 +100,8 @@ static void on_map_loaded(void *arg, int status)
     opening_end(arg, status);
 }
 
-/* The turn that comes with it is worth nothing without the list of chunks: a call that needs it
- * asks for both. */
+/* The delegation in the reply is useless without the chunk map. A call that needs it requests
+ * both. */
 static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t leased_at,
                    uint8_t hold)
 {
@@ -195,7 +195,7 @@ void client_open(struct client *c, const struct client_caller *who, uint64_t ino
                  client_open_fn *done, void *arg)
 {
     file_open(c, who, inode, flags, done, arg);
-    open_ahead_opened(c, inode, flags); /* the open holds the file by now */
+    open_ahead_opened(c, inode, flags); /* the open has a reference to the file by now */
 }
 
 /* ---- close ---- */

@@ -40,7 +40,7 @@ struct held {
     struct loop_timer timer;
 };
 
-/* ---- files that are held ---- */
+/* ---- files that are kept open ---- */
 
 static void let_go(void *arg)
 {
@@ -90,7 +90,7 @@ static void hold(struct client *c, struct note *n)
     loop_timer_init(&h->timer, c->loop, let_go, h);
     (void)map_put(&c->ahead.held, h->inode, h);
     n->tries++;
-    /* No program gets the bytes without an open of its own. */
+    /* A program gets the bytes only through its own open. */
     file_open(c, &(struct client_caller){.flags = CALLER_CHECKED}, h->inode, OPEN_READ, on_opened,
               h);
 }
@@ -185,7 +185,7 @@ void open_ahead_release(struct client *c)
     size_t cursor = 0;
     for (struct map_entry *e; (e = map_next(&c->ahead.held, &cursor)) != NULL;) {
         struct held *h = e->value;
-        if (h->is_busy && h->handle) /* it waits for the turn: this ends it */
+        if (h->is_busy && h->handle) /* it waits for the delegation: this ends it */
             file_data_abandon(h->handle->file, -ERR_CANCELLED);
         else
             let_go(h);

@@ -1,4 +1,4 @@
-/* Operations that read and leave nothing in an open file: readlink, readdir, statfs, raw calls. */
+/* Queries that leave nothing in an open file: readlink and readdir. */
 #include "client/core/meta_op.h"
 
 #include <stdlib.h>

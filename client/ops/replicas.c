@@ -77,7 +77,8 @@ static void on_cancelled(void *arg, int status, uint16_t code, struct slice body
     finish(ch, ch->status, NULL, "");
 }
 
-/* Whoever set the attribute waits: he is told, and nothing happens behind his back later. */
+/* The program that set the attribute waits. It gets the error, and the job is cancelled so that
+ * nothing changes later. */
 static void give_up(struct client_change *ch, uint8_t reason)
 {
     struct bytes body = {0};

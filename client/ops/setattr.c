@@ -16,7 +16,7 @@
 struct setattr_steps {
     struct client *c;
     struct client_caller who;
-    struct client_file *file; /* held */
+    struct client_file *file; /* a reference */
     bool by_handle;
     struct client_setattr set;
     uint64_t deadline_ms;

@@ -1,4 +1,4 @@
-/* Changes of what only this mount knows. */
+/* Metadata write-behind: changes of private inodes. */
 #include "client/ops/write_behind.h"
 
 #include <stdlib.h>
@@ -18,7 +18,7 @@ enum {
     MODE_BITS = 07777,
     SET_BITS = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME |
                SETATTR_ATIME_NOW | SETATTR_MTIME_NOW | SETATTR_KILL_SUID,
-    CALM_MS = 1000, /* after the second recall within this time: until all have their answers */
+    CALM_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
     VICTIM_BYTES = 1 << 30,
 };
 
@@ -32,7 +32,7 @@ static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *rep
     if (status != 0 || reply->code != MSG_meta_numbers_r ||
         decode_meta_numbers_r(reply->body, reply->version, &r) != 0 ||
         op->call.session != c->session.id)
-        return; /* the next answer to a keep-alive asks again */
+        return; /* the next keep-alive reply repeats the request */
     c->behind.from = c->behind.next = c->behind.said = r.first;
     c->behind.end = r.first + r.count;
     c->behind.generation = r.generation;
@@ -52,7 +52,7 @@ void write_behind_heard(struct client *c, bool has_room)
     meta_op_start(op, META_CHANGE, MSG_meta_numbers);
 }
 
-/* False: the last one is given away. Then others come, when all that was made is told. */
+/* False if the reserved numbers are used up. New ones come when all queued changes are sent. */
 static bool provide_number(struct client *c)
 {
     struct client_write_behind *behind = &c->behind;
@@ -68,9 +68,9 @@ static uint64_t take_number(struct client *c, uint64_t parent)
     return (uint64_t)export_of(dir) << EXPORT_SHIFT | c->behind.next++;
 }
 
-/* While somebody lists a directory in which we make one file after the other, each new one would
- * hold him up again. And where a file lies follows from its number: only the leader knows those
- * that lead past a full disk. */
+/* No number is chosen after a recall: each new private file would block another client's listing
+ * again. Nor while a disk is full: the number decides a file's placement, and only the leader knows
+ * which numbers avoid that disk. */
 uint64_t write_behind_number(struct client *c, uint64_t parent)
 {
     bool must_be_calm = write_behind_is_awaited(c) || loop_now_ms() < c->behind.calm_ms;
@@ -80,7 +80,7 @@ uint64_t write_behind_number(struct client *c, uint64_t parent)
 
 /* ---- what may be done here ---- */
 
-/* The leader makes nobody of root where the client was added with --squash-root. */
+/* The leader squashes root if the client was added with --squash-root. */
 static bool is_somebody_else(const struct client *c, const struct client_caller *who)
 {
     return client_is_squashed(c) && (who->uid == 0 || who->gid == 0);
@@ -115,7 +115,7 @@ static uint64_t file_of(const struct wire_attr *attr)
 
 /* ---- what is known from now on ---- */
 
-/* Answers to what was asked before are older. */
+/* Replies to earlier requests are older than this. */
 static void know(struct client *c, const struct wire_attr *attr)
 {
     attr_cache_change(&c->cache, attr->inode);
@@ -171,7 +171,7 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
     return attr;
 }
 
-/* ---- new names ---- */
+/* ---- new entries ---- */
 
 bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                         struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
@@ -221,7 +221,8 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    /* Files are being given back, and each new one would be ours: that would not end. */
+    /* While delegations are being returned, each new file would add one, and the return would never
+     * end. */
     if (c->session.gives_back || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
         (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c))
         return false;
@@ -246,7 +247,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     return true;
 }
 
-/* ---- names that go and move ---- */
+/* ---- removing and moving entries ---- */
 
 static const struct wire_attr *find_private(struct client *c, uint64_t parent, struct slice name)
 {
@@ -281,7 +282,7 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
     if (S_ISREG(attr.mode))
         forget(c, attr.inode);
     else
-        know(c, &attr); /* somebody may have a descriptor */
+        know(c, &attr); /* a program may have a descriptor */
     if (is_dir)
         encode_meta_rmdir(&body, &(struct msg_meta_rmdir){
                                      .caller = meta_caller(who), .parent = parent, .name = name});
@@ -421,7 +422,7 @@ static bool acl_is_mode(struct slice acl, uint32_t *ret_mode)
 
 static void on_acl_set(void *arg, int status, const struct wire_attr *attr)
 {
-    (void)arg, (void)status, (void)attr; /* write_behind_setattr has answered with success */
+    (void)arg, (void)status, (void)attr; /* write_behind_setattr has reported success */
 }
 
 bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
@@ -442,12 +443,10 @@ bool write_behind_set_acl(struct client *c, const struct client_caller *who, uin
     return write_behind_setattr(c, who, inode, &set, on_acl_set, NULL);
 }
 
-/* ---- close ---- */
+/* ---- recalls ---- */
 
-/* ---- others ---- */
-
-/* From now on what was made until now is everybody's. It is leased to us like anything else. If it
- * is not, it is forgotten, and that is said when the kernel does not go by it any more. */
+/* The inodes created so far are no longer private. They are leased like any other. If not all are,
+ * the client drops its cache, and reports the recall as done when the kernel's copy has expired. */
 static void on_told(void *arg, int status)
 {
     struct client *c = arg;
@@ -490,12 +489,12 @@ void write_behind_lost(struct client *c)
     c->behind = (struct client_write_behind){.is_asked = c->behind.is_asked};
 }
 
-/* Also of what was given up meanwhile: the leader leases what it has read before our changes came.
- */
+/* This includes inodes that were recalled meanwhile: the leader leases what it has read before the
+ * queued changes arrived. */
 bool write_behind_is_newer(const struct meta_op *op, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
     bool was_private = number >= op->private_from && number < op->private_next;
-    bool has_changed = op->call.after != op->c->queue.added; /* something own, since it was asked */
+    bool has_changed = op->call.after != op->c->queue.added; /* queued since the request */
     return (was_private || inode_is_private(op->c, inode)) && has_changed;
 }

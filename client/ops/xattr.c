@@ -1,4 +1,4 @@
-/* Extended attributes. What a file has stands in its attributes, so most questions end here. */
+/* Extended attributes. A file's attributes say which kinds it has, so most queries need no rpc. */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
