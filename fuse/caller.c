@@ -44,7 +44,8 @@ bool caller_is_named(pid_t pid, const char *name)
     return strncmp(own, name, strlen(name)) == 0 && own[strlen(name)] == '\n';
 }
 
-/* The id of the host as the thread's namespace calls it; -1 = not at all. user_namespaces(7) */
+/* Maps an id of the host into the thread's user namespace; -1 = unmapped. See
+ * user_namespaces(7). */
 static int64_t id_inside(pid_t pid, const char *map, uint32_t id)
 {
     char line[LINE_SIZE];

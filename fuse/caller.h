@@ -17,8 +17,8 @@ struct caller_rights {
     bool over_owners; /* CAP_FOWNER or CAP_CHOWN */
     bool over_groups; /* CAP_FSETID */
 };
-/* `uid`: by which the kernel asks. Root of the thread's namespace has all rights: overlayfs asks by
- * his uid for any thread. A thread that is not to be seen from here has none. */
+/* `uid` is the one in the kernel's request. Root of the thread's namespace has all rights, because
+ * overlayfs uses that uid for any thread. A thread that is not visible from here has none. */
 struct caller_rights caller_rights(pid_t pid, uint32_t uid);
 /* Its user namespace maps this id of the host. `map`: "uid_map" or "gid_map". */
 bool caller_maps(pid_t pid, const char *map, uint32_t id);

@@ -66,7 +66,7 @@ uint32_t convert_open_flags(int flags)
     uint32_t out = 0;
     int access = flags & O_ACCMODE;
     if (flags & KERNEL_EXEC_FLAG)
-        return OPEN_EXECUTE; /* who may run a program need not be allowed to read it */
+        return OPEN_EXECUTE; /* executing a program needs no read permission */
     if (access == O_RDONLY || access == O_RDWR)
         out |= OPEN_READ;
     if (access == O_WRONLY || access == O_RDWR)

@@ -20,7 +20,7 @@ struct directory {
     uint64_t losses_told;  /* for client_has_lost */
     bool batch_is_last;    /* no entry follows */
     unsigned count;
-    struct client_dirent *entries; /* names point into `names` */
+    struct client_dirent *entries; /* the entries' names point into `names` */
     struct bytes names;
 };
 

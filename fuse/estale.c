@@ -1,4 +1,4 @@
-/* What the mount remembers in order to answer ESTALE. */
+/* What the mount remembers in order to reply ESTALE. */
 #include "fuse/estale.h"
 
 #include <fcntl.h>

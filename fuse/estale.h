@@ -1,4 +1,4 @@
-/* When the mount answers ESTALE, so that the kernel looks a name up again and repeats its call.
+/* When the mount replies ESTALE, so that the kernel looks a name up again and repeats its call.
  *
  * The kernel repeats on the same thread, so the mount remembers two things for each thread:
  *   - Its last lookup. A rename looks up both names. If another host makes the same rename between

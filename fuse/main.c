@@ -1,4 +1,4 @@
-/* cairn-mount: connects, mounts, reports to whoever started it, serves until unmounted. */
+/* cairn-mount: connects, mounts, reports to its parent, and serves until it is unmounted. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@ enum {
     REPORT_SIZE = 2400,
     EXIT_USAGE = 2,
     EXIT_NO_CLUSTER = 5,
-    AGAIN_MS = 1000, /* between two tries to mount anew */
+    AGAIN_MS = 1000, /* between two tries to mount again */
 };
 
 struct program {
@@ -36,7 +36,7 @@ struct program {
     struct mount *mount;
     int report_fd; /* where the parent waits; -1 in the foreground */
     int exit_code;
-    bool again; /* mount anew when this one has ended */
+    bool again; /* mount again when this mount has ended */
     struct loop_timer pause;
     bool was_mounted, signalled;
     bool stopping;
@@ -181,8 +181,8 @@ static void on_signal(void *arg, int number)
     unmount(p);
 }
 
-/* What the kernel holds belongs to a newer state, or is not for us any more: names, pages, open
- * files. Only another mount forgets all of it, or none. */
+/* The kernel's directory entries, pages and open files belong to a newer state, or this host may no
+ * longer see them. Only a new mount, or none, makes the kernel forget them all. */
 static void on_over(void *arg, int status, const char *why)
 {
     struct program *p = arg;
@@ -247,7 +247,7 @@ static void on_close_after_failure(void *arg, int status)
     loop_stop(p->loop);
 }
 
-/* After INIT, whose answer would put the kernel's read-ahead back. */
+/* Runs after INIT, whose reply would reset the kernel's read-ahead. */
 static void on_mounted(void *arg)
 {
     struct program *p = arg;
@@ -328,7 +328,7 @@ static void run(struct program *p)
     if (p->unmounter_started)
         pthread_join(p->unmounter, NULL);
     if (p->mount) {
-        o->flags = p->mount->flags; /* of the last remount, should it be mounted anew */
+        o->flags = p->mount->flags; /* of the last remount, for mounting again */
         mount_destroy(p->mount);
     }
     loop_watch_signals(p->loop, NULL, NULL);

@@ -90,7 +90,7 @@ const struct fuse_lowlevel_ops mount_ops = {
 
 /* ---- between libfuse and the kernel ---- */
 
-/* Also called on the notify threads, which start after INIT was answered. */
+/* Also called on the notify threads, which start after the reply to INIT. */
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
@@ -166,7 +166,7 @@ static void on_readable(void *arg)
 
 /* ---- the mount point ---- */
 
-/* Without a field asked for and without a sync, the kernel answers by itself. */
+/* With no field requested and no sync, the kernel sends no request to the mount. */
 static bool device_at(const char *path, uint32_t ret_device[2])
 {
     struct statx st;
@@ -206,11 +206,11 @@ static void unmount_own(struct mount *m)
 static void on_discard(void *arg, uint64_t inode)
 {
     struct mount *m = arg;
-    notify_invalidate(m->notify, inode); /* before its next turn, which may tell a new size */
+    notify_invalidate(m->notify, inode); /* before the next grant, which may push a new size */
 }
 
 struct invalidated {
-    struct list node; /* m->invalidations */
+    struct list node; /* m->invals */
     struct mount *m;
     uint64_t inode;
 };

@@ -1,8 +1,8 @@
 /* One mount: the FUSE session on the client's loop.
  *
- * Everything runs on the loop's thread except notify.c's threads, which send invalidations to the
- * kernel: they wait for page locks that only our answers release, so the loop must never send them.
- */
+ * Everything runs on the loop's thread, except the threads of notify.c, which send invalidations to
+ * the kernel. An invalidation waits for page locks that only the loop's replies release, so the
+ * loop must never send one. */
 #ifndef CAIRN_FUSE_MOUNT_H
 #define CAIRN_FUSE_MOUNT_H
 
@@ -33,7 +33,7 @@ struct mount {
     struct client *client;
     struct fuse_session *session;
     const char *mount_point; /* borrowed */
-    uint32_t device[2];      /* major and minor; while we hold /dev/fuse, nobody else has them */
+    uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
     struct notify *notify;
     struct loop_watch watch;
     struct buf *block;      /* requests are read into it; a WRITE takes it over */
@@ -42,16 +42,16 @@ struct mount {
     bool init_done, ready, ended;
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
-    uint32_t *groups;         /* room for GROUPS_MAX: of the caller that was looked at last */
+    uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map acls;          /* inodes of which the kernel has cached an ACL */
     struct map names;         /* of directories: moved.h */
-    struct list drops;        /* struct drop (ops_meta.c): old names that the kernel is to forget */
+    struct list drops;        /* struct drop (ops_meta.c): old entries to invalidate */
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */
     struct estale estale;
     struct list directories; /* struct directory: those that are open */
-    struct list invals;      /* struct invalidated: that thread is at work on them */
+    struct list invals;      /* invalidations that a notify thread is working on */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_end;
     void *arg; /* of both */
@@ -61,7 +61,7 @@ struct mount_options {
     const char *mount_point; /* must outlive the mount */
     const char *mount_flags; /* for libfuse: "nosuid,nodev,..." */
     unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
-    loop_fn *on_ready;       /* the kernel has taken our answer to INIT; may be NULL */
+    loop_fn *on_ready;       /* the kernel has taken the reply to INIT; may be NULL */
     loop_fn *on_end;         /* once: the kernel let go of the mount */
     void *arg;               /* of both */
 };
@@ -74,8 +74,8 @@ void mount_stop(struct mount *m);
 /* Whether the mount point still leads to this mount: it may have been detached, and another one be
  * there since. Asks no file system, so neither this loop nor another one. Any thread. */
 bool mount_is_in_place(const struct mount *m);
-/* After on_end, when the client is closed: it has answered everything. Detaches the mount when it
- * is in its place still. */
+/* Call it after on_end, when the client is closed and all requests have their replies. Detaches the
+ * mount if it is still in place. */
 void mount_destroy(struct mount *m);
 
 /* ops_*.c */

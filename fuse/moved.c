@@ -1,4 +1,4 @@
-/* The names by which the kernel knows directories. */
+/* The entries by which the kernel knows directories. */
 #include "fuse/moved.h"
 
 #include <stdlib.h>

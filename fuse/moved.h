@@ -1,8 +1,8 @@
-/* The names by which the kernel knows directories.
+/* The entries by which the kernel knows directories.
  *
- * The kernel gives a directory one name only. When it finds one by another name, because another
- * host has moved it, it moves its own entry. But it cannot do that during a rename, which holds the
- * locks that this needs, and says ESTALE. So the mount first has it drop the old name. Pure; on the
+ * The kernel gives a directory only one entry. If another host has moved the directory, a lookup
+ * finds it under a new name, and the kernel moves its entry. During a rename it cannot get the
+ * locks for that, and returns ESTALE. So the mount first invalidates the old entry. Pure; on the
  * loop. */
 #ifndef CAIRN_FUSE_MOVED_H
 #define CAIRN_FUSE_MOVED_H

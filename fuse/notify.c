@@ -1,4 +1,4 @@
-/* A thread that tells the kernel to drop what it has cached. */
+/* The threads that invalidate the kernel's caches. */
 #include "fuse/notify.h"
 
 #include <pthread.h>
@@ -25,9 +25,9 @@ struct notice {
     char name[NAME_LENGTH_MAX + 1];
 };
 
-/* Notices of one inode are told in order, by one thread at a time; those of others never wait for
- * them. Otherwise two mounts could wait for each other, each with a page of one file locked until
- * the other one has given back another file. */
+/* One thread at a time sends the notices of an inode, in order. Notices of other inodes never wait
+ * for them. Otherwise two mounts could deadlock, each with a page of one file locked until the
+ * other has returned the delegation of another file. */
 struct worker {
     struct list node; /* of notify: workers or ended */
     struct notify *n;

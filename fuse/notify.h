@@ -1,4 +1,4 @@
-/* A thread that tells the kernel to drop what it has cached. It waits for pages that are locked. */
+/* The threads that invalidate the kernel's caches. They wait for locked pages. */
 #ifndef CAIRN_FUSE_NOTIFY_H
 #define CAIRN_FUSE_NOTIFY_H
 
@@ -6,8 +6,8 @@
 #include "client/api/range.h"
 
 struct notify *notify_create(struct loop *loop, struct fuse_session *session);
-/* What is queued is dropped. The thread may wait for a page that only
- * the answer to a request releases: refuse(arg) is called again and again until it has ended. */
+/* Drops the queued notices. A thread may wait for a page that only the reply to a request releases.
+ * So this calls refuse(arg) repeatedly until all threads have ended. */
 void notify_destroy(struct notify *n, loop_fn *refuse, void *arg);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */

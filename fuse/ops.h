@@ -1,5 +1,5 @@
-/* The handlers of kernel requests, by what they are about. Each turns one request into one call of
- * the client and its answer into the reply; all run on the loop. */
+/* The handlers of kernel requests, by topic. Each makes one call of the client for a request, and
+ * replies with its result. All run on the loop. */
 #ifndef CAIRN_FUSE_OPS_H
 #define CAIRN_FUSE_OPS_H
 

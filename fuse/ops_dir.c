@@ -115,7 +115,7 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
     r->offset = (uint64_t)offset;
     r->size = size;
     r->plus = plus;
-    /* From the start it is always read anew: rewinddir(3) shows what has changed. */
+    /* A listing from the start is always fetched again, so that rewinddir(3) shows changes. */
     uint64_t name_changes = client_name_changes(m->client, d->inode);
     if (offset > DIRECTORY_DOTS && d->name_changes == name_changes &&
         directory_find(d, cookie_of(r->offset), loop_now_ms(), &index)) {
@@ -176,7 +176,7 @@ static void on_synced(void *arg, int status)
     request_end_status(r, status);
 }
 
-/* The leader answers what is durable; but programs may have their answer before. */
+/* The leader replies only when a change is durable, but write-behind acknowledges it earlier. */
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
     struct request *r = request_new(req);

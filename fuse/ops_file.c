@@ -50,7 +50,7 @@ static struct open_file *file_make(struct request *r, const struct client_opened
     return file;
 }
 
-/* Pages that another mount has changed were dropped when it got the file. */
+/* The mount invalidated its pages before another mount could change the file. */
 static struct fuse_file_info file_info(const struct open_file *file)
 {
     return (struct fuse_file_info){
@@ -66,7 +66,7 @@ static void answer_open(void *arg)
     }
     struct open_file *file = file_make(r, &r->opened);
     struct fuse_file_info info = file_info(file);
-    if (r->notes_read) /* nobody tells when those are read */
+    if (r->notes_read) /* the kernel does not report reads of cached pages */
         client_note_read(r->m->client, r->opened.attr.inode);
     fuse_req_t req = request_end(r);
     if (!req || fuse_reply_open(req, &info) != 0)
@@ -82,8 +82,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         request_end_status(r, status);
         return;
     }
-    /* For a read the kernel goes by the size that it knows. And none that is on its way may
-     * arrive after a truncate. */
+    /* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
+     * truncate. */
     r->opened = *opened;
     if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
         notify_inval(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
@@ -91,7 +91,7 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         answer_open(r);
 }
 
-/* Not of whoever asks not to leave a trace. */
+/* False if the caller or the mount asks for no atime updates. */
 static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
 {
     return !(m->flags & (MS_RDONLY | MS_NOATIME)) && (fi->flags & O_ACCMODE) != O_WRONLY &&
@@ -182,7 +182,7 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
     if (notes_read(request_mount(req), fi))
         client_note_read(request_mount(req)->client, inode);
     struct client_handle *handle = open_file_of(fi)->handle;
-    if (fi->lock_owner != 0) /* the kernel names it only for a read past its pages */
+    if (fi->lock_owner != 0) /* the kernel sets it only for a direct read */
         client_read_direct(handle, (uint64_t)offset, size, on_read, request_new(req));
     else
         client_read(handle, (uint64_t)offset, size, on_read, request_new(req));
@@ -306,7 +306,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     r->syncs = r->is_direct && (fi->flags & O_DSYNC) != 0; /* else the kernel asks for it */
     r->syncs_times = (fi->flags & O_SYNC) == O_SYNC;
     struct wire_attr attr = {.inode = inode, .mode = r->file->mode};
-    if (kills_setid) /* somebody may have set them since the open */
+    if (kills_setid) /* they may have been set since the open */
         client_newest_attr(m->client, &attr);
     if (kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
         struct client_caller who = request_caller_with_groups(req);
@@ -359,7 +359,8 @@ static void on_fsync_turn(void *arg, int status)
         request_end_status(r, -ERR_CANCELLED);
 }
 
-/* It is for what other mounts have written, too: with the turn that is at the chunkservers. */
+/* fsync also covers other mounts' writes: once this mount has the delegation, they are at the
+ * chunkservers. */
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
 {
     struct request *r = request_new(req);
@@ -407,7 +408,7 @@ static void on_seek_size(void *arg, int status)
                     r->whence == SEEK_DATA ? CLIENT_SEEK_DATA : CLIENT_SEEK_HOLE, on_found, r);
 }
 
-/* The kernel answers the other kinds itself. */
+/* The kernel handles the other kinds itself. */
 void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi)
 {

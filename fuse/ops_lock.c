@@ -11,13 +11,13 @@
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 
-/* A lock that is asked for. Other than with struct request (request.h), a signal ends the waiting
- * at once, and nothing else: no answer is given while it is not known whether the lock is there. */
+/* A lock request. Unlike with struct request (request.h), a signal ends the wait at once, but only
+ * the wait. The mount does not reply while it is unknown whether the lock was taken. */
 struct lock_request {
     fuse_req_t req;
     struct client *client;
     uint64_t inode;              /* 0 for an unlock */
-    struct loop_timer interrupt; /* libfuse does not let us answer from inside its call */
+    struct loop_timer interrupt; /* libfuse allows no reply from inside its callback */
 };
 
 static void on_interrupt_timer(void *arg)
@@ -38,7 +38,7 @@ static void answer_locked(void *arg)
     request_end_status(arg, 0);
 }
 
-/* The lock is held in any case. Without the turn, reads fail by themselves. */
+/* The lock is taken in any case. Without the delegation, reads fail by themselves. */
 static void on_size(void *arg, int status)
 {
     if (status == 0)

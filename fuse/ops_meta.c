@@ -1,4 +1,4 @@
-/* Requests about names and attributes. */
+/* Requests about metadata. */
 #include "fuse/ops.h"
 
 #include <stdlib.h>
@@ -31,7 +31,7 @@ static void note_name(const struct request *r, const struct wire_attr *attr)
         moved_put(&r->m->names, attr->inode, r->parent, r->text);
 }
 
-/* Answers with an entry; a missing name may be remembered by the kernel too. */
+/* Replies with an entry. The kernel may also cache a negative one. */
 static void on_entry(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -126,7 +126,7 @@ static bool drop_old_name(struct request *r, uint64_t inode)
     return true;
 }
 
-/* ---- names and attributes ---- */
+/* ---- entries and attributes ---- */
 
 static void on_found(void *arg, int status, const struct wire_attr *attr)
 {
@@ -178,14 +178,14 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
 {
-    (void)count; /* the kernel gives back all its look-ups at once, when it drops the inode */
+    (void)count; /* the kernel forgets all its lookups at once, when it drops the inode */
     (void)map_remove(&request_mount(req)->acls, inode);
     moved_forget(&request_mount(req)->names, inode);
     fuse_reply_none(req);
 }
 
-/* Who has opened a directory looks at it before reading it, also when another host has removed it
- * meanwhile: it is there, empty and without a name, as on a local file system. */
+/* A program that has opened a directory calls fstat before reading it. If another host has removed
+ * the directory, it appears empty and unlinked, as on a local file system. */
 static void on_getattr(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -223,7 +223,7 @@ static void on_size(void *arg, int status)
     request_tell_size(r, answer_attr);
 }
 
-/* The size comes last, when the turn is here: it could end while the leader is asked. */
+/* The size comes last, under the delegation, which could end while the leader is queried. */
 static void on_attr_before_size(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -246,7 +246,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     client_getattr(r->m->client, &who, inode, on_attr_before_size, r);
 }
 
-/* A size that is on its way to the kernel must not arrive after the answer to a truncate. */
+/* A size push in flight must not arrive after the reply to a truncate. */
 static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -296,7 +296,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
      * for capabilities, which it removes by themselves.) */
     bool is_announced = set.valid == 0 && who.uid != 0;
-    if (is_announced) /* it has checked nothing: chown(-1, -1) by anybody looks the same */
+    if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
     if (is_announced || raw_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
@@ -437,8 +437,8 @@ static void on_written_for_umount(void *arg, int status)
     request_end_status(arg, -ERR_NOT_SUPPORTED);
 }
 
-/* The kernel does not wait for us at an unmount. But umount(8) asks statfs for the type first. With
- * an answer it would take us for any FUSE mount, and not look for umount.fuse.cairn (L29). */
+/* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the
+ * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
     (void)inode;

@@ -38,7 +38,8 @@ static void on_replicas(void *arg, int status, const struct wire_attr *attr)
     reply_value(req, &digit, 1, size);
 }
 
-/* The kernel refuses the values of these to those who may not have them, but passes all names. */
+/* The kernel refuses the values of these attributes to unprivileged callers, but lists all their
+ * names. */
 static bool is_hidden(fuse_req_t req, struct slice name)
 {
     static const char trusted[] = "trusted.";

@@ -268,8 +268,8 @@ int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SI
     return 0;
 }
 
-/* A mount of ours whose client died. The kernel may answer stat from what it remembers, but not
- * this. */
+/* True for a Cairn mount whose client has died. The kernel may serve stat from its cache, but not
+ * this call. */
 static bool is_dead(const char *path)
 {
     return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&

@@ -76,7 +76,7 @@ void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
         return;
     memcpy(&header, request, sizeof header);
     struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = header.unique};
-    (void)!write(fd, &out, sizeof out); /* some want no answer, which is an error then */
+    (void)!write(fd, &out, sizeof out); /* fails for requests that expect no reply */
 }
 
 /* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null

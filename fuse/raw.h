@@ -9,11 +9,14 @@
 
 #include "fuse/mount.h"
 
-/* Adds to the answer of INIT what libfuse 3.14 wants but never sets: lookups and readdirs within
- * one directory in parallel (7 times the lookups per second at 5 ms of server latency), and set-id
- * bits cleared by us, which spares a getxattr per write; and shared mappings of files that were
- * opened with O_APPEND; and SYNCFS. Only what the kernel offered. True when `reply` was the answer
- * of INIT. `ret_long_setxattr`: SETXATTR will come in its longer form (Linux 5.13). */
+/* Adds flags to the reply to INIT that libfuse 3.14 never sets, if the kernel has offered them:
+ *   - parallel lookups and readdirs in one directory (7 times the lookups per second at 5 ms of
+ *     server latency);
+ *   - set-id bits cleared by the mount, which saves a getxattr per write;
+ *   - shared mappings of files that were opened with O_APPEND;
+ *   - SYNCFS.
+ * True if `reply` was the reply to INIT. `ret_long_setxattr`: SETXATTR will come in its longer form
+ * (Linux 5.13). */
 bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
                     bool *ret_long_setxattr);
 
@@ -25,7 +28,7 @@ bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *rep
 enum { RAW_KILL_SGID = 1 << 30 };
 size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr);
 
-/* A WRITE by someone who may not keep set-id bits; a SETATTR of the size by such a one. */
+/* True for a WRITE, or a SETATTR of the size, whose caller may not keep set-id bits. */
 bool raw_write_kills_setid(const uint8_t *request, size_t size);
 bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
 
@@ -33,7 +36,7 @@ bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
  * device. It waits for the lock of that page: never on the loop. */
 void raw_store_nothing(int fd, uint64_t inode, uint64_t offset);
 
-/* Answers a request that was read from the device `fd` with an errno value. */
+/* Replies with an errno value to a request that was read from the device `fd`. */
 void raw_refuse(int fd, const uint8_t *request, size_t size, int error);
 
 #endif

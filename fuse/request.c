@@ -1,4 +1,4 @@
-/* One kernel request from its arrival to its answer. */
+/* One kernel request from its arrival to its reply. */
 #include "fuse/request.h"
 
 #include <stdlib.h>
@@ -22,7 +22,7 @@ static void on_interrupt_timer(void *arg)
                             REQUEST_INTERRUPT_MS); /* the kernel tells of one signal only */
         return;
     }
-    if (r->append.is_placed) { /* it waits for room; what goes wrong now a flush tells */
+    if (r->append.is_placed) { /* it waits for buffer space; a flush reports later errors */
         fuse_reply_write(r->req, r->size);
     } else {
         r->append.is_unwanted = true;
@@ -82,8 +82,8 @@ static void on_size_told(void *arg)
     r->then(r);
 }
 
-/* An answer is not enough: the kernel throws its size away when it has dropped pages since it
- * asked. */
+/* A reply is not enough: the kernel discards its size if pages were invalidated since the
+ * request. */
 void request_tell_size(struct request *r, loop_fn *then)
 {
     if (r->m->ended || !client_size_is_news(r->m->client, r->inode, &r->offset)) {

@@ -1,10 +1,10 @@
-/* One kernel request from its arrival to its answer.
+/* One kernel request from its arrival to its reply.
  *
- * Interrupts: a signal to the waiting process makes the kernel send one, also for signals that no
- * local file system would notice. What the request asks for cannot be taken back, and a program
- * that asks again would meet its own change (L28). So only a caller that is dying gets EINTR; the
- * mount looks for that every REQUEST_INTERRUPT_MS. Its request still ends by itself, and the result
- * is let go. An append that has no place yet is not made. */
+ * Interrupts: the kernel sends one for each signal to the waiting process, also for signals that a
+ * local file system would ignore. A request cannot be undone, and a program that repeats it would
+ * meet its own change (L28). So only a dying caller gets EINTR; the mount checks every
+ * REQUEST_INTERRUPT_MS. The request still runs to its end, and the result is discarded. An append
+ * that has no offset yet is cancelled. */
 #ifndef CAIRN_FUSE_REQUEST_H
 #define CAIRN_FUSE_REQUEST_H
 
@@ -21,7 +21,7 @@ struct open_file {
 
 struct request {
     struct mount *m;
-    fuse_req_t req; /* NULL once it was answered with EINTR */
+    fuse_req_t req; /* NULL after a reply with EINTR */
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
@@ -45,7 +45,8 @@ struct request {
 };
 
 struct request *request_new(fuse_req_t req);
-/* Frees it. Returns the kernel's request to be answered now, or NULL when it was interrupted. */
+/* Frees `r`. Returns the kernel's request, which now needs its reply, or NULL if it was
+ * interrupted. */
 fuse_req_t request_end(struct request *r);
 /* Ends it with a status of the client. */
 void request_end_status(struct request *r, int status);
@@ -78,7 +79,7 @@ struct client_caller request_creator(fuse_req_t req, mode_t mode);
 /* For what only an owner may do. The leader checks that itself (L33). So a caller whose
  * capabilities cover the owner and group that the mount knows of goes by their ids. */
 struct client_caller request_owner(fuse_req_t req, uint64_t inode);
-/* For what the leader allows to everybody: without groups in any case. */
+/* For requests that the leader allows to any user. Never has groups. */
 struct client_caller request_anybody(fuse_req_t req);
 
 #endif
