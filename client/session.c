@@ -154,7 +154,7 @@ static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
 
 static bool may_reclaim(const struct client_session *s)
 {
-    return s->reclaim_wanted && s->nameless == 0 && !s->gives_back && !s->recalls_wait;
+    return s->reclaim_wanted && s->nameless == 0 && !s->is_returning && !s->recalls_wait;
 }
 
 /* The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
@@ -176,7 +176,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     if (r->leased != s->leased)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
     if (r->leased != s->leased && s->leased != 0) {
-        s->gives_back = true;
+        s->is_returning = true;
         delegs_recall_all(c, false);
     }
     while (rec_recall_next(&cursor, &recall)) {
@@ -250,7 +250,7 @@ static void send_alive(struct client *c)
     struct client_session *s = &c->session;
     if (s->alive_sent)
         return;
-    s->gives_back = s->gives_back && !delegs_hold_nothing(c);
+    s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
     struct msg_session_alive alive = {
         .session = s->id,
@@ -312,7 +312,7 @@ void session_lost(struct client *c, uint64_t session)
         return;
     s->state = SESSION_NONE;
     s->id = s->leased = 0;
-    s->gives_back = false;
+    s->is_returning = false;
     s->alive_sent = false;
     c->counters.sessions_lost++;
     client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});

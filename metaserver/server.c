@@ -110,7 +110,8 @@ void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned
             meta_await_sure(m, a->request, answer_sure);
             continue;
         }
-        if (a->moment != m->own_ends) { /* somebody has told what only he knew: is it in there? */
+        if (a->moment !=
+            m->private_ends) { /* somebody has told what only he knew: is it in there? */
             answer_query(m, a->request, false); /* at once: it may change all the time */
             continue;
         }
@@ -137,7 +138,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         /* An open also changes what the leader knows of holders, at the same moment. */
         if (queries_takes(take_request->code))
-            queries_add(m->queries, take_request, m->leader_term, m->own_ends);
+            queries_add(m->queries, take_request, m->leader_term, m->private_ends);
         else
             answer_query(m, take_request, false);
         return;

@@ -73,7 +73,7 @@ static struct file_deleg *deleg_get(struct client *c, uint64_t inode)
         struct file_deleg *oldest = CONTAINER_OF(c->delegs.used.previous, struct file_deleg, node);
         list_remove(&oldest->node); /* the next file that comes takes the place of another one */
         list_prepend(&c->delegs.used, &oldest->node);
-        deleg_asked_back(&oldest->deleg);
+        deleg_recalled(&oldest->deleg);
         loop_timer_start_ms(&oldest->timer, 0);
     }
     return t;
@@ -166,7 +166,7 @@ static bool shows_cut(const struct data_call *call)
 
 /* The kernel always retries a read of several pages, so the mount may refuse it when in doubt. A
  * read of one page may be the kernel's last try. */
-bool delegs_is_asked_anew(const struct data_call *call)
+bool delegs_must_read_again(const struct data_call *call)
 {
     bool is_doubtful = call->has_waited && call->size > page_size();
     return (call->invalidated_size != 0 || is_doubtful) && shows_cut(call);
@@ -208,7 +208,7 @@ static void granted(struct file_deleg *t, uint8_t hold)
     t->hold_loading = DELEG_MODE_NONE;
     deleg_granted(&t->deleg, hold, loop_now_ms());
     if (is_wanted)
-        deleg_asked_back(&t->deleg);
+        deleg_recalled(&t->deleg);
     deleg_pump(t);
 }
 
@@ -256,7 +256,7 @@ static void claim_queued(struct client *c)
     while (!list_empty(&c->delegs.queued) && has_room(c)) {
         struct file_deleg *t = CONTAINER_OF(c->delegs.queued.next, struct file_deleg, queued);
         list_remove(&t->queued);
-        ask(t, t->deleg.mode_claimed, META_DELEG, finish_claim);
+        ask(t, t->deleg.mode_requested, META_DELEG, finish_claim);
     }
 }
 
@@ -319,14 +319,14 @@ static void claim(struct file_deleg *t)
 {
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
-    uint8_t hold = t->deleg.mode_claimed;
+    uint8_t hold = t->deleg.mode_requested;
     free(t->kept);
     t->kept = NULL;
     if (f) {
         file_data_forget_read(f);
         file_data_forget_made(f); /* what could not be committed is lost, and was told */
     }
-    if (hold == DELEG_MODE_NONE && c->session.gives_back) {
+    if (hold == DELEG_MODE_NONE && c->session.is_returning) {
         t->is_counted = f != NULL;
         granted(t, DELEG_MODE_NONE); /* the next keep-alive returns all files at once */
     } else if (hold == DELEG_MODE_NONE)
@@ -413,7 +413,7 @@ void client_invalidated(struct client *c, uint64_t inode)
 static void carry_out(struct file_deleg *t, enum deleg_duty duty)
 {
     struct client_file *f = file_find(t->c, t->inode);
-    if (duty == DELEG_CLAIM)
+    if (duty == DELEG_REQUEST)
         claim(t);
     else if (duty == DELEG_INVAL)
         inval(t);
@@ -446,7 +446,7 @@ static void deleg_pump(struct file_deleg *t)
         return;
     bool is_open = file_find(c, t->inode) != NULL;
     if (is_open != t->is_counted) {
-        deleg_asked_back(&t->deleg);
+        deleg_recalled(&t->deleg);
         deleg_pump(t);
     } else if (!is_open) {
         deleg_destroy(t);
@@ -464,7 +464,7 @@ void delegs_check(struct client *c, uint64_t inode)
 static void ask_back(struct file_deleg *t)
 {
     t->is_wanted = t->is_wanted || t->hold_loading != DELEG_MODE_NONE;
-    deleg_asked_back(&t->deleg);
+    deleg_recalled(&t->deleg);
 }
 
 void delegs_recalled(struct client *c, uint64_t inode)
@@ -550,7 +550,7 @@ bool delegs_reopen(struct client_file *f)
     struct client *c = f->c;
     struct file_deleg *t = deleg_find(c, f->inode);
     uint8_t needs = file_has_writer(f) ? DELEG_MODE_WRITE : DELEG_MODE_READ;
-    if (!t || t->deleg.hold < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_asked_back ||
+    if (!t || t->deleg.hold < needs || t->deleg.phase != DELEG_STEADY || t->deleg.is_recalled ||
         t->was_silent || !delegs_are_sure(c) || client_is_squashed(c))
         return false;
     const struct wire_attr *attr = client_known_attr(c, f->inode);
@@ -573,7 +573,7 @@ void delegs_closed(const struct client_file *f)
     free(t->kept);
     t->kept = t->deleg.hold != DELEG_MODE_NONE ? chunk_map_keep(f) : NULL;
     if (f->attr.nlink == 0 && f->attr.inode != 0) /* no recall will come */
-        deleg_asked_back(&t->deleg);
+        deleg_recalled(&t->deleg);
     deleg_pump(t);
 }
 
@@ -586,7 +586,7 @@ void delegs_removed(struct client *c, uint64_t inode, bool is_said)
         return;
     }
     t = deleg_get(c, inode); /* the leader may have taken it for open here */
-    deleg_asked_back(&t->deleg);
+    deleg_recalled(&t->deleg);
     deleg_pump(t);
 }
 
@@ -599,8 +599,8 @@ bool delegs_has(const struct client *c, uint64_t inode)
 bool delegs_bar_writers(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
-    return t && (t->deleg.hold == DELEG_MODE_READ ||
-                 (t->deleg.phase == DELEG_CLAIMING && t->deleg.mode_claimed == DELEG_MODE_READ));
+    return t && (t->deleg.hold == DELEG_MODE_READ || (t->deleg.phase == DELEG_REQUESTING &&
+                                                      t->deleg.mode_requested == DELEG_MODE_READ));
 }
 
 bool delegs_is_doubtful(const struct client *c, uint64_t inode)

@@ -41,7 +41,7 @@ static void run_call(struct data_call *call)
         return;
     switch (call->kind) {
     case CALL_READ:
-        if (delegs_is_asked_anew(call))
+        if (delegs_must_read_again(call))
             call->read_done(call->arg, -ERR_IO, NULL, 0, 0);
         else
             read_start(call);

@@ -223,7 +223,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     struct bytes body = {0};
     /* While delegations are being returned, each new file would add one, and the return would never
      * end. */
-    if (c->session.gives_back || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
+    if (c->session.is_returning || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
         (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c))
         return false;
     struct wire_attr attr =

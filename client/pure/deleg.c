@@ -63,7 +63,7 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
 
 void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms)
 {
-    CHECK(t->phase == DELEG_CLAIMING);
+    CHECK(t->phase == DELEG_REQUESTING);
     t->hold = hold;
     t->served_ms = now_ms;
     enter(t, DELEG_STEADY, now_ms);
@@ -71,7 +71,7 @@ void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms)
 
 void deleg_shortened(struct deleg *t, uint64_t now_ms)
 {
-    t->cut_ms = now_ms;
+    t->truncated_ms = now_ms;
 }
 
 void deleg_opened(struct deleg *t, uint8_t hold)
@@ -82,9 +82,9 @@ void deleg_opened(struct deleg *t, uint8_t hold)
 }
 
 /* L3: a recall that arrives during a request is about the previous delegation. */
-void deleg_asked_back(struct deleg *t)
+void deleg_recalled(struct deleg *t)
 {
-    t->is_asked_back = t->phase != DELEG_CLAIMING;
+    t->is_recalled = t->phase != DELEG_REQUESTING;
 }
 
 void deleg_invalidated(struct deleg *t)
@@ -109,20 +109,20 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static uint64_t cut_end(const struct deleg *t)
+static uint64_t truncate_end(const struct deleg *t)
 {
-    return t->cut_ms != 0 ? t->cut_ms + DELEG_CUT_MS : 0;
+    return t->truncated_ms != 0 ? t->truncated_ms + DELEG_TRUNCATE_MS : 0;
 }
 
 static uint64_t linger_end(const struct deleg *t)
 {
     return later(earlier(t->served_ms + DELEG_QUIET_MS, t->asked_ms + DELEG_MOST_MS),
-                 earlier(cut_end(t), t->asked_ms + DELEG_CUT_MS));
+                 earlier(truncate_end(t), t->asked_ms + DELEG_TRUNCATE_MS));
 }
 
 static uint64_t pause_end(const struct deleg *t)
 {
-    return later(t->since_ms + DELEG_PAUSE_MS, cut_end(t));
+    return later(t->since_ms + DELEG_PAUSE_MS, truncate_end(t));
 }
 
 static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
@@ -131,20 +131,20 @@ static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
               ? t->hold == DELEG_MODE_NONE
               : t->phase == DELEG_WRITING && t->has_ended && t->cached_count == 0);
     t->hold = DELEG_MODE_NONE;
-    t->mode_claimed = needs;
-    t->is_asked_back = false;
-    enter(t, DELEG_CLAIMING, now_ms);
-    return DELEG_CLAIM;
+    t->mode_requested = needs;
+    t->is_recalled = false;
+    enter(t, DELEG_REQUESTING, now_ms);
+    return DELEG_REQUEST;
 }
 
 static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
-    if (t->hold == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_asked_back))
+    if (t->hold == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_recalled))
         return claim(t, needs, now_ms);
     t->asked_ms = now_ms;
     if (needs > t->hold) /* without WRITE, no write has locked a page */
         enter(t, DELEG_PAUSING, now_ms);
-    else if (t->is_asked_back)
+    else if (t->is_recalled)
         enter(t, DELEG_LINGERING, now_ms);
     return DELEG_NOTHING;
 }
@@ -175,7 +175,7 @@ static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
 enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
     CHECK(needs <= DELEG_MODE_WRITE);
-    CHECK(t->phase != DELEG_CLAIMING || t->hold == DELEG_MODE_NONE);
+    CHECK(t->phase != DELEG_REQUESTING || t->hold == DELEG_MODE_NONE);
     switch (t->phase) {
     case DELEG_STEADY:
         return steady(t, needs, now_ms);

@@ -24,7 +24,7 @@ enum {
     DELEG_QUIET_MS = 2, /* step 1 ends after this long without a call */
     DELEG_MOST_MS = 20, /* or after this long in all, because other mounts wait */
     DELEG_PAUSE_MS = 2,
-    DELEG_CUT_MS = 100, /* see deleg_shortened; enough for a busy machine */
+    DELEG_TRUNCATE_MS = 100, /* see deleg_shortened; enough for a busy machine */
     DELEG_BLOCKED_MS = 2,
     DELEG_PAGE = 4096, /* with larger pages, more is invalidated than necessary */
     DELEG_RANGES = 8,
@@ -32,7 +32,7 @@ enum {
 
 enum deleg_phase {
     DELEG_STEADY,
-    DELEG_CLAIMING,
+    DELEG_REQUESTING,
     DELEG_LINGERING,
     DELEG_PAUSING,
     DELEG_INVALIDATING,
@@ -41,21 +41,21 @@ enum deleg_phase {
 
 enum deleg_duty {
     DELEG_NOTHING,
-    DELEG_CLAIM,     /* request `mode_claimed`; DELEG_MODE_NONE only returns the delegation */
+    DELEG_REQUEST,   /* request `mode_requested`; DELEG_MODE_NONE only returns the delegation */
     DELEG_INVAL,     /* invalidate deleg_ranges, then call deleg_invalidated */
     DELEG_RUN,       /* run all waiting calls that the mode `hold` allows */
     DELEG_WRITE_OUT, /* write all dirty data, then call deleg_written */
 };
 
 struct deleg {
-    uint8_t hold, mode_claimed; /* enum deleg_mode: the current and the requested one */
+    uint8_t hold, mode_requested; /* enum deleg_mode: the current and the requested one */
     uint8_t phase;
-    bool is_asked_back, has_ended;
-    bool is_told;       /* the kernel has cached the attributes; the driver sets it */
-    uint64_t since_ms;  /* when the phase began */
-    uint64_t asked_ms;  /* when the return began */
-    uint64_t served_ms; /* when the last call ran */
-    uint64_t cut_ms;    /* when the kernel was told of a truncate; 0 = never */
+    bool is_recalled, has_ended;
+    bool is_told;          /* the kernel has cached the attributes; the driver sets it */
+    uint64_t since_ms;     /* when the phase began */
+    uint64_t asked_ms;     /* when the return began */
+    uint64_t served_ms;    /* when the last call ran */
+    uint64_t truncated_ms; /* when the kernel was told of a truncate; 0 = never */
     /* The whole pages that the kernel may have cached since the last invalidation began. */
     struct deleg_range cached[DELEG_RANGES];
     unsigned cached_count;
@@ -87,13 +87,13 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 void deleg_granted(struct deleg *t, uint8_t hold, uint64_t now_ms);
 /* Records that the kernel is told of another mount's truncate. The kernel discards the new size if
  * an invalidation begins before the program has it, and may have to ask again. So calls continue
- * for DELEG_CUT_MS. */
+ * for DELEG_TRUNCATE_MS. */
 void deleg_shortened(struct deleg *t, uint64_t now_ms);
 /* Records the mode that the reply to an open has granted. Ignored during a request, and from step 2
  * of a return on. */
 void deleg_opened(struct deleg *t, uint8_t hold);
 /* Starts the return: another mount waits, or the client can no longer know whether one does. */
-void deleg_asked_back(struct deleg *t);
+void deleg_recalled(struct deleg *t);
 void deleg_invalidated(struct deleg *t);
 void deleg_written(struct deleg *t);
 

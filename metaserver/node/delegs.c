@@ -20,7 +20,7 @@ struct waiting_claim {
 static bool is_in_order(const struct metaserver *m, const struct rpc_request *request,
                         uint64_t session)
 {
-    return sessions_take_turns(m, session, request->remote->connection);
+    return sessions_take_delegs(m, session, request->remote->connection);
 }
 
 /* A tool says only that it has closed a file. */

@@ -122,7 +122,7 @@ struct metaserver {
     bool is_data_ample;                  /* the chunkservers have ample space */
     struct map privates; /* of private_inodes.c: block of inode numbers -> session, as a pointer */
     struct list private_waiters;
-    uint64_t own_ends;        /* counts releases of private inodes, and ends of their blocks */
+    uint64_t private_ends;    /* counts releases of private inodes, and ends of their blocks */
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
     struct map tickets;       /* leader: inode -> struct ticket */
     /* A process of a chunkserver has registered. */
@@ -274,7 +274,7 @@ const struct allowed_list *sessions_allowlist(struct metaserver *m);
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under
  * an older one. */
-bool sessions_take_turns(const struct metaserver *m, uint64_t session, uint64_t connection);
+bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection);
 /* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 /* The sessions that may hold delegations from the last leader: CLAIMS_ALL = none, a session = only

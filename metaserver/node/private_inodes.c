@@ -35,7 +35,7 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 
 static void go_on(struct metaserver *m)
 {
-    m->own_ends++;
+    m->private_ends++;
     leasing_go_on(m);
 }
 

@@ -372,7 +372,7 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
     }
 }
 
-bool sessions_take_turns(const struct metaserver *m, uint64_t session, uint64_t connection)
+bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)
 {
     const struct session_state *s = find(m, session);
     return s && s->said != 0 && s->said == leases_said(m->leases, session, connection);

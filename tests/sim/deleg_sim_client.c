@@ -248,7 +248,7 @@ static void claim(struct client *c)
             if (c->is_opening[i]) /* perhaps lost with the last leader */
                 leader_on_open(mount, c->session, c->leased, i);
     }
-    leader_on_claim(mount, c->session, c->leased, c->deleg.mode_claimed);
+    leader_on_claim(mount, c->session, c->leased, c->deleg.mode_requested);
 }
 
 static void run_all(struct client *c)
@@ -286,14 +286,14 @@ static void pump(int mount)
     struct client *c = &clients[mount];
     c->was_silent = c->was_silent || !is_sure(c);
     if (c->is_void || c->was_silent)
-        deleg_asked_back(&c->deleg);
+        deleg_recalled(&c->deleg);
     for (enum deleg_duty duty = DELEG_RUN; duty != DELEG_NOTHING;) {
         run_next(c);
         duty = deleg_next(&c->deleg, needs(mount), now_us / 1000);
         if (duty != DELEG_NOTHING)
             trace("mount %d: duty %d, phase %d, holds %d", mount, duty, c->deleg.phase,
                   c->deleg.hold);
-        if (duty == DELEG_CLAIM)
+        if (duty == DELEG_REQUEST)
             claim(c);
         else if (duty == DELEG_INVAL)
             inval(c);
@@ -376,7 +376,7 @@ static void on_heard(void *arg, uint64_t mount)
     if (leased != c->leased && !(c->is_void && leased == c->leased_next)) {
         c->is_void = true;
         c->leased_next = leased;
-        if (c->deleg.phase == DELEG_CLAIMING)
+        if (c->deleg.phase == DELEG_REQUESTING)
             claim(c); /* the old one is void, too */
     }
     pump((int)mount);
@@ -390,7 +390,7 @@ void client_heard(int mount, struct heard *take_heard)
 static void on_granted(void *arg, uint64_t hold)
 {
     struct client *c = arg;
-    if (c->deleg.phase == DELEG_CLAIMING && !c->is_void)
+    if (c->deleg.phase == DELEG_REQUESTING && !c->is_void)
         deleg_granted(&c->deleg, (uint8_t)hold, now_us / 1000);
     pump((int)(c - clients));
 }
@@ -402,7 +402,7 @@ void client_granted(int mount, uint8_t hold)
 
 static void on_recalled(void *arg, uint64_t number)
 {
-    deleg_asked_back(&((struct client *)arg)->deleg);
+    deleg_recalled(&((struct client *)arg)->deleg);
     pump((int)number);
 }
 
@@ -436,7 +436,7 @@ static void on_opened(void *arg, uint64_t number)
     if (!c->is_void)
         deleg_opened(&c->deleg, (uint8_t)(number / THREADS));
     bool reads = c->deleg.hold == DELEG_MODE_READ ||
-                 (c->deleg.phase == DELEG_CLAIMING && c->deleg.mode_claimed == DELEG_MODE_READ);
+                 (c->deleg.phase == DELEG_REQUESTING && c->deleg.mode_requested == DELEG_MODE_READ);
     if (reads) { /* no page may be locked by a write while this is given back */
         struct request *r = alloc(sizeof *r);
         r->mount = mount;

@@ -39,20 +39,20 @@ static void begin(uint8_t hold)
     t = (struct deleg){.hold = DELEG_MODE_NONE};
     now_ms = 1000;
     CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
-    CU_ASSERT_EQUAL(next(hold), DELEG_CLAIM);
-    CU_ASSERT_EQUAL(t.mode_claimed, hold);
+    CU_ASSERT_EQUAL(next(hold), DELEG_REQUEST);
+    CU_ASSERT_EQUAL(t.mode_requested, hold);
     deleg_granted(&t, hold, now_ms);
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
 }
 
-static void gives_back(void)
+static void is_returning(void)
 {
     struct deleg_range ranges[DELEG_RANGES];
     begin(DELEG_MODE_WRITE);
     CU_ASSERT_TRUE(call(DELEG_READ, 100, 10));
     CU_ASSERT_TRUE(
         call(DELEG_WRITE, DELEG_PAGE * 9, 100)); /* of a part the kernel believes nothing */
-    deleg_asked_back(&t);
+    deleg_recalled(&t);
     uint64_t asked_ms = now_ms;
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
     CU_ASSERT_TRUE(now_ms >= asked_ms + DELEG_QUIET_MS && now_ms < asked_ms + DELEG_MOST_MS);
@@ -65,10 +65,10 @@ static void gives_back(void)
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_NOTHING);
     deleg_written(&t);
-    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_CLAIM);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_REQUEST);
     CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
-    CU_ASSERT_EQUAL(t.mode_claimed, DELEG_MODE_READ);
-    deleg_asked_back(&t); /* L3: about what was given back with the claim */
+    CU_ASSERT_EQUAL(t.mode_requested, DELEG_MODE_READ);
+    deleg_recalled(&t); /* L3: about what was given back with the claim */
     deleg_granted(&t, DELEG_MODE_READ, now_ms);
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
 }
@@ -79,7 +79,7 @@ static void blocked(void)
     struct deleg_range ranges[DELEG_RANGES];
     begin(DELEG_MODE_READ);
     CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
-    deleg_asked_back(&t);
+    deleg_recalled(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_INVAL);
     (void)deleg_ranges(&t, NULL, 0, ranges);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_RUN);
@@ -96,9 +96,9 @@ static void blocked(void)
 static void calls_run_on_after_a_cut(void)
 {
     begin(DELEG_MODE_READ);
-    deleg_asked_back(&t);
+    deleg_recalled(&t);
     uint64_t asked_ms = now_ms;
-    for (; now_ms <= asked_ms + DELEG_CUT_MS; now_ms++) {
+    for (; now_ms <= asked_ms + DELEG_TRUNCATE_MS; now_ms++) {
         CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
         deleg_shortened(&t, now_ms);
         CU_ASSERT_EQUAL(deleg_next(&t, DELEG_MODE_NONE, now_ms), DELEG_NOTHING);
@@ -134,7 +134,7 @@ static void from_reading_to_writing(void)
     CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_WRITE_OUT);
     deleg_opened(&t, DELEG_MODE_WRITE); /* too late */
     deleg_written(&t);
-    CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_CLAIM);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_REQUEST);
     CU_ASSERT_EQUAL(t.hold, DELEG_MODE_NONE);
 }
 
@@ -148,7 +148,7 @@ static void appends_drop_the_last_page(void)
     CU_ASSERT_TRUE(call(DELEG_READ, 5000, 100));
     CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
     CU_ASSERT_FALSE(deleg_may_be_cached(&t, 2 * DELEG_PAGE, 3 * DELEG_PAGE));
-    deleg_asked_back(&t);
+    deleg_recalled(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
     (void)deleg_ranges(&t, NULL, 0, ranges);
     CU_ASSERT_TRUE(deleg_may_be_cached(&t, 5100, 5200));
@@ -157,7 +157,7 @@ static void appends_drop_the_last_page(void)
     CU_ASSERT_FALSE(deleg_may_be_cached(&t, 5100, 5200));
 }
 
-CU_TestInfo tests_deleg[] = {{"gives_back", gives_back},
+CU_TestInfo tests_deleg[] = {{"is_returning", is_returning},
                              {"blocked", blocked},
                              {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
                              {"locked_pages_stay", locked_pages_stay},

@@ -270,7 +270,7 @@ static void the_leader_decides(void)
                   NULL);
     CU_ASSERT_EQUAL(fx_wait(), 0);
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_rename], 1);
-    fx.client->session.gives_back = true;
+    fx.client->session.is_returning = true;
     CU_ASSERT_EQUAL(fx_create(d, "g"), 0);
     client_release(fx.opened.handle);
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_create], 1);
