@@ -195,11 +195,10 @@ static void unlabelled(struct unit *u)
 {
     struct err_text text;
     unsigned number = u->target.number ? u->target.number : 1;
-    (void)err_set(
-        ERR_NO_ENTRY, &text,
-        "data directory %.100s holds no target: is its disk mounted? A new disk is made one by "
-        "cairn-chunkserver --init %u",
-        u->target.data, number);
+    (void)err_set(ERR_NO_ENTRY, &text,
+                  "data directory %.100s holds no target: is its disk mounted? A new disk is "
+                  "initialized by cairn-chunkserver --init %u",
+                  u->target.data, number);
     u->state = UNIT_DOWN;
     unit_down(u, -ERR_NO_ENTRY, text.text);
 }
@@ -323,7 +322,7 @@ static void on_closed(void *arg, int status)
     u->state = UNIT_DOWN;
     if (status != 0 && u->status == 0) {
         u->unclean = true;
-        log_error("target.unclean", "name=%s error=%s: not everything could be written",
+        log_error("target.unclean", "name=%s error=%s: some data could not be written",
                   u->target.name, err_name(status));
     }
     if (u->status == -ERR_NO_ENTRY)

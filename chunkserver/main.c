@@ -96,8 +96,9 @@ static char own_path[4096]; /* a process is called after it */
 static void begin_anew(void)
 {
     sigset_t none;
-    log_error("index.unreadable", "a page of a target's index is bad: starting again; the index is "
-                                  "made anew from the chunks");
+    log_error(
+        "index.unreadable",
+        "a page of a target's index is damaged: restarting to rebuild the index from the chunks");
     (void)sigemptyset(&none);
     (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
     (void)execv(own_path, own_argv);

@@ -74,7 +74,7 @@ static int address_check(const struct options *o, struct err_text *why)
         if (sock_parse_numeric(c->metaservers[i], &address, NULL) == 0)
             return 0;
     return err_set(ERR_CONFIG, why,
-                   "%.40s is every address of this host: say at which one the others reach it, "
+                   "%.40s is a wildcard address: give the address that other hosts connect to, "
                    "with address = HOST:PORT in [net]",
                    told);
 }
@@ -95,10 +95,10 @@ static int address_of(const char *listen, unsigned number, char ret_address[TARG
                    ? 0
                    : err_set(ERR_CONFIG, why, "address '%.80s' is too long", listen);
     if (!colon || end == colon + 1 || *end != '\0' || port + step > 65535)
-        return err_set(ERR_CONFIG, why,
-                       "listen '%.80s': target %u has no port there: it serves at the port of "
-                       "listen and %u more",
-                       listen, number, step);
+        return err_set(
+            ERR_CONFIG, why,
+            "listen '%.80s': no valid port for target %u, which needs the port of listen plus %u",
+            listen, number, step);
     if (snprintf(ret_address, TARGET_TEXT_MAX, "%.*s:%lu", (int)(colon - listen), listen,
                  port + step) >= TARGET_TEXT_MAX)
         return err_set(ERR_CONFIG, why, "listen '%.80s' is too long", listen);
@@ -164,9 +164,8 @@ static int overlap_check(const struct daemon_target *a, const struct daemon_targ
         return err_set(ERR_CONFIG, why, "targets %s and %s have the same directory %.100s", a->name,
                        b->name, b->data);
     if (is_within(x, y) || is_within(y, x))
-        return err_set(ERR_CONFIG, why,
-                       "the directories of targets %s and %s lie in one another: %.80s", a->name,
-                       b->name, b->data);
+        return err_set(ERR_CONFIG, why, "the directories of targets %s and %s are nested: %.80s",
+                       a->name, b->name, b->data);
     return 0;
 }
 
@@ -268,10 +267,11 @@ void options_release(struct options *options)
 
 void options_help(void)
 {
-    (void)printf("usage: cairn-chunkserver --config FILE [--key=value ...]\n"
-                 "Keeps the chunks of files on one disk, or on several.\n\n"
-                 "  --config FILE            options as `key = value` under [section]\n"
-                 "  --check-config           check the options and end\n"
-                 "  --help, --version\n");
+    (void)printf(
+        "usage: cairn-chunkserver --config FILE [--key=value ...]\n"
+        "Store file contents for a Cairn cluster, on one or more disks (targets).\n\n"
+        "  --config FILE            read options from FILE: `key = value` under [section]\n"
+        "  --check-config           check the options and exit\n"
+        "  --help, --version\n");
     conf_help(table, TABLE_SIZE);
 }

@@ -8,22 +8,29 @@
 #include "common/base/log.h"
 #include "common/net/key.h"
 
-#define CHUNKSERVER_OPTIONS(X)                                                                    \
-    X(node, name, TEXT, "", 0, 0, "name of this server, e.g. c1")                                 \
-    X(node, key_file, TEXT, KEY_FILE_DEFAULT, 0, 0, "key of the cluster")                         \
-    X(node, data, TEXT, "", 0, 0, "directory of the chunks; made when missing or empty")          \
-    X(node, host, TEXT, "", 0, 0, "failure domain, zone/rack/host; the name when not given")      \
-    X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX, "make this target's directory one, and end") \
-    X(targets, target, LIST, "", 0, 0, "NUMBER=DIRECTORY: one of several disks; may be repeated") \
-    X(net, listen, TEXT, "127.0.0.1:7101", 0, 0, "address to serve at")                           \
-    X(net, address, TEXT, "", 0, 0, "where others reach this server, when it is not listen")      \
-    X(net, encrypt, TEXT, "yes", 0, 0, "no: chunks travel in clear; always: on one machine, too") \
-    X(net, metaservers, TEXT, "", 0, 0, "their addresses, with commas; or a file of them")        \
-    X(store, reserve_per_mille, NUMBER, "50", 0, 500, "thousandths of the disk that stay free")   \
-    X(store, workers, NUMBER, "16", 1, 256, "threads for disk work, of each target")              \
-    X(store, stray_grace, TIME, "60s", 1, 86400000, "what left this target stays so long")        \
-    X(store, inventory_every, TIME, "1h", 1000, 86400000, "chunks are compared with the files")   \
-    X(log, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                \
+#define CHUNKSERVER_OPTIONS(X)                                                                     \
+    X(node, name, TEXT, "", 0, 0, "name of this server, e.g. c1")                                  \
+    X(node, key_file, TEXT, KEY_FILE_DEFAULT, 0, 0, "file with the cluster key")                   \
+    X(node, data, TEXT, "", 0, 0,                                                                  \
+      "data directory of a single disk; initialized if missing or empty")                          \
+    X(node, host, TEXT, "", 0, 0, "failure domain as zone/rack/host (default: the server's name)") \
+    X(node, init, NUMBER, "0", 0, DAEMON_NUMBER_MAX,                                               \
+      "initialize the directory of the target with this number, and exit")                         \
+    X(targets, target, LIST, "", 0, 0, "NUMBER=DIRECTORY of a disk; repeat for each disk")         \
+    X(net, listen, TEXT, "127.0.0.1:7101", 0, 0, "host:port to listen on")                         \
+    X(net, address, TEXT, "", 0, 0,                                                                \
+      "address that other hosts connect to, if it differs from --listen")                          \
+    X(net, encrypt, TEXT, "yes", 0, 0,                                                             \
+      "yes, no (file data in clear) or always (also within a machine)")                            \
+    X(net, metaservers, TEXT, "", 0, 0,                                                            \
+      "comma-separated metaserver addresses, or a file that lists them")                           \
+    X(store, reserve_per_mille, NUMBER, "50", 0, 500, "thousandths of each disk to keep free")     \
+    X(store, workers, NUMBER, "16", 1, 256, "disk I/O threads per target")                         \
+    X(store, stray_grace, TIME, "60s", 1, 86400000,                                                \
+      "how long to keep a shard's chunks after it has moved away")                                 \
+    X(store, inventory_every, TIME, "1h", 1000, 86400000,                                          \
+      "interval of the search for chunks that belong to no file")                                  \
+    X(log, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                 \
     X(log, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")
 
 struct options_values {

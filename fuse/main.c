@@ -191,7 +191,7 @@ static void on_over(void *arg, int status, const char *why)
     p->again = status == -ERR_OTHER_HISTORY && p->mount && mount_is_in_place(p->mount);
     log_error(status == -ERR_OTHER_HISTORY ? "mount.other_history" : "mount.refused",
               "path=%s: %s; %sfiles that are open there fail", p->mount_point, why,
-              p->again ? "mounting anew, " : "");
+              p->again ? "mounting again, " : "");
     unmount(p);
 }
 
@@ -213,15 +213,15 @@ static void on_news(void *arg, const struct client_news *news)
         log_warn("session.lost", "the metaservers have ended it, or heard nothing for too long");
         return;
     case CLIENT_CHANGES_LOST:
-        log_error("changes.lost",
-                  "count=%llu: files made, renamed, removed or changed in the last moment are as "
-                  "they were before",
-                  (unsigned long long)news->count);
+        log_error(
+            "changes.lost",
+            "count=%llu: the most recent creates, renames, removals and attribute changes are lost",
+            (unsigned long long)news->count);
         return;
     case CLIENT_DATA_DROPPED:
         log_error("data.dropped",
-                  "inode=%llu error=%s: it could not be written; who has the file "
-                  "open is told, or who syncs it next",
+                  "inode=%llu error=%s: write-back failed; open descriptors or the next fsync "
+                  "report the error",
                   (unsigned long long)news->inode, err_name(news->status));
         return;
     case CLIENT_LIST_UNKEPT:

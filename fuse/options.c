@@ -21,22 +21,24 @@
 
 const char options_usage[] =
     "usage: cairn-mount CLUSTER MOUNTPOINT [-f] [-o option,...]\n"
-    "CLUSTER is the directory of `cairn dev up`, or another one with the files metaservers and "
-    "key;\n"
-    "or host:port,host:port,... of the metaservers, with the key in /etc/cairn/key.\n"
-    "  -f                 stay in the foreground\n"
-    "  -o ro              read-only\n"
-    "  -o noatime         do not keep when files were read\n"
-    "  -o sync_metadata   each change of a name is durable when it is answered\n"
-    "  -o timeout=60s     end of an operation that finds no server\n"
-    "  -o write_buffer=256MiB, read_ahead=64MiB\n"
-    "  -o log=FILE, log_level=info\n"
-    "  -o name=TEXT       shown by `cairn status`; default: host and process id\n"
-    "  -o nonempty        mount over a directory with files in it\n"
-    "  -o allow_other     other users may use it (default for root; no_allow_other ends it)\n"
-    "  -o suid, dev       set-id bits and devices count\n"
-    "  -o remount,...     other flags for the mount that is there\n"
-    "The options that mount(8) has for all file systems are taken, too.\n";
+    "Mount a Cairn cluster. CLUSTER is one of:\n"
+    "  a directory with the files metaservers and key, such as that of `cairn dev up`\n"
+    "  the metaservers as host:port,host:port,... (default key: /etc/cairn/key)\n\n"
+    "  -f                      stay in the foreground\n"
+    "  -o ro                   mount read-only\n"
+    "  -o noatime              do not update access times\n"
+    "  -o sync_metadata        make each metadata change durable before the call returns\n"
+    "  -o timeout=60s          fail a call that reaches no server for this long\n"
+    "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
+    "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
+    "  -o log=FILE             log to FILE\n"
+    "  -o log_level=info       error, warn, info or debug\n"
+    "  -o name=TEXT            name of the session (default: host name and process id)\n"
+    "  -o nonempty             allow a mount point that is not empty\n"
+    "  -o allow_other          allow other users (default for root; opposite: no_allow_other)\n"
+    "  -o suid, dev            honour set-id bits, device files\n"
+    "  -o remount,...          change the flags of an existing mount\n"
+    "The generic options of mount(8) are also accepted. See cairn-mount(8).\n";
 
 /* ---- values ---- */
 

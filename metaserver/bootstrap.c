@@ -89,11 +89,10 @@ static void complain(struct bootstrap *f)
             (void)snprintf(silent + used, sizeof silent - used, "%sm%u: %.100s", used ? "; " : "",
                            f->answers[i].id, f->asked[i].why.text);
     }
-    log_warn(
-        "meta.bootstrap",
-        "silent=\"%s\": this directory is new, and a cluster is founded only when all of `peers` "
-        "have said that they know of none; start them",
-        silent);
+    log_warn("meta.bootstrap",
+             "silent=\"%s\": this directory is new, and a cluster is founded only when all of "
+             "`peers` report that none exists; start them",
+             silent);
 }
 
 static void ask(void *arg)

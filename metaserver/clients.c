@@ -24,8 +24,7 @@ static int find_rights(struct metaserver *m, const struct rpc_request *request, 
     if (status == -ERR_NO_ENTRY && !meta_is_ready(m))
         return -ERR_NOT_LEADER;
     if (status == -ERR_NO_ENTRY)
-        return err_set(ERR_REFUSED, why,
-                       "the key of this host was taken out of the cluster; " ON_A_SERVER);
+        return err_set(ERR_REFUSED, why, "the key of this host was revoked; " ON_A_SERVER);
     if (status == 0) {
         *ret_rights = client.rights;
         *ret_root = client.root;
@@ -101,7 +100,8 @@ static int squash_root(const struct rpc_request *request, struct err_text *why)
     if (request->code == MSG_job_start &&
         decode_job_start(request->body, request->version, &job) == 0 && job.kind == JOB_COPIES &&
         job.uid == 0)
-        return err_set(ERR_PERMISSION, why, "root of this host is nobody (--squash-root)");
+        return err_set(ERR_PERMISSION, why,
+                       "root of this host is mapped to nobody (--squash-root)");
     return 0;
 }
 
@@ -113,7 +113,7 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
     bool is_joiner = key_is_joiner(&request->remote->identity.client, &joins_as, &end_s);
     if (is_joiner != (request->code == MSG_join))
         return err_set(ERR_REFUSED, why,
-                       is_joiner ? "a join line is not a key to work with"
+                       is_joiner ? "a join line is valid only for cairn join"
                                  : "this host is a client; to make it a server: sudo cairn token, "
                                    "on a server");
     if (is_joiner)
@@ -123,8 +123,8 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
     int status = find_rights(m, request, &rights, &root, why);
     if (status == 0 && !(rights & CLIENT_ADMIN) && changes_cluster(request))
         return err_set(ERR_REFUSED, why,
-                       "the key of this host opens files, not the cluster: do it on a server, or "
-                       "on a host that was added with --admin");
+                       "this host's key has no admin rights: run the command on a server, or on a "
+                       "host that was added with --admin");
     if (status == 0 && (rights & CLIENT_READ_ONLY) && changes_files(request))
         return err_set(ERR_READ_ONLY, why, "the key of this host is for reading only");
     if (status == 0 && root != 0)
@@ -133,7 +133,7 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
         status = squash_root(request, why);
     if (status == -ERR_REFUSED && why->text[0] == '\0')
         (void)err_set(ERR_REFUSED, why,
-                      "the key of this host opens one directory, and this is outside");
+                      "the key of this host is confined to an export, and this is outside it");
     return status;
 }
 
@@ -160,8 +160,7 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
         !uuid_is_custom(&joins_as))
         return 0;
     if (fs_find_client(meta_view(m), &joins_as, &client) != 0)
-        return err_set(ERR_REFUSED, why,
-                       "this client was taken out of the cluster again; " ON_A_SERVER);
+        return err_set(ERR_REFUSED, why, "this client was removed from the cluster; " ON_A_SERVER);
     *ret_key = key_of_client(server, &joins_as);
     return 0;
 }

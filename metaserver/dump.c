@@ -124,7 +124,7 @@ static void begin(struct metaserver *m, struct rpc_request *take_request)
     while (i < DUMPS_MAX && d->dumps[i].id)
         i++;
     if (i == DUMPS_MAX) {
-        rpc_reply_error(take_request, -ERR_BUSY, "other dumps are under way: wait for their end",
+        rpc_reply_error(take_request, -ERR_BUSY, "other dumps are running: wait until they finish",
                         NULL);
         return;
     }

@@ -99,7 +99,7 @@ static void done(struct work *work)
 {
     struct fsck *f = CONTAINER_OF(work, struct fsck, work);
     if (atomic_load(&f->is_cancelled))
-        finish(f, -ERR_CANCELLED, "this metaserver ends or gets a new state: ask again");
+        finish(f, -ERR_CANCELLED, "this metaserver is stopping or loading a new state: try again");
     else
         finish(f, work->status, "the database cannot be read");
 }
@@ -155,7 +155,7 @@ void fsck_on_request(struct metaserver *m, struct rpc_request *take_request)
         return;
     }
     if (f->request) {
-        rpc_reply_error(take_request, -ERR_BUSY, "another check is under way: wait for its end",
+        rpc_reply_error(take_request, -ERR_BUSY, "another check is running: wait until it finishes",
                         NULL);
         return;
     }

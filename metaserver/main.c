@@ -55,7 +55,8 @@ static void install(void *arg, uint64_t index, uint64_t term)
     (void)meta_commit(m); /* or the transaction would outlive its database */
     queries_close(m->queries);
     if (meta_swap_database(m, &why) != 0 || queries_open(m->queries, m->fs, m->view) != 0) {
-        log_error("meta.database", "why=\"%s\": ending; the next start builds it anew", why.text);
+        log_error("meta.database", "why=\"%s\": exiting; the next start rebuilds the database",
+                  why.text);
         exit(3);
     }
     m->checkpoint = (struct checkpoint_id){index, term};
@@ -71,7 +72,7 @@ static int joined(void *arg)
 {
     struct metaserver *m = arg;
     m->member.state = MEMBER_FULL;
-    log_info("meta.joined", "this node counts from now on");
+    log_info("meta.joined", "this node is a full member from now on");
     return meta_store_member_file(m);
 }
 
@@ -104,7 +105,7 @@ static void excuse_silence(struct metaserver *m)
         return;
     uint64_t lost_ms = now - since - META_TICK_COUNTS_MS;
     if (lost_ms >= STALL_TOLD_MS)
-        log_warn("leader.stalled", "for_ms=%llu: nobody could be heard meanwhile",
+        log_warn("leader.stalled", "for_ms=%llu: no messages were received meanwhile",
                  (unsigned long long)lost_ms);
     sessions_excuse(m, lost_ms);
     targets_excuse(m, lost_ms);
@@ -151,7 +152,7 @@ static void on_signal(void *arg, int signal_number)
 static void on_stop_timer(void *arg)
 {
     struct metaserver *m = arg;
-    log_warn("meta.stop", "nobody took over the leadership");
+    log_warn("meta.stop", "no other metaserver took over the leadership");
     loop_stop(m->loop);
 }
 
@@ -340,9 +341,9 @@ static int check_times(const struct metaserver_options *o, struct err_text *why)
     struct raft *raft;
     int status = raft_create(&options, (uint32_t)o->id, 0, &raft);
     if (status != 0)
-        return err_set(ERR_CONFIG, why,
-                       "heartbeat and election do not go together: a leader is heard several "
-                       "times before an election");
+        return err_set(
+            ERR_CONFIG, why,
+            "heartbeat and election do not go together: election must be several times heartbeat");
     raft_destroy(raft);
     return 0;
 }
@@ -388,7 +389,7 @@ static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
         return complain(why.text) + 1;
     if (command.help) {
         (void)printf("Usage: cairn-metaserver [--config FILE] [OPTION...]\n"
-                     "One member of the metadata service of a Cairn cluster.\n\n");
+                     "Run one member of the metadata service of a Cairn cluster.\n\n");
         conf_help(option_table, OPTION_COUNT);
         return 0;
     }

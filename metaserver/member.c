@@ -188,14 +188,13 @@ static const char *refusal_text(enum raft_change_kind kind, int status)
     case ERR_BUSY:
         return kind == RAFT_CHANGE_PROMOTE
                    ? "it has not caught up, or does not answer the leader"
-                   : "another change of the metaservers or of the leader is under way";
+                   : "another change of the metaservers or of the leader is in progress";
     case ERR_EXISTS:
         return "there is a metaserver with this number";
     case ERR_LIMIT:
         return "there are as many metaservers as a cluster may have; remove one first";
     case ERR_REFUSED:
-        return "too few of those that remain answer: without it they could not go on; start them "
-               "first";
+        return "too few of the remaining metaservers reply to form a majority; start them first";
     case ERR_INVALID:
         return kind == RAFT_CHANGE_ADD ? "this number or address cannot be used"
                                        : "no metaserver has this number, or it votes already";

@@ -24,7 +24,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
     /* Files that this process makes would lock out the one whose directory it is. */
     if (st.st_uid != geteuid())
         return err_set(ERR_REFUSED, why,
-                       "%.120s belongs to user %u; do it as that one: sudo -u '#%u' ...",
+                       "%.120s belongs to user %u; run this as that user: sudo -u '#%u' ...",
                        m->options.data, (unsigned)st.st_uid, (unsigned)st.st_uid);
     return 0;
 }
@@ -127,7 +127,7 @@ static void tell_clients(struct metaserver *m)
         is_first = false;
     }
     if (!is_first)
-        (void)printf(". If one was taken away lately, do it again: cairn client rm NAME\n");
+        (void)printf(". If one was removed recently, remove it again: cairn client rm NAME\n");
 }
 
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why)

@@ -402,7 +402,7 @@ int meta_open(struct metaserver *m, struct err_text *why)
             "the other metaservers refill this one",
             m->recovery.reason.text, m->options.data);
     if (m->recovery.verdict == LOG_TORN_TAIL)
-        log_warn("log.torn_tail", "from=%llu why=\"%s\": never acknowledged, cut off",
+        log_warn("log.torn_tail", "from=%llu why=\"%s\": never acknowledged, truncated",
                  (unsigned long long)m->recovery.cut_index, m->recovery.reason.text);
     path_of(m, path, "checkpoints");
     status =
@@ -465,8 +465,8 @@ int meta_parse_peers(struct metaserver *m, struct err_text *why)
     struct sock_address at;
     if (status == 0 && sock_parse_numeric(m->address, &at, NULL) == 0 && sock_is_wildcard(&at))
         status = err_set(ERR_CONFIG, why,
-                         "%.40s is every address of this host: say in peers at which one the "
-                         "others reach it, peers = %u=HOST:PORT,...",
+                         "%.40s is a wildcard address: give the address that other hosts connect "
+                         "to, with peers = %u=HOST:PORT,...",
                          m->address, self);
     return status;
 }

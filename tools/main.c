@@ -72,61 +72,61 @@ static const struct command *const key_commands[] = {
 
 static const struct command dev_group = {
     .name = "dev",
-    .summary = "a whole cluster on this machine",
+    .summary = "run a test cluster on this machine",
     .subcommands = dev_commands,
 };
 
 static const struct command cluster_group = {
     .name = "cluster",
-    .summary = "a cluster on several machines",
+    .summary = "create a cluster on several machines",
     .subcommands = cluster_commands,
 };
 
 static const struct command client_group = {
     .name = "client",
-    .summary = "hosts that use files",
+    .summary = "manage client hosts and their keys",
     .subcommands = client_commands,
 };
 
 static const struct command key_group = {
     .name = "key",
-    .summary = "the key of the cluster",
+    .summary = "manage the cluster key",
     .subcommands = key_commands,
 };
 
 static const struct command server_group = {
     .name = "server",
-    .summary = "chunkservers",
+    .summary = "manage chunkservers, which store file data",
     .subcommands = server_commands,
 };
 
 static const struct command target_group = {
     .name = "target",
-    .summary = "single disks of chunkservers",
+    .summary = "manage targets (the disks of chunkservers)",
     .subcommands = target_commands,
 };
 
 static const struct command job_group = {
     .name = "job",
-    .summary = "drains and other long work",
+    .summary = "manage background jobs, such as drains",
     .subcommands = job_commands,
 };
 
 static const struct command config_group = {
     .name = "config",
-    .summary = "policy of the whole cluster",
+    .summary = "show and change the cluster-wide policy",
     .subcommands = config_commands,
 };
 
 static const struct command meta_group = {
     .name = "meta",
-    .summary = "metaservers",
+    .summary = "manage metaservers, which store metadata",
     .subcommands = meta_commands,
 };
 
 static const struct command replicas_group = {
     .name = "replicas",
-    .summary = "how many replicas directories and files have",
+    .summary = "show and set the replicas of files and directories",
     .subcommands = replicas_commands,
 };
 

@@ -361,21 +361,21 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
 /* When copies go on that rest for the clients' sake; 0 = none does. */
 int64_t chain_rests_until_ms(const struct chain *c);
 
-#define CHAIN_COUNTERS(C)                                                    \
-    C(ops, "chunk operations accepted")                                      \
-    C(ops_repeated, "operations sent again and answered from memory")        \
-    C(ops_stale, "operations given back because the chain changed")          \
-    C(gaps, "operations that did not follow our version")                    \
-    C(resends, "operations sent to a successor again")                       \
-    C(reads, "reads accepted")                                               \
-    C(reads_waited, "reads answered after a write was acknowledged")         \
-    C(resync_shards, "shards brought in sync from here")                     \
-    C(resync_chunks, "chunks copied to a peer")                              \
-    C(resync_chunks_skipped, "chunks a peer had already")                    \
-    C(resync_bytes, "bytes copied to peers")                                 \
-    C(resync_restarts, "resyncs that started anew")                          \
-    C(blocks_repaired, "runs of own blocks fetched from a peer in a resync") \
-    C(resync_losses, "runs copied with blocks that nobody has")              \
+#define CHAIN_COUNTERS(C)                                              \
+    C(ops, "chunk operations accepted")                                \
+    C(ops_repeated, "operations sent again and answered from memory")  \
+    C(ops_stale, "operations rejected because the chain changed")      \
+    C(gaps, "operations that did not follow our version")              \
+    C(resends, "operations sent to a successor again")                 \
+    C(reads, "reads accepted")                                         \
+    C(reads_waited, "reads answered after a write was acknowledged")   \
+    C(resync_shards, "shards brought in sync from here")               \
+    C(resync_chunks, "chunks copied to a peer")                        \
+    C(resync_chunks_skipped, "chunks a peer had already")              \
+    C(resync_bytes, "bytes copied to peers")                           \
+    C(resync_restarts, "resyncs that restarted")                       \
+    C(blocks_repaired, "block ranges fetched from a peer in a resync") \
+    C(resync_losses, "ranges copied with blocks that no target has")   \
     C(suspects_resolved, "chunks taken as they were after an unclean stop")
 
 struct chain_counters {

@@ -31,7 +31,7 @@ static const char *chunk_check(const struct chunk_state *k)
         locked += CONTAINER_OF(copy_node, struct chunk_copy, node)->locked;
     }
     if (locked != k->locked)
-        return "a chunk is locked by nobody";
+        return "a chunk is locked but has no lock holder";
     if ((k->lru_node.next != &k->lru_node) != chunk_is_idle(k))
         return "the list of idle chunks is wrong";
     if (k->load == CHUNK_READY && !k->reload && !k->exclusive && !k->locked &&

@@ -202,7 +202,7 @@ int store_probe(struct store *s, bool again)
     unlock_mutex(&s->label_lock);
     if (error == 0 && !store_disk_answers(s))
         error = EIO;
-    return error == 0 ? 0 : store_fail(s, "the disk gives nothing back; the label", error);
+    return error == 0 ? 0 : store_fail(s, "the disk returns no data; the label", error);
 }
 
 int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t offset,

@@ -111,7 +111,7 @@ static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t e
     int status = chunk_want_tail(s, c, (struct block_range){first, end - 1});
     if (status != 0 || fallocate(c->fd, 0, from, (off_t)(end - first) * BLOCK_SIZE) == 0)
         return status;
-    return errno == EOPNOTSUPP ? 0 : store_write_error(s, "reserving room for a chunk", errno);
+    return errno == EOPNOTSUPP ? 0 : store_write_error(s, "reserving space for a chunk", errno);
 }
 
 static int give_back(struct store *s, struct chunk *c)

@@ -177,7 +177,7 @@ static void tell(struct adoption *a, int status)
     chunk_id_format(&a->id, chunk);
     if (status == -ERR_NO_SPACE)
         log_error("chunk.not_adopted",
-                  "chunk=%s from=%u: this disk has no room for the better copy, and the shard "
+                  "chunk=%s from=%u: this disk has no space for the better copy, and the shard "
                   "waits for that; free some space on it",
                   chunk, a->winner);
     if (status != 0)

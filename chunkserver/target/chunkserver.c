@@ -77,7 +77,7 @@ static int store_refused(const struct chunkserver_config *config, int status, st
     const char *advice = "check the disk";
     struct err_text reason = *why;
     if (status == -ERR_BUSY)
-        advice = "stop it, or give this server a directory of its own (data in [node])";
+        advice = "stop it, or give this server a separate directory (data in [node])";
     else if (status == -ERR_WRONG_CLUSTER)
         advice = "check cluster and data in [node]";
     else if (status == -ERR_CONFIG)

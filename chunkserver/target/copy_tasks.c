@@ -84,8 +84,8 @@ static void end(struct taken_task *c, int status)
     all->has_news = true;
     chunk_id_format(&c->ask.id, chunk);
     if (status != 0)
-        log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader begins anew", chunk,
-                 c->ask.new_copies, err_name(status));
+        log_info("copy.failed", "chunk=%s replicas=%u error=%s: the leader starts the copy again",
+                 chunk, c->ask.new_copies, err_name(status));
     loop_timer_start_ms(&c->cs->tick, 1);
 }
 

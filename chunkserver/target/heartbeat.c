@@ -46,11 +46,10 @@ static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index)
 {
     struct heartbeat *h = &cs->heartbeat;
     if (term < h->term) {
-        log_error(
-            "metaserver.refused",
-            "term=%llu is lower than %llu, which this disk has seen: its state is old; nothing "
-            "it says is carried out",
-            (unsigned long long)term, (unsigned long long)h->term);
+        log_error("metaserver.refused",
+                  "term=%llu is lower than %llu, which this disk has seen: its state is old; its "
+                  "commands are ignored",
+                  (unsigned long long)term, (unsigned long long)h->term);
         return false;
     }
     if (term > h->term && !h->seeing) {
@@ -156,7 +155,7 @@ static void register_send(struct chunkserver *cs)
     if (h->registering)
         return;
     if (!address) {
-        log_warn("register.failed", "error=UNREACHABLE detail=\"there is no way to a metaserver\"");
+        log_warn("register.failed", "error=UNREACHABLE detail=\"no route to a metaserver\"");
         return;
     }
     uint32_t number = cs->target ? cs->target : cs->info.number;
@@ -254,7 +253,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
 static void begin_anew(struct chunkserver *cs)
 {
     log_warn("metaserver.other_history",
-             "name=%s: the metadata was put back to an older state; the target begins anew",
+             "name=%s: the metadata was put back to an older state; the target starts over",
              cs->config.name);
     chunkserver_end(cs, CHUNKSERVER_STOPPED);
 }
@@ -342,8 +341,7 @@ static bool is_silent(struct chunkserver *cs)
                  housekeeping_silent_ms(cs) >= hang_ms;
     if (hangs && !h->silent)
         log_error("disk.hangs",
-                  "name=%s data=%s: it does not answer; until it does, "
-                  "this target is as good as dead",
+                  "name=%s data=%s: the disk does not respond; the target is down until it does",
                   cs->config.name, cs->config.data);
     else if (!hangs && h->silent)
         log_info("disk.answers", "name=%s", cs->config.name);

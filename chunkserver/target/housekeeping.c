@@ -102,7 +102,7 @@ static void probe_done(struct work *work)
     if (cs->closing)
         return;
     if (work->status == -ERR_IO)
-        log_warn("disk.silent", "name=%s data=%s: it cannot be read; looking once more",
+        log_warn("disk.silent", "name=%s data=%s: it cannot be read; checking again",
                  cs->config.name, cs->config.data);
     k->is_unanswered = work->status == -ERR_IO;
     store_status_note(cs, work->status);

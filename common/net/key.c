@@ -266,8 +266,7 @@ int keys_read(const char *path, struct keys *ret_keys, struct err_text *why)
         return err_set(ERR_IO, why, "cannot read the key %.150s: %s", path, strerror(error));
     if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)
         return err_set(ERR_REFUSED, why,
-                       "other users may read the key %.60s; if that was not so for long: "
-                       "chmod 600 %.60s",
+                       "other users may read the key %.60s; if it has not leaked: chmod 600 %.60s",
                        path, path);
     text[size] = '\0';
     int status = keys_parse(text, ret_keys, &problem);

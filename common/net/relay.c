@@ -149,7 +149,7 @@ static void take_over(struct relay *relay)
     relay->session = NULL;
     session->relay = NULL;
     rpc_session_done(session, relay->request_id);
-    conn_close_after_flush(session->conn, 0, "it is carried on to another server");
+    conn_close_after_flush(session->conn, 0, "the connection is relayed to another server");
     relay->ends[CALLER].fd = fd;
     for (unsigned i = 0; i < ENDS; i++) {
         struct end *end = &relay->ends[i];
@@ -244,7 +244,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
         status = -ERR_LIMIT;
     if (status != 0 || session->relay || session->request_count > 0) {
         rpc_session_error(session, request_id, status ? status : -ERR_INVALID,
-                          "it cannot carry this connection there");
+                          "it cannot relay this connection there");
         return;
     }
     conn_pause(session->conn);

@@ -191,7 +191,7 @@ static bool is_wanted_one(const struct rpc_peer *peer, const struct msg_hello_r 
 static void refuse_stranger(struct rpc_peer *peer, const struct msg_hello_r *hello)
 {
     char why[120];
-    (void)snprintf(why, sizeof why, "%s %u answers there, not the one that is wanted",
+    (void)snprintf(why, sizeof why, "%s %u replies at this address, not the expected server",
                    wire_role_name(hello->role), hello->node);
     peer_down(peer, -ERR_UNREACHABLE, why);
 }

@@ -73,10 +73,10 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
                    ? NULL
                    : "this is the key of a client, not of a server";
     if (role != ROLE_ADMIN)
-        return "a join line is not a key to work with";
+        return "a join line is valid only for cairn join";
     return (uint64_t)time(NULL) < end_s
                ? NULL
-               : "the join line has ended, by this server's clock; on a server: sudo cairn token";
+               : "the join line has expired, by this server's clock; on a server: sudo cairn token";
 }
 
 /* S21: one client takes neither the places nor the memory of the others. False when it has too many

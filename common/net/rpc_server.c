@@ -49,7 +49,7 @@ void rpc_session_reject(struct rpc_session *session, int status, const char *why
         return;
     }
     server->rejected_told++;
-    (void)snprintf(text, sizeof text, "%s; %u others were not told", why, server->rejected_untold);
+    (void)snprintf(text, sizeof text, "%s; %u more were not logged", why, server->rejected_untold);
     event(session, RPC_SERVER_REJECTED, status, server->rejected_untold ? text : why);
     server->rejected_untold = 0;
 }

@@ -119,7 +119,7 @@ static int compare(const struct tls *tls, const struct keys *keys, bool *ret_is_
     if (is_of_same(tls, &keys->first) && (!has_two || is_of_same(tls, &keys->second)) &&
         (is_same || is_known(tls, has_two ? &keys->second : &keys->first)))
         return 0;
-    return err_set(ERR_REFUSED, why, "it has got another new key meanwhile");
+    return err_set(ERR_REFUSED, why, "it has received a different new key meanwhile");
 }
 
 /* What the last attempt to write them has come to. */
@@ -142,7 +142,7 @@ int tls_take(struct tls *tls, struct slice text, struct err_text *why)
     struct keys keys;
     bool is_new = false;
     if (text.size >= sizeof copy)
-        return err_set(ERR_PROTOCOL, why, "these are no keys");
+        return err_set(ERR_PROTOCOL, why, "the keys are not valid");
     memcpy(copy, text.data, text.size);
     copy[text.size] = '\0';
     int status = keys_parse(copy, &keys, why);

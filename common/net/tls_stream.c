@@ -156,7 +156,7 @@ static ssize_t failed(struct transport *t)
 {
     struct tls_stream *s = t->state;
     if (is_ready(s)) {
-        t->why = "sent bytes that are not encrypted with its key, or were changed on their way";
+        t->why = "sent bytes that are not encrypted with its key, or were changed in transit";
         errno = EPROTO;
         return -1;
     }

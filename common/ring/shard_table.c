@@ -204,7 +204,8 @@ static int check_move(const struct shard_table *t, unsigned copies, uint32_t num
             has_slot || (s->slot[i].target == s->move.outgoing && s->slot[i].state == wanted);
     }
     if (s->move.incoming == 0)
-        return leaving ? err_set(ERR_CORRUPT, why, "shard %u-%x: leaves for nobody", copies, number)
+        return leaving ? err_set(ERR_CORRUPT, why,
+                                 "shard %u-%x: a slot leaves without a replacement", copies, number)
                        : 0;
     if (!has_slot || s->move.state == SLOT_OFFLINE || !shard_table_target(t, s->move.incoming))
         return err_set(ERR_CORRUPT, why, "shard %u-%x: its move fits no slot", copies, number);

@@ -134,7 +134,7 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
         }
     ret_why->text[0] = 0;
     if (slots == 0 && shard_table_owes(table, &target, 1) && !data_loss)
-        add(ret_why, "what %s held is still being made anew elsewhere: wait", t->name);
+        add(ret_why, "what %s held is still being rebuilt elsewhere: wait", t->name);
     else if (slots > 0 && t->state == TARGET_UP && data_loss)
         add(ret_why, "%s is up, so nothing is lost: drain it, or stop it first", t->name);
     else if (slots > 0 && !data_loss)
@@ -144,6 +144,6 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
     if (slots > 0 && !data_loss && only > 0)
         add(ret_why, ", of %u of them the only good one", only);
     if (slots > 0 && !data_loss)
-        add(ret_why, ": drain it first; if it is gone for ever, say that its data is lost");
+        add(ret_why, ": drain it first; if it is gone for ever, forget it with --data-loss");
     return -ERR_REFUSED;
 }

@@ -108,8 +108,8 @@ static void end_waits(struct metaserver *m)
         if (h->has_waited)
             continue;
         log_warn("target.waited",
-                 "target=%u name=%s shards=%u: return_wait is over, they go on with the copies "
-                 "that are there",
+                 "target=%u name=%s shards=%u: return_wait is over, the shards continue with the "
+                 "available copies",
                  t->id, t->name, counts[i].early);
         lives[waited.targets.count++] =
             (struct rec_target_life){.target = t->id, .incarnation = t->incarnation};

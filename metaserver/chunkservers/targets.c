@@ -121,11 +121,11 @@ bool targets_may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     if (known && ask.flushed_index < known->flushed_index)
-        log_warn(
-            "target.went_back",
-            "target=%u name=%s flushed_index=%llu was=%llu: its disk is an older state of itself",
-            known->id, known->name, (unsigned long long)ask.flushed_index,
-            (unsigned long long)known->flushed_index);
+        log_warn("target.went_back",
+                 "target=%u name=%s flushed_index=%llu was=%llu: its disk was rolled back to an "
+                 "older state",
+                 known->id, known->name, (unsigned long long)ask.flushed_index,
+                 (unsigned long long)known->flushed_index);
     bool is_new_process = known && known->incarnation != ask.incarnation;
     /* The planner takes offline together what was not heard within the lease; only if that cannot
      * be done is nobody kept waiting for ever. */
@@ -320,7 +320,7 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
     for (unsigned i = 0; i < plan->failed_count; i++) {
         struct msg_target_failed failed = {.target = plan->failed[i]};
         log_error("target.failed",
-                  "target=%u: its disk has failed, its copies are made anew elsewhere",
+                  "target=%u: its disk has failed, its copies are rebuilt elsewhere",
                   plan->failed[i]);
         encode_target_failed(&body, &failed);
         command(m, MSG_target_failed, &body);
@@ -345,7 +345,8 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
     }
     if (plan->unform_copies) {
         struct msg_shards_unform unform = {.copies = (uint8_t)plan->unform_copies, .index = seen};
-        log_info("shards.unform", "replicas=%u: nothing has so many any more", plan->unform_copies);
+        log_info("shards.unform", "replicas=%u: no file or directory uses this number any more",
+                 plan->unform_copies);
         encode_shards_unform(&body, &unform);
         command(m, MSG_shards_unform, &body);
     }

@@ -31,7 +31,7 @@ static void stall(struct raft_driver *d)
 {
     if (!d->is_stalled)
         log_error("meta.database_full",
-                  "applied=%llu committed=%llu: no room for the database; waiting for space",
+                  "applied=%llu committed=%llu: no space for the database; waiting for space",
                   (unsigned long long)d->applied_index, (unsigned long long)d->apply_wanted);
     d->is_stalled = true;
     (void)log_store_ballast_release(d->options.log);

@@ -16,7 +16,7 @@ void raft_driver_die(const struct raft_driver *d, const char *what, int status)
     int first = log_store_failure(d->options.log);
     log_error(
         "meta.disk_failed",
-        "what=\"%s\" error=%s directory=%s: ending, so that nothing is promised that is not kept",
+        "what=\"%s\" error=%s directory=%s: exiting, so that no unwritten change is acknowledged",
         what, err_name(first != 0 ? first : status), log_store_dir(d->options.log));
     d->options.ops->disk_failed(d->options.arg);
     _exit(3); /* at once: no handler may write any more */
@@ -139,7 +139,7 @@ static void wait_for_room(struct raft_driver *d)
 {
     struct raft_event event = raft_driver_event(RAFT_EV_STEP_DOWN);
     if (!d->is_waiting_for_room)
-        log_warn("meta.log_full", "no room for the log; waiting for space");
+        log_warn("meta.log_full", "no space for the log; waiting");
     d->is_waiting_for_room = true;
     loop_timer_start_ms(&d->space_timer, SPACE_RETRY_MS);
     if (d->role == RAFT_LEADER)

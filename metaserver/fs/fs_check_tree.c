@@ -78,7 +78,7 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
     unsigned wanted = 1u << w->state.copies | w->state.copies_used;
     if (i.copies == 0 || i.copies > COPIES_MAX ||
         (inode_needs_table(i.mode) && !(wanted & 1u << i.copies)))
-        return WRONG(w, "inode %llu: nobody forms a table for %u replicas",
+        return WRONG(w, "inode %llu: no shard table is being formed for %u replicas",
                      (unsigned long long)number, i.copies);
     return 0;
 }
@@ -92,13 +92,14 @@ static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
     struct dentry found;
     w->counts->names++;
     if (!dir || !S_ISDIR(dir->mode))
-        return WRONG(w, "name in %llu, which is no directory", (unsigned long long)parent);
+        return WRONG(w, "directory entry in %llu, which is not a directory",
+                     (unsigned long long)parent);
     if (d->type == INODE_DIRECTORY)
         dir->subdirectories++;
     if (name_check(d->name) != 0)
-        return WRONG(w, "directory %llu: unreadable name", (unsigned long long)parent);
+        return WRONG(w, "directory %llu: unreadable entry", (unsigned long long)parent);
     if (dentry_find(w->view, parent, d->name, &found) != 0 || found.cookie != d->cookie)
-        return WRONG(w, "directory %llu: a name is not found by look-up",
+        return WRONG(w, "directory %llu: an entry is not found by look-up",
                      (unsigned long long)parent);
     return 0;
 }
@@ -109,14 +110,14 @@ static int see_name(struct walk *w, struct slice key, struct slice value)
     uint64_t parent = key_u64(key, 1);
     if (dentry_unpack(key, value, &d) != 0)
         return in_range(w, parent)
-                   ? WRONG(w, "directory %llu: unreadable name", (unsigned long long)parent)
+                   ? WRONG(w, "directory %llu: unreadable entry", (unsigned long long)parent)
                    : 0;
     int status = in_range(w, parent) ? see_name_of(w, &d, parent) : 0;
     if (status || !in_range(w, d.inode))
         return status;
     struct seen *s = find(w, d.inode);
     if (!s || inode_type(s->mode) != (enum inode_type)d.type)
-        return WRONG(w, "name in %llu leads to %llu: missing or of another type",
+        return WRONG(w, "directory entry in %llu leads to %llu: missing or of another type",
                      (unsigned long long)parent, (unsigned long long)d.inode);
     s->names++;
     s->named_in = parent;
@@ -196,13 +197,13 @@ static int judge_directory(struct walk *w, const struct seen *s)
     bool root = s->number == ROOT_INODE;
     int status = 0;
     if (s->names != (root ? 0 : 1) || s->parent != (root ? ROOT_INODE : s->named_in))
-        status = WRONG(w, "directory %llu: %u names, parent %llu", (unsigned long long)s->number,
+        status = WRONG(w, "directory %llu: %u entries, parent %llu", (unsigned long long)s->number,
                        s->names, (unsigned long long)s->parent);
     if (status == 0 && s->nlink != 2 + s->subdirectories)
         status = WRONG(w, "directory %llu: nlink %u, %u subdirectories",
                        (unsigned long long)s->number, s->nlink, s->subdirectories);
     if (status == 0 && !reaches_root(w, s->number))
-        status = WRONG(w, "directory %llu: no way to the root", (unsigned long long)s->number);
+        status = WRONG(w, "directory %llu: no path to the root", (unsigned long long)s->number);
     return status;
 }
 
@@ -217,8 +218,8 @@ static int judge(struct walk *w, const struct seen *s)
     if (s->nlink == 0)
         w->orphans++;
     if (status == 0 && (s->nlink != s->names || (s->nlink == 0) != (s->holds > 0)))
-        status = WRONG(w, "inode %llu: nlink %u, %u names, %u holds", (unsigned long long)s->number,
-                       s->nlink, s->names, s->holds);
+        status = WRONG(w, "inode %llu: nlink %u, %u directory entries, %u holds",
+                       (unsigned long long)s->number, s->nlink, s->names, s->holds);
     if (status == 0 && S_ISREG(s->mode) && s->slots != s->chunk_total)
         status = WRONG(w, "inode %llu: %u chunk slots, total %u", (unsigned long long)s->number,
                        s->slots, s->chunk_total);

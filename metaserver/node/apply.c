@@ -31,7 +31,7 @@ static int lose(struct metaserver *m, int status)
     if (status != -ERR_NO_SPACE) {
         meta_distrust_database();
         log_error("meta.database",
-                  "error=%s: cannot keep the state in %s; the next start builds it anew",
+                  "error=%s: cannot keep the state in %s; the next start rebuilds it",
                   err_name(status), m->database);
         exit(3);
     }

@@ -199,7 +199,7 @@ void checkpointer_destroy(struct checkpointer *c)
         return;
     atomic_store(&c->is_cancelled, true);
     work_pool_destroy(c->pool);
-    answer_waiting(c, -ERR_CLOSED, "this metaserver ends");
+    answer_waiting(c, -ERR_CLOSED, "this metaserver is stopping");
     free(c);
 }
 

@@ -29,9 +29,8 @@ static void end(const char *what)
 {
     meta_distrust_database();
     log_error("meta.database",
-              "%s, in %s: ending; the next start builds it anew from checkpoint and "
-              "log",
-              what, fault.dir);
+              "%s, in %s: exiting; the next start rebuilds it from checkpoint and log", what,
+              fault.dir);
     _exit(3);
 }
 

@@ -287,7 +287,7 @@ void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, 
     if (meta_commit(m) != 0 || raft_driver_is_behind_answers(m->driver) ||
         is_under_way(m, take_request) || !raft_driver_leads(m->driver))
         rpc_reply_error(take_request, -ERR_BUSY,
-                        status == -ERR_NO_SPACE ? "waits for room on the disk" : "", NULL);
+                        status == -ERR_NO_SPACE ? "waits for free disk space" : "", NULL);
     else if (fs_has_caller(take_request->code) &&
              fs_check_request(m->fs, meta_view(m), take_request->code, take_request->body, &result))
         answer(take_request, result.status, result.code, result.body);

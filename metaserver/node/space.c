@@ -147,7 +147,7 @@ static void change(struct space *s, enum space_level level)
                   "level=%s: the database nearly fills database_max; set a larger one and restart",
                   level_names[level]);
     else
-        log_error("meta.space", "level=%s free_mib=%llu: make room on the disk of %s",
+        log_error("meta.space", "level=%s free_mib=%llu: free some space on the disk of %s",
                   level_names[level], left, s->place);
     if (s->level == SPACE_OK)
         s->low_since_ms = loop_now_ms();
@@ -192,7 +192,8 @@ static void hand_over(struct space *s)
     if (to == 0 || loop_now_ms() < s->hand_over_at_ms)
         return;
     s->hand_over_at_ms = loop_now_ms() + HAND_OVER_MS;
-    log_warn("meta.space", "level=%s: m%u has room and shall lead", level_names[s->level], to);
+    log_warn("meta.space", "level=%s: m%u has free space and takes over as leader",
+             level_names[s->level], to);
     (void)raft_driver_transfer_to(s->m->driver, to);
 }
 

@@ -15,9 +15,9 @@ void meta_end_diverged(const struct metaserver *m, uint64_t index)
 {
     meta_distrust_database();
     log_error("meta.diverged",
-              "index=%llu: this member's state is not that of the others; the next start builds it "
-              "anew from checkpoint and log. If that one ends, too, move %s away and start again: "
-              "it is refilled",
+              "index=%llu: this member's state is not that of the others; the next start rebuilds "
+              "it from checkpoint and log. If that one ends, too, move %s away and start again: it "
+              "is refilled",
               (unsigned long long)index, m->options.data);
     abort();
 }

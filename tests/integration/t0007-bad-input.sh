@@ -32,7 +32,7 @@ check "a good configuration passes" "${as_meta[@]}"
 check "and that of a chunkserver" "${as_chunk[@]}"
 refuse_meta() { refuse "metaserver --check-config: $1 $2" 2 "$3" "${as_meta[@]}" "$1" "$2"; }
 refuse_chunk() { refuse "chunkserver --check-config: $1 $2" 2 "$3" "${as_chunk[@]}" "$1" "$2"; }
-refuse_meta --listen 0.0.0.0:7998 "every address of this host"
+refuse_meta --listen 0.0.0.0:7998 "is a wildcard address"
 refuse_meta --listen 7998 "host:port"
 refuse_meta --peers 1=127.0.0.1 "host:port"
 refuse_meta --shards 100 "power of two"

@@ -17,7 +17,7 @@ drain() { rm -f "$work/disk$1"/fill "$work/disk$1"/fill2; }
 leads_other() { [ -n "$(leader)" ] && [ "$(leader)" != "$1" ]; }
 no_space() { mkdir "$M/x$RANDOM$RANDOM" 2>&1 | grep -q 'No space left on device'; }
 # told NODE EFFECT: cairn status says that it is short of room, where, and what is refused.
-told() { timeout 20 "$cairn" status --cluster "$addresses" | grep -E "META_DISK_(LOW|FULL)  disk .* left on m$1, $2; make room in $work/disk$1/"; }
+told() { timeout 20 "$cairn" status --cluster "$addresses" | grep -E "META_DISK_(LOW|FULL)  disk .* left on m$1, $2; free some space in $work/disk$1/"; }
 # room_of NODE: its level in the JSON of status and of meta ls.
 room_of() {
     { timeout 20 "$cairn" status --cluster "$addresses" -o json; timeout 20 "$cairn" meta ls --cluster "$addresses" -o json; } | python3 -c "
@@ -69,7 +69,7 @@ python3 "$work/writer.py" "$M" "$work" b & writer=$!
 for i in 1 2 3; do fill $i; done
 check "new names get ENOSPC" wait_for 60 no_space
 check "writers get nothing but ENOSPC" bash -c "sleep 2; ! grep -v ENOSPC '$work/failed.b'"
-check "the leader says what to do" grep -aq 'level=.*make room on the disk' "$work/m$(leader).log"
+check "the leader says what to do" grep -aq 'level=.*free some space on the disk' "$work/m$(leader).log"
 check "status tells what is refused" wait_for 20 told "$(leader)" "(only deleting works|nothing can be changed)"
 refuse "health is an error" 2 "^HEALTH_ERR" "$cairn" health --cluster "$addresses"
 check "reading goes on" test -d "$M/before"

@@ -88,7 +88,7 @@ refuse "an unknown number" 3 "no metaserver" "$cairn" meta remove m9 --cluster "
 taken=$(tail -1 "$D/metaservers")
 refuse "an address that is taken" 7 "cannot be added.*address" "$cairn" meta add "9=$taken" --cluster "$D"
 kill_nine m5; sleep 1.5
-refuse "the majority would be lost" 7 "too few of those that remain" "$cairn" meta remove m6 --cluster "$D"
+refuse "the majority would be lost" 7 "too few of the remaining" "$cairn" meta remove m6 --cluster "$D"
 check "m5 is back" dev start m5
 check "three vote" wait_for 10 names_are "m3 m5 m6"
 
@@ -110,7 +110,7 @@ recover=("$cairn" meta recover --force-new-cluster)
 refuse "its daemon runs" 7 "m[356] runs" "${recover[@]}" --dir "$D" m3
 refuse "something runs on its directory" 7 "nothing was changed: .*(another process|in use)" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
 kill_nine m3
-refuse "others still answer" 7 "there still answer: m5, m6" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
+refuse "others still answer" 7 "still reply: m5, m6" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
 kill_nine m6; rm -rf "$D/m6/data"
 kill_nine m5; mv "$D/m5/data" "$work/m5-old"
 chown 1234 "$D/m3/data/log"

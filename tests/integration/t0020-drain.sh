@@ -124,7 +124,7 @@ check "the dead one is back" timeout 60 "$cairn" dev start --dir "$D" all
 other=$!
 check "the same command follows it" wait_for 30 grep -q "^$second drain c4" "$work/second.err"
 kill -INT $other; wait $other
-check "Ctrl-C says how to go on" grep -q "$second goes on without this command" "$work/second.err"
+check "Ctrl-C says how to go on" grep -q "$second continues without this command" "$work/second.err"
 check "and it does" job_is "$second" running
 check "pause" "$cairn" job pause "$second"
 check "is told" job_is "$second" paused

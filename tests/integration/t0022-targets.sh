@@ -95,8 +95,8 @@ check "mounted, it is served again" wait_for 60 both_up
 check "in sync" wait_for 90 all_copies
 
 refuse "one directory twice" 2 'same directory' "$program" --config "$conf" --target "3=$D/c2/../c2/data1"
-refuse "a directory in another" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2/data1/inner"
-refuse "a directory around others" 2 'lie in one another' "$program" --config "$conf" --target "3=$D/c2"
+refuse "a directory in another" 2 'are nested' "$program" --config "$conf" --target "3=$D/c2/data1/inner"
+refuse "a directory around others" 2 'are nested' "$program" --config "$conf" --target "3=$D/c2"
 cp "$conf" "$work/other.conf"; sed -i 's/^listen = .*/listen = 127.0.0.1:0/' "$work/other.conf"
 refuse "a directory that another process serves" 1 'another process uses' "$program" --config "$work/other.conf"
 

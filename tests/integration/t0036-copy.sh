@@ -81,8 +81,8 @@ refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync "$L/few" 
 check "nothing went" test "$("$cairn" ls cairn:/many | wc -l)" = 10
 check "when it is meant" "$cairn" sync --max-delete 9 "$L/few" cairn:/many
 check "it does" test "$("$cairn" ls cairn:/many)" = new
-refuse "a directory into itself" 7 'lie in each other' "$cairn" cp -r cairn:/all cairn:/all/deep/
-refuse "sync to what is above" 7 'lie in each other' "$cairn" sync cairn:/all/deep cairn:/all
+refuse "a directory into itself" 7 'are nested' "$cairn" cp -r cairn:/all cairn:/all/deep/
+refuse "sync to what is above" 7 'are nested' "$cairn" sync cairn:/all/deep cairn:/all
 refuse "sync from nowhere" 3 'no such file' "$cairn" sync "$L/nowhere" cairn:/many
 if [ "$(command -v strace)" ]; then
     mkdir "$L/few/part" && "$cairn" cp "$L/few/new" cairn:/many/old 2> /dev/null
@@ -134,7 +134,7 @@ check "leaves it, too" "$cairn" stat cairn:/user/to/1
 check "when all can be read" "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
 check "it is the same" diff -r "$L/user/from" "$M/user/to"
 ln -s "$M/user" "$L/link"
-refuse "a link to the mount is what it means" 7 'lie in each other' "$cairn" sync "$L/link" cairn:/user/to
+refuse "a link to the mount is what it means" 7 'are nested' "$cairn" sync "$L/link" cairn:/user/to
 
 # ---- pipes, json, a limit ----
 check "from a pipe to a pipe" bash -c "seq 100000 | '$cairn' cp - cairn:/numbers && '$cairn' cp cairn:/numbers - | cmp - <(seq 100000)"

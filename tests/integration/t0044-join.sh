@@ -123,7 +123,7 @@ check "five servers" holds 'len(s["servers"]) == 5'
 
 check "a client gets a line of its own" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
-refuse "which makes no server" 2 "for a client: where shall the files be" $(at web1) "$cairn" join "$(cat "$work/client")"
+refuse "which makes no server" 2 "for a client: give a mount point" $(at web1) "$cairn" join "$(cat "$work/client")"
 check "it joins, and has the files" run web1 join "$(cat "$work/client")" /var/lib/mnt
 check "another client" run n4 client add web2 --read-only
 refuse "whose key does not come into use under a mount" 7 "key of another client" $(at web1) "$cairn" join "$(line_of "$work/n4.out")" /var/lib/mnt
@@ -148,14 +148,14 @@ on n1 rm -r /etc/cairn
 check "a new line from another server" run n3 token
 line_of "$work/n3.out" > "$work/line"
 check "the first server has lost its files in /etc: it joins" run n1 join - < "$work/line"
-check "and goes on with its data" grep -q 'goes on with its data' "$work/n1.out"
+check "and goes on with its data" grep -q 'keeps its existing data' "$work/n1.out"
 check "five servers and all copies" wait_for 60 holds 'len(s["servers"]) == 5 and s["replicas"]["under"] == 0'
 die n1 n2 n3 n4 n5
 back=()
 for host in n2 n3 n4; do run $host join "$line" > /dev/null & back+=($!); done
 for i in 0 1 2; do check "all have died: n$((i + 2)) comes back by the first line, without n1" wait "${back[i]}"; done
 for host in n1 n5; do check "and $host" run $host join "$line"; done
-refuse "S14: a line that has ended says so" 7 'this line ended' $(at n1) "$cairn" join \
+refuse "S14: a line that has ended says so" 7 'this line expired' $(at n1) "$cairn" join \
     "10.44.0.2:7001/cairn1-joiner-$(printf '%032d-%032d' 0 0)-00000000000180008001000000000000-$(printf '%064d' 0)"
 refuse "a part of a line" 2 'a part of it is missing' $(at n1) "$cairn" join "${line%?}"
 
@@ -190,7 +190,7 @@ for host in n1 n2 n3 n4; do
 done
 refuse "who was away is told" 5 'was changed; to join again, on a server: sudo cairn token' $(at n5) "$cairn" status
 check "and joins again" run n5 join - < "$work/line"
-check "with its data" grep -q 'goes on with its data' "$work/n5.out"
+check "with its data" grep -q 'keeps its existing data' "$work/n5.out"
 check "another key, while all are connected" run n4 key change --yes
 calls=$(cat "$work/calls-web1")
 check "the mounts still work" wait_for 30 both_work $((calls + 100))
@@ -209,5 +209,5 @@ check "it gets a new one" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
 check "the client is taken away" run n2 client rm web1
 # Each metaserver answers for itself, and hears of it a moment later.
-is_told() { $(at web1) bash -c 'rm -f /etc/cairn/key; exec "$@"' - "$cairn" join - /var/lib/mnt < "$work/client" 2>&1 | grep -q 'was taken out of the cluster again'; }
+is_told() { $(at web1) bash -c 'rm -f /etc/cairn/key; exec "$@"' - "$cairn" join - /var/lib/mnt < "$work/client" 2>&1 | grep -q 'was removed from the cluster'; }
 check "its line opens nothing any more" wait_for 10 is_told

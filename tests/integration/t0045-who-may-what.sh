@@ -21,8 +21,8 @@ check "one that may only read" add reader --read-only
 check "one that may change the cluster" add boss --admin
 check "the client reads" "$as" web cat cairn:/secret
 check "and writes" "$as" web mkdir cairn:/made
-refuse "it does not change the cluster" 7 "opens files, not the cluster" "$as" web config set background_bandwidth 500MiB
-refuse "nor adds others" 7 "opens files, not the cluster|only a server can make keys" "$as" web client add friend
+refuse "it does not change the cluster" 7 "has no admin rights" "$as" web config set background_bandwidth 500MiB
+refuse "nor adds others" 7 "has no admin rights|only a server can make keys" "$as" web client add friend
 check "who may only read does" "$as" reader cat cairn:/secret
 refuse "and makes nothing" 1 "[Rr]ead-only" "$as" reader mkdir cairn:/x
 mkdir "$work/reader.mnt"
@@ -51,7 +51,7 @@ check "its mount ends" "$cairn" umount "$work/slip.mnt"
 mkdir "$M/full" && touch "$M/full/x"
 refuse "a directory with files is not closed for one client" 7 "has files in it" "$cairn" client add nas --only /full --cluster "$D"
 check "one that is missing is made" add nas --only /backup
-refuse "none is made inside another" 7 "directory of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
+refuse "none is made inside another" 7 "inside the export of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
 check "the client works in it" "$as" nas mkdir cairn:/inside
 check "others see it there" test -d "$M/backup/inside"
 check "a mount of it" mounted nas
@@ -60,7 +60,7 @@ check "which others see at once" diff -r "$here" "$M/backup/tree"
 check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
-refuse "and no paths of jobs" 7 "opens one directory" "$as" nas job ls
+refuse "and no paths of jobs" 7 "confined to an export" "$as" nas job ls
 check "files are moved into it as between file systems" bash -c "cp '$M/secret' '$M/gift' && mv '$M/gift' '$M/backup/gift' && sync '$M/backup/gift'"
 check "and are the client's" "$as" nas cat cairn:/gift
 refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secret" "$M/backup/secret"
@@ -73,8 +73,8 @@ echo 3 > /proc/sys/vm/drop_caches
 if read -r -t 20 line <&7 2> /dev/null; then not_ok "its open file is closed to it ($line)"; else ok "its open file is closed to it"; fi
 exec 7<&-
 check "its mount ends" wait_for 20 bash -c "! grep -q ' $work/reader.mnt ' /proc/mounts"
-refuse "it is told why" 7 "taken out of the cluster" "$as" reader cat cairn:/secret
-refuse "also by its old name in another command" 7 "taken out of the cluster" "$as" reader status
+refuse "it is told why" 7 "key of this host was revoked" "$as" reader cat cairn:/secret
+refuse "also by its old name in another command" 7 "key of this host was revoked" "$as" reader status
 check "the others go on" "$as" web cat cairn:/secret
 
 # New sessions on all chunkservers, through a new leader and a restarted chunkserver.

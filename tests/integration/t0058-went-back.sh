@@ -55,7 +55,7 @@ check "and is found out again" health_says 'WENT_BACK  c1 .* 16 shards serve not
 refuse "the other server is known to have the last good copies" 7 'of 16 the last good one' "$cairn" server forget c2 --data-loss
 up
 check "with the other server every file is as it was written" has two 60
-check "health still names the disk" health_says 'WENT_BACK  c1 came back'
+check "health still names the disk" health_says 'WENT_BACK  c1 was rolled back to an older state, and'
 check "until an operator has seen that" "$cairn" target accept c1
 check "then all is well" wait_for 20 "$cairn" health
 

@@ -130,9 +130,10 @@ int arguments_parse(const struct command *command, int argc, char **argv, const 
                                        : parse_letters(&a, argc, argv, &i, why);
     }
     if (status == 0 && !help && a.word_count < command->words_min)
-        status = err_set(ERR_CONFIG, why, "%s needs more words: %s", command->name, command->usage);
+        status =
+            err_set(ERR_CONFIG, why, "%s needs more arguments: %s", command->name, command->usage);
     if (status == 0 && !help && a.word_count > command->words_max)
-        status = err_set(ERR_CONFIG, why, "'%.60s' is too much", words[command->words_max]);
+        status = err_set(ERR_CONFIG, why, "unexpected argument '%.60s'", words[command->words_max]);
     if (status == 0 && !help)
         status = parse_output(&a, why);
     if (status != 0)
@@ -200,7 +201,7 @@ static void overview(const struct command *const *commands, const char *prefix)
 {
     printf("usage: %s COMMAND [OPTIONS]\n\ncommands:\n", prefix);
     print_commands(commands);
-    printf("\n%s COMMAND --help tells more and gives examples.\n", prefix);
+    printf("\nRun %s COMMAND --help for options and examples.\n", prefix);
 }
 
 /* ---- dispatch ---- */

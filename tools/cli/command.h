@@ -41,13 +41,14 @@ struct option_row {
     const char *help;
 };
 /* For the tables of most commands. */
-#define OPTION_CLUSTER                                                                    \
-    {                                                                                     \
-        "cluster", 'C', OPTION_VALUE, "D|HOST:PORT,...", "the cluster (or CAIRN_CLUSTER)" \
+#define OPTION_CLUSTER                                                     \
+    {                                                                      \
+        "cluster", 'C', OPTION_VALUE, "DIR|HOST:PORT,...",                 \
+            "cluster directory or metaserver addresses (or CAIRN_CLUSTER)" \
     }
-#define OPTION_OUTPUT                                                   \
-    {                                                                   \
-        "output", 'o', OPTION_VALUE, "table|json", "form of the output" \
+#define OPTION_OUTPUT                                              \
+    {                                                              \
+        "output", 'o', OPTION_VALUE, "table|json", "output format" \
     }
 
 struct arguments;

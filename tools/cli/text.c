@@ -152,7 +152,7 @@ void text_table_write(const struct text_table *t, FILE *out, unsigned width)
         fputc('\n', out);
     }
     if (spared > 0)
-        fprintf(out, "(a wider window also has %.*s)\n", (int)spared, t->spare);
+        fprintf(out, "(a wider window also shows %.*s)\n", (int)spared, t->spare);
 }
 
 unsigned text_terminal_width(int fd)

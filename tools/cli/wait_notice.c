@@ -11,7 +11,7 @@ enum { PATIENCE_S = 2 };
 
 static void on_alarm(int number)
 {
-    static const char text[] = "cairn: no metaserver that leads has answered yet, still waiting\n";
+    static const char text[] = "cairn: no metadata leader has replied yet, still waiting\n";
     static volatile sig_atomic_t was_said;
     (void)number;
     if (was_said)

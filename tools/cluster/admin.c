@@ -23,7 +23,7 @@ int admin_ask(struct blocking_client *b, uint16_t code, struct bytes *take_body,
     wait_notice_end();
     bytes_release(take_body);
     if (status == 0 && got != wanted)
-        status = err_set(ERR_PROTOCOL, why, "it answers something else: another version?");
+        status = err_set(ERR_PROTOCOL, why, "unexpected reply: does it run another version?");
     if (status != 0 && why->text[0] == '\0')
         (void)err_set((enum err) - status, why, "%s", err_text(status));
     return status;

@@ -45,8 +45,9 @@ int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
     if (cluster_find(a, ret_cluster))
         return EXIT_GOOD;
     return complain_text(
-        EXIT_USAGE, "which cluster?\n  try: --cluster DIRECTORY (of cairn dev up, or with the "
-                    "files metaservers and key), or set CAIRN_CLUSTER, or stand inside a mount");
+        EXIT_USAGE, "which cluster?\n"
+                    "  try: --cluster DIRECTORY (of cairn dev up, or with the files metaservers "
+                    "and key), or set CAIRN_CLUSTER, or run the command inside a mount");
 }
 
 static int start_client(const struct client_options *options, struct blocking_client **ret_client)

@@ -33,7 +33,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         (void)err_set((enum err) - reply->status, q->why, "%s",
                       reply->detail[0] ? reply->detail : err_text(reply->status));
     else if (reply->code != q->wanted_code)
-        q->status = err_set(ERR_PROTOCOL, q->why, "it answers something else: another version?");
+        q->status = err_set(ERR_PROTOCOL, q->why, "unexpected reply: does it run another version?");
     else
         bytes_append(q->out, reply->body.data, reply->body.size);
     loop_stop(q->loop);
@@ -253,7 +253,7 @@ int members_with_leader(const struct arguments *a, struct members *ret_members)
     if (code != EXIT_GOOD || ret_members->leader)
         return code;
     members_release(ret_members);
-    return complain_text(EXIT_NO_LEADER, "nobody leads\n  try: cairn meta ls");
+    return complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
 }
 
 void members_release(struct members *m)

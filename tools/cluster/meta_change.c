@@ -58,7 +58,7 @@ static int fetch_led(const char *cluster, struct members *ret, struct err_text *
 {
     int status = members_fetch(cluster, ret, why);
     if (status == 0 && !ret->leader)
-        status = err_set(ERR_NOT_LEADER, why, "nobody leads");
+        status = err_set(ERR_NOT_LEADER, why, "there is no leader");
     if (status != 0)
         members_release(ret);
     return status;

@@ -110,7 +110,8 @@ static int find_dir(const struct clients *c, const char *path, struct msg_client
     for (size_t i = 0; i < size; i++)
         is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
     if (path[0] != '/' || at == size || size >= sizeof above || !is_plain)
-        return complain_text(EXIT_USAGE, "--only names a directory of the cluster: /backup");
+        return complain_text(EXIT_USAGE,
+                             "--only takes a directory of the cluster, such as /backup");
     (void)snprintf(above, sizeof above, "%.*s", (int)at, path);
     int code = connect_to(c->cluster, &files);
     if (code != EXIT_GOOD)
@@ -134,7 +135,7 @@ static int complain_add(int status, const char *name, const char *only, const st
             "yet, and mv the files into it",
             only);
     if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)
-        return complain_text(EXIT_REFUSED, "%s lies in the directory of another client", only);
+        return complain_text(EXIT_REFUSED, "%s is inside the export of another client", only);
     return complain_text((enum exit_code)exit_of(status), "%s", why->text);
 }
 
@@ -153,8 +154,8 @@ static int add(const struct arguments *a, struct clients *c)
     struct rec_client_info known;
     bool is_known = find(c, name, &known);
     if (only && (rights & CLIENT_ADMIN))
-        return complain_text(EXIT_USAGE,
-                             "who changes the cluster has all of it: --only or --admin");
+        return complain_text(
+            EXIT_USAGE, "--only and --admin exclude each other: an admin has access to all files");
     int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
@@ -191,7 +192,7 @@ const struct command command_client_add = {
     .name = "add",
     .run = run_client_add,
     .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--print-key]",
-    .summary = "a key for one more host; prints what to type there",
+    .summary = "admit a client host with its own key; print the command to run there",
     .examples = "sudo cairn client add web1\n"
                 "sudo cairn client add nas --only /backup\n"
                 "sudo cairn client add ci --read-only --print-key\n",
@@ -199,11 +200,13 @@ const struct command command_client_add = {
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 {"only", 0, OPTION_VALUE, "DIRECTORY",
-                 "it may use this directory alone, e.g. /backup"},
-                {"read-only", 0, OPTION_SWITCH, NULL, "it may change nothing"},
-                {"squash-root", 0, OPTION_SWITCH, NULL, "its root counts as nobody (65534)"},
-                {"admin", 0, OPTION_SWITCH, NULL, "it may change the cluster, too"},
-                {"print-key", 0, OPTION_SWITCH, NULL, "only the key: CAIRN_KEY of a container"}},
+                 "confine the client to this directory (an export), e.g. /backup"},
+                {"read-only", 0, OPTION_SWITCH, NULL, "the client cannot write"},
+                {"squash-root", 0, OPTION_SWITCH, NULL,
+                 "map the client's root to user and group 65534"},
+                {"admin", 0, OPTION_SWITCH, NULL, "the client can also administer the cluster"},
+                {"print-key", 0, OPTION_SWITCH, NULL,
+                 "print only the key, for CAIRN_KEY (e.g. in a container)"}},
 };
 
 /* ---- rm ---- */
@@ -249,7 +252,7 @@ const struct command command_client_rm = {
     .name = "rm",
     .run = run_client_rm,
     .usage = "NAME...",
-    .summary = "their keys open nothing any more, and their mounts end",
+    .summary = "revoke the keys of clients and end their mounts",
     .examples = "sudo cairn client rm web1\n",
     .words_min = 1,
     .words_max = 64,
@@ -325,7 +328,7 @@ const struct command command_client_ls = {
     .name = "ls",
     .run = run_client_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "hosts with a key of their own",
+    .summary = "list clients with their rights and sessions",
     .examples = "sudo cairn client ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };

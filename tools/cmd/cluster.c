@@ -95,11 +95,11 @@ static int refuse_member(const struct key *key)
                          id);
 }
 
-#define HOST_OPTIONS                                                                     \
-    {"disk", 0, OPTION_LIST, "DIRECTORY",                                                \
-     "where a disk for contents is mounted; may be repeated"},                           \
-    {                                                                                    \
-        "address", 0, OPTION_VALUE, "HOST", "where the other servers reach this machine" \
+#define HOST_OPTIONS                                                                            \
+    {"disk", 0, OPTION_LIST, "DIRECTORY",                                                       \
+     "mount point of a disk for file data; repeat for each disk"},                              \
+    {                                                                                           \
+        "address", 0, OPTION_VALUE, "HOST", "address at which other servers reach this machine" \
     }
 
 static int run_cluster_init(const struct arguments *a)
@@ -140,7 +140,7 @@ const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
     .usage = "[--disk DIRECTORY]... [--address HOST]",
-    .summary = "make this machine the first server of a new cluster; prints how others join",
+    .summary = "make this machine the first server of a new cluster; print how others join",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
     .options = {HOST_OPTIONS},
 };
@@ -164,7 +164,7 @@ const struct command command_token = {
     .name = "token",
     .run = run_token,
     .usage = "",
-    .summary = "a new line with which other servers join, for one day",
+    .summary = "print a new join line for servers, valid for one day",
     .examples = "sudo cairn token\nsudo cairn token | ssh n4 sudo cairn join -\n",
     .options = {{NULL}},
 };
@@ -364,8 +364,8 @@ static int join_as_client(const struct client_cluster *line, const struct uuid *
     struct statvfs st;
     bool at_boot = false;
     if (!dir || dir[0] != '/')
-        return complain_text(EXIT_USAGE, "this line is for a client: where shall the files be?\n  "
-                                         "try: sudo cairn join LINE /mnt/cairn");
+        return complain_text(EXIT_USAGE, "this line is for a client: give a mount point\n"
+                                         "  try: sudo cairn join LINE /mnt/cairn");
     if (geteuid() != 0)
         return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
     int code = take_client_key(line, client, dir);
@@ -392,8 +392,8 @@ static int run_join(const struct arguments *a)
     if (code == EXIT_GOOD && uuid_is_custom(&client))
         return join_as_client(&line, &client, a->word_count > 1 ? a->words[1] : NULL);
     if (code == EXIT_GOOD && a->word_count > 1)
-        return complain_text(EXIT_USAGE, "this line is for a server, which is mounted nowhere\n  "
-                                         "for a client: sudo cairn client add NAME, on a server");
+        return complain_text(EXIT_USAGE, "this line is for a server, which takes no mount point\n"
+                                         "  for a client: sudo cairn client add NAME, on a server");
     if (code == EXIT_GOOD)
         code = find_host(a, line.address[0], disks, &h);
     if (code != EXIT_GOOD)
@@ -428,7 +428,7 @@ const struct command command_join = {
     .name = "join",
     .run = run_join,
     .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--address HOST]",
-    .summary = "make this machine a server, or a client with a mount: the line says which",
+    .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - /mnt/cairn\n",
     .words_min = 1,
     .words_max = 2,

@@ -32,13 +32,13 @@ extern const struct command command_server_ls, command_target_ls, command_status
 
 /* ---- options that several commands share ---- */
 
-#define DIRECTORY_OPTION                                                                \
-    {                                                                                   \
-        "dir", 'd', OPTION_VALUE, "DIRECTORY", "the cluster's directory (or CAIRN_DEV)" \
+#define DIRECTORY_OPTION                                                                     \
+    {                                                                                        \
+        "dir", 'd', OPTION_VALUE, "DIRECTORY", "directory of the dev cluster (or CAIRN_DEV)" \
     }
-#define WATCH_OPTION                                             \
-    {                                                            \
-        "watch", 'w', OPTION_MAYBE, "SECONDS", "again and again" \
+#define WATCH_OPTION                                                             \
+    {                                                                            \
+        "watch", 'w', OPTION_MAYBE, "SECONDS", "refresh the output periodically" \
     }
 
 /* The cluster of `cairn dev` that --dir or CAIRN_DEV names; complains when there is none. Returns

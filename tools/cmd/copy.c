@@ -128,20 +128,23 @@ static int run_command(const struct arguments *a, bool mirrors)
     return code;
 }
 
-#define COPY_OPTIONS                                                                           \
-    OPTION_CLUSTER, OPTION_OUTPUT,                                                             \
-        {"dry-run", 0, OPTION_SWITCH, NULL, "only say what would be done; with -v each name"}, \
-        {"checksum", 'c', OPTION_SWITCH, NULL, "compare contents, not size and time"},         \
-        {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},             \
-        {"exclude", 0, OPTION_LIST, "PATTERN", "leave out what matches; see cairn(1)"},        \
-        {"include", 0, OPTION_LIST, "PATTERN", "but not this; the first match decides"},       \
-        {"exclude-from", 0, OPTION_LIST, "FILE", "a pattern in each line"},                    \
-        {"files-from", 0, OPTION_LIST, "FILE", "only these names below FROM; - = input"},      \
-        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 20M"},                      \
-        {"jobs", 'j', OPTION_VALUE, "N", "files at a time (default 256)"},                     \
-        {"verbose", 'v', OPTION_SWITCH, NULL, "a line for each name"},                         \
-    {                                                                                          \
-        "quiet", 'q', OPTION_SWITCH, NULL, "only errors"                                       \
+#define COPY_OPTIONS                                                                               \
+    OPTION_CLUSTER, OPTION_OUTPUT,                                                                 \
+        {"dry-run", 0, OPTION_SWITCH, NULL, "only show what would be done; -v lists each entry"},  \
+        {"checksum", 'c', OPTION_SWITCH, NULL,                                                     \
+         "also compare the contents of files with equal size and time"},                           \
+        {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},                 \
+        {"exclude", 0, OPTION_LIST, "PATTERN", "skip paths that match this rsync-style pattern"},  \
+        {"include", 0, OPTION_LIST, "PATTERN",                                                     \
+         "do not skip paths that match; the first matching pattern wins"},                         \
+        {"exclude-from", 0, OPTION_LIST, "FILE", "read exclude patterns from FILE, one per line"}, \
+        {"files-from", 0, OPTION_LIST, "FILE",                                                     \
+         "copy only the listed paths, relative to FROM; - = standard input"},                      \
+        {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 20M"},               \
+        {"jobs", 'j', OPTION_VALUE, "N", "files to copy in parallel (default 256)"},               \
+        {"verbose", 'v', OPTION_SWITCH, NULL, "print a line for each entry"},                      \
+    {                                                                                              \
+        "quiet", 'q', OPTION_SWITCH, NULL, "print only errors"                                     \
     }
 
 static int run_cp(const struct arguments *a)
@@ -153,16 +156,18 @@ const struct command command_cp = {
     .name = "cp",
     .run = run_cp,
     .usage = "[-r] [OPTIONS] FROM... TO",
-    .summary = "copy in, out or within the cluster, past the mount; the same command again goes on",
+    .summary = "copy into, out of or within the cluster, bypassing the mount; rerun to resume",
     .examples = "cairn cp -r ./data cairn:/proj/ --cluster ~/cairn-dev\n"
                 "cairn cp /mnt/cairn/big ./big\n"
                 "pg_dump db | cairn cp - cairn:/backup/db.sql\n",
     .words_min = 2,
     .words_max = 4096,
     .options = {COPY_OPTIONS,
-                {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
-                {"ignore-existing", 0, OPTION_SWITCH, NULL, "only what is not there yet"},
-                {"update", 'u', OPTION_SWITCH, NULL, "not over what is newer"}},
+                {"recursive", 'r', OPTION_SWITCH, NULL, "include directories and their contents"},
+                {"ignore-existing", 0, OPTION_SWITCH, NULL,
+                 "skip files that exist at the destination"},
+                {"update", 'u', OPTION_SWITCH, NULL,
+                 "skip files that are newer at the destination"}},
 };
 
 static int run_sync(const struct arguments *a)
@@ -174,13 +179,13 @@ const struct command command_sync = {
     .name = "sync",
     .run = run_sync,
     .usage = "[OPTIONS] FROM TO",
-    .summary = "make TO equal to FROM: what FROM does not have is removed",
+    .summary = "make TO a mirror of FROM: copy changes, delete what FROM does not have",
     .examples = "cairn sync --dry-run -v ./site cairn:/www --cluster ~/cairn-dev\n"
                 "cairn sync ./site cairn:/www --exclude '*.tmp'\n",
     .words_min = 2,
     .words_max = 2,
     .options = {COPY_OPTIONS,
-                {"delete-excluded", 0, OPTION_SWITCH, NULL, "also what the patterns leave out"},
+                {"delete-excluded", 0, OPTION_SWITCH, NULL, "also delete excluded files from TO"},
                 {"max-delete", 0, OPTION_VALUE, "N",
-                 "remove no more names (default: half of the target)"}},
+                 "delete nothing if more than N entries would go (default: half of TO)"}},
 };

@@ -271,14 +271,14 @@ const struct command command_dev_up = {
     .run = run_dev_up,
     .usage =
         "--dir DIRECTORY [--mount DIRECTORY] [--meta N] [--chunk N] [--targets N] [--replicas N]",
-    .summary = "make and start a cluster, or start what is down of one",
+    .summary = "create and start a local cluster, or restart its stopped daemons",
     .examples = "cairn dev up --dir ~/cairn-dev --mount ~/cairn",
     .options = {DIRECTORY_OPTION,
-                {"mount", 'm', OPTION_VALUE, "DIRECTORY", "mount it there"},
-                {"meta", 0, OPTION_VALUE, "N", "metaservers: 1, 3, 5 or 7 (default 3)"},
-                {"chunk", 0, OPTION_VALUE, "N", "chunkservers (default 4)"},
-                {"targets", 0, OPTION_VALUE, "N", "disks of each chunkserver (default 1)"},
-                {"replicas", 0, OPTION_VALUE, "N", "replicas of every file (default 2)"}},
+                {"mount", 'm', OPTION_VALUE, "DIRECTORY", "mount the cluster at this directory"},
+                {"meta", 0, OPTION_VALUE, "N", "number of metaservers: 1, 3, 5 or 7 (default 3)"},
+                {"chunk", 0, OPTION_VALUE, "N", "number of chunkservers (default 4)"},
+                {"targets", 0, OPTION_VALUE, "N", "disks per chunkserver (default 1)"},
+                {"replicas", 0, OPTION_VALUE, "N", "replicas of each file (default 2)"}},
 };
 
 /* ---- down, kill, start, status ---- */
@@ -384,7 +384,7 @@ const struct command command_dev_kill = {
     .name = "kill",
     .run = run_dev_kill,
     .usage = "--dir DIRECTORY NAME...",
-    .summary = "kill -9: leader, m2, c1, mount or all",
+    .summary = "kill daemons with SIGKILL: leader, m2, c1, mount or all",
     .examples = "cairn dev kill --dir ~/cairn-dev leader",
     .words_min = 1,
     .words_max = 64,
@@ -417,7 +417,7 @@ const struct command command_dev_start = {
     .name = "start",
     .run = run_dev_start,
     .usage = "--dir DIRECTORY NAME...",
-    .summary = "start daemons again: m2, c1, mount or all",
+    .summary = "start stopped daemons: m2, c1, mount or all",
     .examples = "cairn dev start --dir ~/cairn-dev c1",
     .words_min = 1,
     .words_max = 64,
@@ -468,7 +468,7 @@ const struct command command_dev_status = {
     .name = "status",
     .run = run_dev_status,
     .usage = "--dir DIRECTORY [-o json]",
-    .summary = "the processes of the cluster",
+    .summary = "list the processes of the cluster",
     .examples = "cairn dev status --dir ~/cairn-dev",
     .options = {DIRECTORY_OPTION, OPTION_OUTPUT},
 };

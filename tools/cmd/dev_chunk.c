@@ -94,7 +94,7 @@ const struct command command_dev_add_chunk = {
     .name = "add-chunk",
     .run = run_dev_add_chunk,
     .usage = "--dir DIRECTORY",
-    .summary = "one chunkserver more, while everything runs",
+    .summary = "add a chunkserver to the running cluster",
     .examples = "cairn dev add-chunk --dir ~/cairn-dev\n",
     .options = {DIRECTORY_OPTION},
 };
@@ -176,7 +176,7 @@ const struct command command_dev_remove_chunk = {
     .name = "remove-chunk",
     .run = run_dev_remove_chunk,
     .usage = "--dir DIRECTORY NAME",
-    .summary = "one chunkserver less, that was drained: it stops and is forgotten",
+    .summary = "stop a drained chunkserver and remove it from the cluster",
     .examples = "cairn dev remove-chunk --dir ~/cairn-dev c3\n",
     .words_min = 1,
     .words_max = 1,

@@ -36,7 +36,7 @@ const struct command command_dev_add_meta = {
     .name = "add-meta",
     .run = run_dev_add_meta,
     .usage = "--dir DIRECTORY",
-    .summary = "one metaserver more, while everything runs",
+    .summary = "add a metaserver to the running cluster",
     .examples = "cairn dev add-meta --dir ~/cairn-dev",
     .options = {DIRECTORY_OPTION},
 };
@@ -69,7 +69,7 @@ const struct command command_dev_remove_meta = {
     .name = "remove-meta",
     .run = run_dev_remove_meta,
     .usage = "--dir DIRECTORY NAME",
-    .summary = "one metaserver less: it leaves the cluster and stops",
+    .summary = "remove a metaserver from the cluster and stop it",
     .examples = "cairn dev remove-meta --dir ~/cairn-dev m2",
     .words_min = 1,
     .words_max = 1,

@@ -83,8 +83,8 @@ static int decide(struct drain *d)
     if (!d->plan.is_good && !is_forced)
         return complain_text(EXIT_REFUSED,
                              "refused: %s cannot be drained as the cluster is now\n"
-                             "  fix what is crossed out, or start all the same: "
-                             "--accept-degraded (what finds no place stays and counts as blocked)",
+                             "  fix the failed checks, or start anyway: --accept-degraded (data "
+                             "that has no other place stays and counts as blocked)",
                              d->set.text);
     bool asks = d->plan.slots > 0 && !option_given(d->a, "yes") && isatty(STDIN_FILENO);
     if (asks && !confirm_on_terminal("start it?"))
@@ -238,14 +238,16 @@ static int drain(const struct arguments *a, bool exact)
     return code;
 }
 
-#define DRAIN_OPTIONS(safe)                                                                 \
-    OPTION_CLUSTER, OPTION_OUTPUT,                                                          \
-        {"dry-run", 'n', OPTION_SWITCH, NULL, "only the plan; exit 7 when it is refused"},  \
-        {"wait", 'w', OPTION_SWITCH, NULL, "follow it; exit 0 means: safe to " safe},       \
-        {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"},   \
-        {"accept-degraded", 0, OPTION_SWITCH, NULL, "start although the plan has crosses"}, \
-    {                                                                                       \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask at the terminal"                       \
+#define DRAIN_OPTIONS(safe)                                                                     \
+    OPTION_CLUSTER, OPTION_OUTPUT,                                                              \
+        {"dry-run", 'n', OPTION_SWITCH, NULL, "only show the plan; exit 7 if a check fails"},   \
+        {"wait", 'w', OPTION_SWITCH, NULL,                                                      \
+         "show progress until done; exit 0 means it is safe to " safe},                         \
+        {"bwlimit", 0, OPTION_VALUE, "RATE",                                                    \
+         "limit in bytes per second, e.g. 150M (0 = no limit)"},                                \
+        {"accept-degraded", 0, OPTION_SWITCH, NULL, "start even if a check of the plan fails"}, \
+    {                                                                                           \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"                          \
     }
 
 static int run_server_drain(const struct arguments *a)
@@ -257,7 +259,7 @@ const struct command command_server_drain = {
     .name = "drain",
     .run = run_server_drain,
     .usage = "NAME... [--dry-run] [--wait] [--bwlimit RATE] [--accept-degraded] [--yes]",
-    .summary = "move everything off servers, to take them out",
+    .summary = "move all data off chunkservers, so that they can be removed",
     .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
                 "cairn server drain c3 c4 --wait --bwlimit 500M\n",
     .words_min = 1,
@@ -268,8 +270,8 @@ const struct command command_server_drain = {
 const struct command command_server_decommission = {
     .name = "decommission",
     .run = run_server_drain,
-    .usage = "NAME... (the same as drain)",
-    .summary = "move everything off servers, to take them out",
+    .usage = "NAME... (alias of drain)",
+    .summary = "move all data off chunkservers, so that they can be removed",
     .examples = "cairn server drain c3 --dry-run --cluster ~/cairn-dev\n"
                 "cairn server drain c3 c4 --wait --bwlimit 500M\n",
     .words_min = 1,
@@ -285,8 +287,8 @@ static int run_target_drain(const struct arguments *a)
 const struct command command_target_drain = {
     .name = "drain",
     .run = run_target_drain,
-    .usage = "NAME... (options as of: cairn server drain)",
-    .summary = "move everything off single targets",
+    .usage = "NAME... [OPTIONS]",
+    .summary = "move all data off single disks, so that they can be removed",
     .examples = "cairn target drain c3.2 --wait\n",
     .words_min = 1,
     .words_max = 64,

@@ -69,7 +69,7 @@ const struct command command_meta_dump = {
     .name = "dump",
     .run = run_meta_dump,
     .usage = "[--cluster X] > FILE",
-    .summary = "all names and attributes as of one moment, one JSON object per line",
+    .summary = "print a snapshot of all metadata, one JSON object per line",
     .examples = "cairn meta dump --cluster ~/cairn-dev > names.ndjson\n"
                 "cairn meta dump | zstd > names.ndjson.zst\n",
     .options = {OPTION_CLUSTER},

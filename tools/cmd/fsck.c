@@ -71,7 +71,7 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
         status = decode_fsck_r(bytes_slice(&answer), WIRE_VERSION, &r);
     if (status == -ERR_TIMEOUT)
         code = complain_text(EXIT_NO_LEADER,
-                             "m%u has not finished within %u s\n  try: --timeout with more",
+                             "m%u has not finished within %u s\n  try: a larger --timeout",
                              leader->node, wait_s);
     else if (status != 0)
         code = complain(status, "m%u could not check (%s)", leader->node, why.text);
@@ -110,10 +110,10 @@ const struct command command_fsck = {
     .name = "fsck",
     .run = run_fsck,
     .usage = "[--cluster X] [--findings N] [--timeout SECONDS] [-o json]",
-    .summary = "check all invariants of the metadata while the service goes on",
+    .summary = "check the consistency of the metadata while the cluster runs",
     .examples = "cairn fsck --cluster ~/cairn-dev\n",
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
-                {"findings", 0, OPTION_VALUE, "N", "stop after so many (default 100)"},
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 3600)"}},
+                {"findings", 0, OPTION_VALUE, "N", "stop after this many findings (default 100)"},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 3600)"}},
 };

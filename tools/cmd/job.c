@@ -77,7 +77,7 @@ const struct command command_job_ls = {
     .name = "ls",
     .run = run_job_ls,
     .usage = "[-o json] [-w [SECONDS]]",
-    .summary = "jobs: those that run, and the last that ended",
+    .summary = "list running and recently ended jobs",
     .examples = "cairn job ls -w\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };
@@ -124,13 +124,13 @@ const struct command command_job_show = {
     .name = "show",
     .run = run_job_show,
     .usage = "JOB [--blocked] [-o json]",
-    .summary = "one job: how far it is, and what is blocked and why",
+    .summary = "show the progress of a job, and what is blocked and why",
     .examples = "cairn job show d-17 --blocked\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
-                {"blocked", 'b', OPTION_SWITCH, NULL, "only what is blocked"}},
+                {"blocked", 'b', OPTION_SWITCH, NULL, "show only what is blocked"}},
 };
 
 /* ---- changing one ---- */
@@ -167,13 +167,13 @@ static void say_changed(struct listing *l, const struct rec_job_info *job, enum 
         if (rate)
             (void)printf("%s: limit %s/s from now on\n", name, text_bytes(rate, text));
         else
-            (void)printf("%s: no limit of its own from now on\n", name);
+            (void)printf("%s: no job limit from now on\n", name);
         return;
     case JOB_PAUSE:
         (void)printf("%s is paused: no new moves\n  resume it: cairn job resume %s\n", name, name);
         return;
     case JOB_RESUME:
-        (void)printf("%s goes on\n", name);
+        (void)printf("%s is resumed\n", name);
         return;
     case JOB_CANCEL:
         say_cancelled(l, job, name);
@@ -239,12 +239,13 @@ const struct command command_job_set = {
     .name = "set",
     .run = run_job_set,
     .usage = "JOB --bwlimit RATE",
-    .summary = "change the limit of a job while it runs",
+    .summary = "change the bandwidth limit of a running job",
     .examples = "cairn job set d-17 --bwlimit 150M\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"bwlimit", 0, OPTION_VALUE, "RATE", "bytes a second, e.g. 150M (0 = no limit)"}},
+                {"bwlimit", 0, OPTION_VALUE, "RATE",
+                 "limit in bytes per second, e.g. 150M (0 = no limit)"}},
 };
 
 static int run_job_pause(const struct arguments *a)
@@ -256,7 +257,7 @@ const struct command command_job_pause = {
     .name = "pause",
     .run = run_job_pause,
     .usage = "JOB...",
-    .summary = "begin no new moves",
+    .summary = "pause jobs: they start no new moves",
     .examples = "cairn job pause d-17\n",
     .words_min = 1,
     .words_max = 64,
@@ -272,7 +273,7 @@ const struct command command_job_resume = {
     .name = "resume",
     .run = run_job_resume,
     .usage = "JOB...",
-    .summary = "go on with a paused job",
+    .summary = "resume paused jobs",
     .examples = "cairn job resume d-17\n",
     .words_min = 1,
     .words_max = 64,
@@ -288,7 +289,7 @@ const struct command command_job_cancel = {
     .name = "cancel",
     .run = run_job_cancel,
     .usage = "JOB...",
-    .summary = "end a job; what it drained is active again, nothing is lost",
+    .summary = "cancel jobs; draining servers become active again, and no data is lost",
     .examples = "cairn job cancel d-17\n",
     .words_min = 1,
     .words_max = 64,

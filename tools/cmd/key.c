@@ -18,7 +18,9 @@ enum {
     POLL_US = 50000,
 };
 
-#define GOES_ON "both keys open, so nobody is shut out\n  the same command again goes on"
+#define GOES_ON                                       \
+    "both keys are valid, so no host is locked out\n" \
+    "  run the same command again to continue"
 
 struct change {
     struct client_cluster cluster;
@@ -212,7 +214,8 @@ static int change(struct change *c, bool is_sure)
         return complain(status, "no status of the cluster (%s)", why.text);
     int code = show_servers(c);
     if (code == EXIT_GOOD)
-        code = confirm_or_refuse(is_sure, "Are all of them yours? Who is connected gets the key.");
+        code =
+            confirm_or_refuse(is_sure, "Are all of them yours? Every connected host gets the key.");
     uint64_t begun_ms = loop_now_ms();
     if (code == EXIT_GOOD)
         code = begin(c);
@@ -221,7 +224,7 @@ static int change(struct change *c, bool is_sure)
     if (code == EXIT_GOOD)
         code = end(c);
     if (code == EXIT_GOOD)
-        (void)printf("The key is changed: the old one opens nothing any more (%s)\n",
+        (void)printf("The key is changed: the old one is no longer valid (%s)\n",
                      text_duration(loop_now_ms() - begun_ms, took));
     return code;
 }
@@ -248,7 +251,7 @@ const struct command command_key_change = {
     .name = "change",
     .run = run_key_change,
     .usage = "[--yes]",
-    .summary = "another key for all servers and clients, while everything runs",
+    .summary = "replace the key on all servers and clients while the cluster runs",
     .examples = "sudo cairn key change\n",
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

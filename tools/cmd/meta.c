@@ -145,7 +145,7 @@ static int judge(const struct members *all)
                           m->node, m->why.text);
     }
     if (!all->leader)
-        return complain_text(EXIT_NO_LEADER, "nobody leads: %u of %u %s, more than half must",
+        return complain_text(EXIT_NO_LEADER, "there is no leader: %u of %u %s, more than half must",
                              all->count - down, all->count,
                              text_plural(all->count, "metaserver answers", "metaservers answer"));
     return EXIT_GOOD;
@@ -169,7 +169,7 @@ const struct command command_meta_ls = {
     .name = "ls",
     .run = run_meta_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "the metaservers: who leads, how far each one is; works without a leader",
+    .summary = "list the metaservers with role and log position; works without a leader",
     .examples = "cairn meta ls --cluster ~/cairn-dev\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
@@ -188,7 +188,7 @@ static int choose(const struct arguments *a, const struct members *all,
         return complain_text(EXIT_NOT_FOUND,
                              "no metaserver is called '%.40s'\n  try: cairn meta ls", name);
     return complain_text(EXIT_NO_LEADER,
-                         "nobody leads\n  try: cairn meta ls, or name one with --node m2");
+                         "there is no leader\n  try: cairn meta ls, or name one with --node m2");
 }
 
 static int write_checkpoint(const struct member *one, unsigned wait_s, bool json)
@@ -205,13 +205,14 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
         status = decode_meta_checkpoint_r(bytes_slice(&answer), WIRE_VERSION, &r);
     if (status == -ERR_NO_SPACE)
         code = complain_text(EXIT_ERROR,
-                             "m%u wrote no checkpoint: %s\n  make room on its disk; until then its "
-                             "log grows",
+                             "m%u wrote no checkpoint: %s\n"
+                             "  free some space on its disk; until then its log grows",
                              one->node, why.text);
     else if (status == -ERR_TIMEOUT)
-        code = complain_text(EXIT_NO_LEADER,
-                             "m%u has not finished within %u s; it goes on\n  try: cairn meta ls",
-                             one->node, wait_s);
+        code = complain_text(
+            EXIT_NO_LEADER,
+            "m%u has not finished within %u s; it is still writing\n  try: cairn meta ls",
+            one->node, wait_s);
     else if (status != 0)
         code = complain(status, "m%u wrote no checkpoint (%s)", one->node, why.text);
     else if (json)
@@ -253,13 +254,14 @@ const struct command command_meta_checkpoint = {
     .name = "checkpoint",
     .run = run_meta_checkpoint,
     .usage = "[--node m2] [--timeout SECONDS] [-o json]",
-    .summary = "write a checkpoint now and wait for it",
+    .summary = "write a metadata checkpoint now and wait for it",
     .examples = "cairn meta checkpoint --cluster ~/cairn-dev\n"
                 "cairn meta checkpoint --node m2\n",
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
-                {"node", 'n', OPTION_VALUE, "m2", "which metaserver (default: the leader)"},
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}},
+                {"node", 'n', OPTION_VALUE, "m2",
+                 "metaserver that writes it (default: the leader)"},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 600)"}},
 };
 
 /* ---- transfer ---- */
@@ -335,7 +337,7 @@ static int run_meta_transfer(const struct arguments *a)
         code = complain_text(EXIT_NOT_FOUND,
                              "no metaserver is called '%.40s'\n  try: cairn meta ls", a->words[0]);
     else if (!all.leader)
-        code = complain_text(EXIT_NO_LEADER, "nobody leads\n  try: cairn meta ls");
+        code = complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
     else if (to == all.leader)
         (void)printf("m%u leads already\n", to->node);
     else
@@ -353,5 +355,5 @@ const struct command command_meta_transfer = {
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 10)"}},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 10)"}},
 };

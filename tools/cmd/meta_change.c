@@ -53,7 +53,7 @@ const struct command command_meta_add = {
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 600)"}},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 600)"}},
 };
 
 static int run_meta_remove(const struct arguments *a)
@@ -76,10 +76,10 @@ const struct command command_meta_remove = {
     .name = "remove",
     .run = run_meta_remove,
     .usage = "NODE [--timeout SECONDS]",
-    .summary = "remove a metaserver, dead or alive, also the leader",
+    .summary = "remove a metaserver, running or not, even the leader",
     .examples = "cairn meta remove m2 --cluster ~/cairn-dev\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "how long to wait (default 30)"}},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 30)"}},
 };

@@ -87,7 +87,7 @@ static const char *reason_of(struct said *said)
         if (strncmp(at, mark, sizeof mark - 1) == 0)
             found = at + sizeof mark - 1;
     if (!found)
-        return "it ended without a word; is cairn-metaserver of this version installed?";
+        return "it exited without a message; is cairn-metaserver of this version installed?";
     found[strcspn(found, "\n")] = '\0';
     return found;
 }
@@ -131,7 +131,7 @@ static void print_found(const struct recovery *r)
     else
         printf("  the time of its last change is not in its log any more\n");
     if (!s->is_whole)
-        printf("  it had LOST ITS PAST and was being refilled: any other directory is better\n");
+        printf("  it had LOST ITS STATE and was being refilled: any other directory is better\n");
 }
 
 /* Another one that lives holds more than a memory of it, and would be the second cluster. */
@@ -170,7 +170,7 @@ static int ask_others(const struct recovery *r)
                ? EXIT_GOOD
                : complain_text(
                      EXIT_REFUSED,
-                     "nothing was changed: of this cluster there still answer: %s\n"
+                     "nothing was changed: these metaservers of the cluster still reply: %s\n"
                      "  if more than half are up, nothing is lost: cairn meta ls\n"
                      "  if the others are gone for ever, keep the directory with the highest term, "
                      "then the highest entry, stop all, and run this again there",
@@ -203,13 +203,14 @@ static void warn(const struct recovery *r)
     (void)fflush(stdout);
     fprintf(
         stderr,
-        "\nWARNING: this makes a cluster of %s alone out of this one directory.\n"
+        "\n"
+        "WARNING: this makes a cluster of %s alone out of this one directory.\n"
         "  - What only the others hold is LOST, silently: changes that were acknowledged,\n"
-        "    files and names among them, may be missing; what was never acknowledged may be true.\n"
+        "    such as new files, may be missing; changes that were never acknowledged may appear.\n"
         "  - The others must NEVER start again with their old directories: that would be a second\n"
         "    cluster of the same name. Remove those directories, or make sure that nothing starts\n"
-        "    them. Not answering is not dead: a cut network looks the same from here.\n"
-        "  - There is no way back but a copy of the directory. Make one first.\n"
+        "    them. A silent server may be alive: a network partition looks the same.\n"
+        "  - Only a copy of the directory can undo this. Make one first.\n"
         "  While others can still come back, wait for them instead.\n\n",
         name);
 }
@@ -223,7 +224,7 @@ static int confirm(const struct recovery *r, bool is_given)
         return complain_text(EXIT_REFUSED,
                              "nothing was changed: no terminal to ask on\n"
                              "  if you are sure: the same command with --yes-i-may-lose-data");
-    fprintf(stderr, "Type yes, or the first 8 characters of the cluster's id (%.8s), to go on: ",
+    fprintf(stderr, "Type yes, or the first 8 characters of the cluster's id (%.8s), to continue: ",
             r->found.cluster);
     if (!fgets(typed, sizeof typed, stdin))
         typed[0] = '\0';
@@ -293,10 +294,10 @@ static int find_dir(const struct arguments *a, struct recovery *r)
 {
     const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
     if (!option_given(a, "force-new-cluster"))
-        return complain_text(EXIT_USAGE,
-                             "say how: --force-new-cluster is the only way when a majority is "
-                             "lost\n  one metaserver of a cluster that works is replaced with: "
-                             "cairn meta remove, cairn meta add");
+        return complain_text(
+            EXIT_USAGE, "--force-new-cluster is required; use it only when a majority is lost\n"
+                        "  one metaserver of a cluster that works is replaced with: cairn meta "
+                        "remove, cairn meta add");
     if (!config && !dir)
         dir = getenv("CAIRN_DEV");
     if (!config == !dir || (dir && a->word_count != 1) || (config && a->word_count != 0))
@@ -335,12 +336,14 @@ const struct command command_meta_recover = {
     .name = "recover",
     .run = run_meta_recover,
     .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
-    .summary = "the majority is lost for good: make one directory a cluster of its own",
+    .summary = "after losing the majority for good: rebuild the cluster from one metaserver",
     .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
                 "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
     .words_max = 1,
-    .options = {{"force-new-cluster", 0, OPTION_SWITCH, NULL, "the only way; changes are lost"},
-                {"config", 'c', OPTION_VALUE, "FILE", "configuration of the stopped metaserver"},
+    .options = {{"force-new-cluster", 0, OPTION_SWITCH, NULL,
+                 "required; changes that only the others hold are lost"},
+                {"config", 'c', OPTION_VALUE, "FILE",
+                 "configuration file of the stopped metaserver"},
                 DIRECTORY_OPTION,
-                {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask"}},
+                {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

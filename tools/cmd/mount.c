@@ -31,7 +31,7 @@ const struct command command_mount = {
                 "/mnt/cairn -o timeout=30s",
     .words_min = 2,
     .words_max = 2,
-    .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "see cairn-mount --help"}},
+    .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "mount options; see cairn-mount --help"}},
 };
 
 /* The process of the mount may be killed as soon as the unmount has returned, with its container
@@ -62,7 +62,7 @@ static int run_umount(const struct arguments *a)
         return complain_text(EXIT_NOTHING, "%s is not mounted", dir);
     if (!dir_has_cairn(dir))
         return complain_text(EXIT_REFUSED,
-                             "%s is a mount of %s, not of Cairn\n  if it shall go: umount %s", dir,
+                             "%s is a mount of %s, not of Cairn\n  to unmount it: umount %s", dir,
                              type, dir);
     if (!option_given(a, "force") && write_out(dir) != EXIT_GOOD)
         return EXIT_ERROR;
@@ -82,10 +82,10 @@ const struct command command_umount = {
     .name = "umount",
     .run = run_umount,
     .usage = "[--force] DIRECTORY",
-    .summary = "unmount",
+    .summary = "wait for unwritten changes, then unmount",
     .examples = "cairn umount /mnt/cairn",
     .words_min = 1,
     .words_max = 1,
     .options = {{"force", 'f', OPTION_SWITCH, NULL,
-                 "also when files are open or the mount is dead"}},
+                 "do not wait for unwritten changes; works with open files or a hung mount"}},
 };

@@ -109,6 +109,6 @@ const struct command command_rm = {
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"recursive", 'r', OPTION_SWITCH, NULL, "directories with what is in them"},
-                {"force", 'f', OPTION_SWITCH, NULL, "what is not there is no error"}},
+                {"recursive", 'r', OPTION_SWITCH, NULL, "include directories and their contents"},
+                {"force", 'f', OPTION_SWITCH, NULL, "ignore paths that do not exist"}},
 };

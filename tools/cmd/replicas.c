@@ -121,16 +121,16 @@ const struct command command_replicas_set = {
     .name = "set",
     .run = run_replicas_set,
     .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
-    .summary =
-        "replicas of what is made in a directory from now on; of a file, by a job that copies it",
+    .summary = "set the replicas of a file, or of new files in a directory",
     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
                 "cairn replicas set 1 cairn:/scratch --cluster ~/cairn-dev\n",
     .words_min = 2,
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"recursive", 'r', OPTION_SWITCH, NULL, "and of all that is in the directory"},
-                {"bwlimit", 0, OPTION_VALUE, "RATE", "copy no faster (example: 150M)"},
-                {"wait", 0, OPTION_SWITCH, NULL, "until all is done, with progress"}},
+                {"recursive", 'r', OPTION_SWITCH, NULL,
+                 "also change everything that is in the directory"},
+                {"bwlimit", 0, OPTION_VALUE, "RATE", "limit in bytes per second, e.g. 150M"},
+                {"wait", 0, OPTION_SWITCH, NULL, "show progress until the job is done"}},
 };
 
 /* ---- get ---- */
@@ -249,7 +249,7 @@ const struct command command_replicas_get = {
     .name = "get",
     .run = run_replicas_get,
     .usage = "PATH... [-o json]",
-    .summary = "replicas, where the number comes from, how many are in sync, servers",
+    .summary = "show the replicas of a path, how many are in sync, and on which servers",
     .examples = "cairn replicas get /mnt/cairn/db/a.bin\n",
     .words_min = 1,
     .words_max = 64,

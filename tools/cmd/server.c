@@ -156,7 +156,7 @@ static int warn_of_last_copies(const struct order *o, const struct arguments *a)
                   text_count(o->status.shards_last_copy, count),
                   text_plural(o->status.shards_last_copy, "shard has", "shards have"), o->set.text,
                   text_plural(o->status.shards_last_copy, "its", "their"));
-    return confirm_or_refuse(option_given(a, "yes"), "go on?");
+    return confirm_or_refuse(option_given(a, "yes"), "continue?");
 }
 
 static int begin_maintenance(struct order *o, uint64_t for_ms)
@@ -165,7 +165,7 @@ static int begin_maintenance(struct order *o, uint64_t for_ms)
     char text[TEXT_SIZE];
     if (targets_drop_predecessors(&o->status, &o->set) > 0)
         (void)printf(
-            "the dead disk that had the name before is left out: its copies are made anew\n");
+            "the dead disk that had the name before is left out: its copies are rebuilt\n");
     int status = count_in(o, TARGET_DRAINING) ? -ERR_REFUSED
                                               : set_admin(o, TARGET_MAINTENANCE, for_ms, &why);
     if (status != 0)
@@ -173,17 +173,17 @@ static int begin_maintenance(struct order *o, uint64_t for_ms)
                              why.text[0] ? &why
                                          : &(struct err_text){"it is drained, and would be filled "
                                                               "again; remove or activate it"});
-    (void)printf("%s is in maintenance%s%s: its copies are not made anew elsewhere meanwhile\n"
+    (void)printf("%s is in maintenance%s%s: its copies are not rebuilt elsewhere meanwhile\n"
                  "end it: cairn server maintenance %s --end\n",
                  o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
                  o->set.text);
     return EXIT_GOOD;
 }
 
-#define DATA_LOSS_OPTIONS(loss)                                    \
-    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)}, \
-    {                                                              \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask"              \
+#define DATA_LOSS_OPTIONS(loss)                                        \
+    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)},     \
+    {                                                                  \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
     }
 
 static int run_server_maintenance(const struct arguments *a)
@@ -207,14 +207,15 @@ const struct command command_server_maintenance = {
     .name = "maintenance",
     .run = run_server_maintenance,
     .usage = "NAME... [--for 30m] [--yes] | --end",
-    .summary = "it may be away for a while: its copies are not made anew meanwhile",
+    .summary = "let servers be down for a while without rebuilding their copies",
     .examples = "cairn server maintenance c4 --for 30m\ncairn server maintenance c4 --end\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"for", 0, OPTION_VALUE, "TIME", "how long (default 30m; 0: until --end)"},
-                {"end", 0, OPTION_SWITCH, NULL, "it is back"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "also when others are away"}},
+                {"for", 0, OPTION_VALUE, "TIME", "duration (default 30m; 0 = until --end)"},
+                {"end", 0, OPTION_SWITCH, NULL, "end the maintenance"},
+                {"yes", 'y', OPTION_SWITCH, NULL,
+                 "do not ask for confirmation when other servers are down"}},
 };
 
 static int run_server_activate(const struct arguments *a)
@@ -237,7 +238,7 @@ const struct command command_server_activate = {
     .name = "activate",
     .run = run_server_activate,
     .usage = "NAME...",
-    .summary = "back from a drain that ended: it holds copies again",
+    .summary = "let drained servers store data again",
     .examples = "cairn server activate c3\n",
     .words_min = 1,
     .words_max = 64,
@@ -340,7 +341,7 @@ const struct command command_server_remove = {
     .name = "remove",
     .run = run_server_remove,
     .usage = "NAME...",
-    .summary = "forget servers that were drained; refused while they hold what is needed",
+    .summary = "remove drained servers; refused while they hold needed data",
     .examples = "cairn server remove c3\n",
     .words_min = 1,
     .words_max = 64,
@@ -356,7 +357,7 @@ const struct command command_target_remove = {
     .name = "remove",
     .run = run_target_remove,
     .usage = "NAME...",
-    .summary = "forget targets that were drained",
+    .summary = "remove drained disks; refused while they hold needed data",
     .examples = "cairn target remove c3.2\n",
     .words_min = 1,
     .words_max = 64,
@@ -445,7 +446,7 @@ static int forget_them(const struct arguments *a, bool exact)
     if (code == EXIT_GOOD) {
         int status = targets_remove(o.client, &o.set, true, &why);
         if (status == 0)
-            (void)printf("%s; what was shared with others is made anew by itself\n",
+            (void)printf("%s; data that has other copies is rebuilt automatically\n",
                          gone_text(&o.set, successors, "forgotten", gone));
         else
             code = complain_text((enum exit_code)exit_of(status), "%s cannot be forgotten: %s",
@@ -470,11 +471,11 @@ const struct command command_server_forget = {
     .name = "forget",
     .run = run_server_forget,
     .usage = "NAME... --data-loss [--yes]",
-    .summary = "the machine is gone for ever: what only it held is lost",
+    .summary = "give up a dead server; data that only it held is lost",
     .examples = "cairn server forget c4 --data-loss\n",
     .words_min = 1,
     .words_max = 64,
-    .options = {DATA_LOSS_OPTIONS("the only way; say it")},
+    .options = {DATA_LOSS_OPTIONS("required: accept that data may be lost")},
 };
 
 static int run_target_forget(const struct arguments *a)
@@ -492,11 +493,11 @@ const struct command command_target_forget = {
     .name = "forget",
     .run = run_target_forget,
     .usage = "NAME... --data-loss [--yes]",
-    .summary = "the disk is gone for ever: what only it held is lost",
+    .summary = "give up a dead disk; data that only it held is lost",
     .examples = "cairn target forget c3.2 --data-loss\n",
     .words_min = 1,
     .words_max = 64,
-    .options = {DATA_LOSS_OPTIONS("the only way; say it")},
+    .options = {DATA_LOSS_OPTIONS("required: accept that data may be lost")},
 };
 
 /* ---- accept ---- */
@@ -521,16 +522,17 @@ static int agree_to_accept(const struct order *o, const struct arguments *a, boo
         return EXIT_GOOD;
     if (!option_given(a, "data-loss"))
         return complain_text(EXIT_REFUSED,
-                             "refused: %s is an older state of itself, and no other copy of %s "
-                             "%s has been compared with it\n"
+                             "refused: %s was rolled back to an older state, and no other copy of "
+                             "%s %s has been compared with it\n"
                              "  start the other servers, or put the right disk back\n"
                              "  or, if both are gone for ever:  cairn target accept %s --data-loss",
                              o->set.text, text_count(shards, count),
                              text_plural(shards, "shard", "shards"), o->set.text);
     (void)fprintf(stderr,
-                  "%s %s on with the newest copies that are up. WHAT WAS WRITTEN SINCE IS "
-                  "LOST: files read with their old contents, or as an error.\n",
-                  text_count(shards, count), text_plural(shards, "shard goes", "shards go"));
+                  "%s %s with the newest copies that are up. WHAT WAS WRITTEN SINCE IS LOST: files "
+                  "read with their old contents, or as an error.\n",
+                  text_count(shards, count),
+                  text_plural(shards, "shard continues", "shards continue"));
     return confirm_or_refuse(option_given(a, "yes"), "accept that?");
 }
 
@@ -567,9 +569,10 @@ const struct command command_target_accept = {
     .name = "accept",
     .run = run_target_accept,
     .usage = "NAME... [--data-loss [--yes]]",
-    .summary = "clear the warning about a disk that went back or lost chunks",
+    .summary = "clear the warning about a disk that was rolled back or lost chunks",
     .examples = "cairn target accept c3.2\n",
     .words_min = 1,
     .words_max = 64,
-    .options = {DATA_LOSS_OPTIONS("shards that wait for it take the newest copies that are up")},
+    .options = {DATA_LOSS_OPTIONS(
+        "waiting shards use the newest copies that are up; later writes are lost")},
 };

@@ -257,7 +257,7 @@ const struct command command_status = {
     .name = "status",
     .run = run_status,
     .usage = "[--cluster X] [-o json] [-w [SECONDS]]",
-    .summary = "leader, servers, replicas, repair, and what to do",
+    .summary = "show servers, space, replication, repair and problems",
     .examples = "cairn status --cluster ~/cairn-dev",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };
@@ -271,7 +271,7 @@ const struct command command_health = {
     .name = "health",
     .run = run_health,
     .usage = "[--cluster X] [-o json]",
-    .summary = "exit 0 OK, 1 WARN, 2 ERR; 5 without a leader",
+    .summary = "list problems; exit 0 = OK, 1 = WARN, 2 = ERR, 5 = no leader",
     .examples = "cairn health --cluster ~/cairn-dev || mail -s cairn root",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
@@ -285,7 +285,7 @@ const struct command command_server_ls = {
     .name = "ls",
     .run = run_server_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "the chunkservers",
+    .summary = "list the chunkservers",
     .examples = "cairn server ls --cluster ~/cairn-dev\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };
@@ -299,7 +299,7 @@ const struct command command_target_ls = {
     .name = "ls",
     .run = run_target_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "the targets: one for each disk of each chunkserver",
+    .summary = "list the targets (the disks of the chunkservers)",
     .examples = "cairn target ls --cluster ~/cairn-dev\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT, WATCH_OPTION},
 };

@@ -23,7 +23,8 @@ static int plan_stream(struct plan *p, bool in, const struct end *from, const st
     const char *word = p->a->words[!in];
     const struct copy_options *o = &p->run.options;
     if (p->a->word_count != 2)
-        return complain_text(EXIT_USAGE, "a pipe or device gives or takes one file");
+        return complain_text(EXIT_USAGE,
+                             "a pipe or device can be the source or destination of one file only");
     if (o->verify || o->dry_run || o->ignore_existing || o->update)
         return complain_text(EXIT_USAGE,
                              "%s is a stream: no --verify, --dry-run, --ignore-existing, --update",
@@ -122,7 +123,7 @@ static int add_source(struct plan *p, unsigned i, const struct end *to)
     if (status != 0)
         return complain(status, "%s", word);
     if (overlaps)
-        return complain_text(EXIT_REFUSED, "%s and the target lie in each other", word);
+        return complain_text(EXIT_REFUSED, "%s and the target are nested", word);
     if (is_taken(p, top))
         return complain_text(EXIT_PARTIAL, "will not overwrite just-created %s/%s with %s",
                              top->to.dir, top->to.name, word);
@@ -195,7 +196,7 @@ int plan_sync(struct plan *p)
     if (status != 0)
         return complain(status, "%s", from);
     if (overlaps)
-        return complain_text(EXIT_REFUSED, "%s and %s lie in each other", from, to);
+        return complain_text(EXIT_REFUSED, "%s and %s are nested", from, to);
     if (is_empty)
         return complain_text(EXIT_REFUSED,
                              "%s is empty: that would remove all of %s\n  is something not "

@@ -98,7 +98,7 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
         return 0;
     (void)fprintf(stderr,
                   "cairn: refusing to remove %llu of the %llu %s at the target\n"
-                  "  to see them: --dry-run -v; if they shall go: --max-delete %llu\n",
+                  "  to see them: --dry-run -v; to remove them: --max-delete %llu\n",
                   (unsigned long long)count, (unsigned long long)all,
                   text_plural(all, "name", "names"), (unsigned long long)count);
     return -ERR_REFUSED;

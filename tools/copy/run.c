@@ -179,7 +179,7 @@ static const char *reason(int status)
     case -COPY_DIFFERS:
         return "the copy differs from its source";
     case ERR_NOT_EMPTY:
-        return "not all that is in it could be removed";
+        return "some of its contents could not be removed";
     default:
         return err_text(status);
     }
@@ -217,12 +217,13 @@ static int tell(const struct running *r)
     if (!r->run->options.quiet && r->run->stream_to < 0 && !r->run->removes)
         report_line("%s", text);
     if (c->over == -ERR_INTERRUPTED)
-        return complain_text(EXIT_CANCELLED, "interrupted: the same command goes on");
+        return complain_text(EXIT_CANCELLED, "interrupted: run the same command again to resume");
     if (c->over == -ERR_NO_SPACE)
-        return complain_text(EXIT_PARTIAL,
-                             "the target is full; when there is room, the same command goes on");
+        return complain_text(
+            EXIT_PARTIAL,
+            "the target is full; free some space, then run the same command again to resume");
     if (c->over != 0)
-        return complain(c->over, "ended early; the same command goes on");
+        return complain(c->over, "ended early; run the same command again to resume");
     if (r->status != 0)
         return r->status == -ERR_REFUSED ? EXIT_REFUSED : complain(r->status, "not copied");
     return n->differ > 0 ? EXIT_MISMATCH : n->failed > 0 ? EXIT_PARTIAL : EXIT_GOOD;

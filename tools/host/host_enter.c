@@ -116,7 +116,7 @@ int enter_metadata(const struct host *h, const struct key *key)
     if (code != EXIT_GOOD)
         return code;
     enter_say("metadata", "m%u  %s%s", node, address,
-              votes ? "" : "   votes as soon as there is a third");
+              votes ? "" : "   votes once there is a third metaserver");
     return votes ? meta_promote_all(CLIENT_DIR_DEFAULT, VOTE_S) : EXIT_GOOD;
 }
 
@@ -208,7 +208,7 @@ static void say_targets(const struct survey *s, bool goes_on)
         const struct rec_target_status *t = &s->own[i];
         enter_say("chunks", "%.*s  %.*s%s", (int)t->name.size, (const char *)t->name.data,
                   (int)t->address.size, (const char *)t->address.data,
-                  goes_on ? "   goes on with its data" : "");
+                  goes_on ? "   keeps its existing data" : "");
     }
 }
 

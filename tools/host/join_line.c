@@ -40,8 +40,8 @@ int join_line_print(const struct client_cluster *cluster, const struct uuid *cli
         (void)fprintf(stderr, "On %s, until %s (later: the same command again):\n", name, until);
     else
         (void)fprintf(stderr,
-                      "On each other server, until %s (later: sudo cairn token). Who has this line "
-                      "has everything:\n",
+                      "On each other server, until %s (later: sudo cairn token). This line gives "
+                      "full access:\n",
                       until);
     (void)printf("  sudo cairn join '");
     join_line_print_key(cluster, &key);
@@ -87,7 +87,7 @@ int join_line_read(const char *text, struct client_cluster *ret_cluster, struct 
                        "cluster: sudo cairn token");
     if (now >= end_s)
         return err_set(ERR_REFUSED, why,
-                       "this line ended %s ago; on a server of the cluster: sudo cairn %s",
+                       "this line expired %s ago; on a server of the cluster: sudo cairn %s",
                        text_duration((now - end_s) * 1000, ago),
                        uuid_is_custom(ret_client) ? "client add, with the same name" : "token");
     *ret_cluster = cluster;

@@ -12,22 +12,22 @@
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 
-#define OPTION_LINES                                                                          \
-    {                                                                                         \
-        "output", 'o', OPTION_VALUE, "table|json", "json: one object per line, with its kind" \
+#define OPTION_LINES                                                                 \
+    {                                                                                \
+        "output", 'o', OPTION_VALUE, "table|json", "json: print one object per line" \
     }
 
 static const struct command log_row = {
     .name = "log",
     .run = command_log,
     .usage = "DIR [--batches] [--entries] [-o json]",
-    .summary = "a metadata log: every stamp and checksum, and the verdict; also while it is in use",
+    .summary = "verify a metadata log; its metaserver may be running",
     .examples = "cairn-inspect log ~/cairn-dev/m1/data\n"
                 "cairn-inspect log --entries ~/cairn-dev/m1/data/log\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {{"batches", 'b', OPTION_SWITCH, NULL, "a line for each batch"},
-                {"entries", 'e', OPTION_SWITCH, NULL, "a line for each entry"},
+    .options = {{"batches", 'b', OPTION_SWITCH, NULL, "print a line for each batch"},
+                {"entries", 'e', OPTION_SWITCH, NULL, "print a line for each entry"},
                 OPTION_LINES},
 };
 
@@ -35,12 +35,13 @@ static const struct command checkpoint_row = {
     .name = "checkpoint",
     .run = command_checkpoint,
     .usage = "FILE-or-DIR [--check] [-o json]",
-    .summary = "checkpoints: header, every block, rows per table; also while they are in use",
+    .summary = "verify checkpoints and count their rows; the metaserver may be running",
     .examples = "cairn-inspect checkpoint ~/cairn-dev/m1/data\n"
                 "cairn-inspect checkpoint --check checkpoint-4711-3.ckpt\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {{"check", 'c', OPTION_SWITCH, NULL, "all invariants too; takes it into memory"},
+    .options = {{"check", 'c', OPTION_SWITCH, NULL,
+                 "also load the state into memory and check its consistency"},
                 OPTION_LINES},
 };
 
@@ -48,7 +49,7 @@ static const struct command db_row = {
     .name = "db",
     .run = command_db,
     .usage = "DIR [-o json]",
-    .summary = "a database: all invariants; only while its metaserver is stopped",
+    .summary = "check the consistency of a database; its metaserver must be stopped",
     .examples = "cairn-inspect db ~/cairn-dev/m1/data\n",
     .words_min = 1,
     .words_max = 1,
@@ -59,7 +60,7 @@ static const struct command dump_row = {
     .name = "dump",
     .run = command_dump,
     .usage = "CHECKPOINT > FILE",
-    .summary = "the names and attributes of a checkpoint, as cairn meta dump prints them",
+    .summary = "print the metadata in a checkpoint, like cairn meta dump",
     .examples = "cairn-inspect dump checkpoint-4711-3.ckpt > names.ndjson\n",
     .words_min = 1,
     .words_max = 1,

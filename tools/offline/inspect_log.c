@@ -300,7 +300,7 @@ static int print_verdict(const struct log_look *l)
             json_of_number(r->repaired_count), "reason", json_of_text(r->reason.text)));
     else if (r->verdict == LOG_TORN_TAIL)
         (void)printf("verdict  torn tail: %s\n"
-                     "         never acknowledged; a start cuts it off at index %llu by itself\n",
+                     "         never acknowledged; the next start truncates it at index %llu\n",
                      r->reason.text, (unsigned long long)r->cut_index);
     else if (r->verdict == LOG_FAULTY)
         (void)printf("verdict  FAULTY from index %llu: %s\n"
@@ -337,7 +337,7 @@ static void print_head(const struct log_look *l, const char *dir, int owner)
     (void)printf("vote     term %llu, for %s%u\n", (unsigned long long)l->vote.vote.term,
                  l->vote.vote.voted_for ? "m" : "nobody: ", l->vote.vote.voted_for);
     if (owner)
-        (void)printf("in use   by process %d: the verdict is of a moment\n", owner);
+        (void)printf("in use   by process %d: the verdict may change\n", owner);
 }
 
 static int inspect(struct log_look *l, const char *dir)

@@ -238,8 +238,8 @@ static int hold_still(const char *database)
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
         (void)complain_text(EXIT_USAGE,
-                            "%s: no directory ../log: nobody can tell whether a "
-                            "metaserver uses it\n  try: its data directory",
+                            "%s: no directory ../log: cannot tell whether a metaserver uses it\n"
+                            "  try: its data directory",
                             database);
         return -1;
     }
@@ -290,8 +290,9 @@ static int inspect_database(const char *dir, bool json)
         kv->ops->destroy(kv);
     if (status != 0)
         return complain_text(EXIT_ERROR,
-                             "%s: cannot be read: %s\n  a metaserver makes it anew from checkpoint "
-                             "and log when it is removed (docs/guide/operations.md)",
+                             "%s: cannot be read: %s\n"
+                             "  a metaserver rebuilds it from checkpoint and log when it is "
+                             "removed (docs/guide/operations.md)",
                              dir, err_text(status));
     return findings ? EXIT_ERROR : EXIT_GOOD;
 }

@@ -74,8 +74,8 @@ add_single(struct health_report *r, enum health health, const char *format, ...)
 static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
 {
     add(r, HEALTH_ERR,
-        "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: make room or replace the "
-        "disk, then: cairn meta checkpoint --node m%u",
+        "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: free some space or "
+        "replace the disk, then: cairn meta checkpoint --node m%u",
         node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
 }
 
@@ -83,7 +83,7 @@ static void add_failed_checkpoint(struct health_report *r, unsigned node, struct
 static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
                         struct health_report *r)
 {
-    static const char *const refused[] = {"the others serve meanwhile", "no new names are taken",
+    static const char *const refused[] = {"the others serve meanwhile", "new files are refused",
                                           "only deleting works", "nothing can be changed"};
     static const char *const states[] = {"", "low", "nearly full", "full"};
     enum health health = s->space_level > SPACE_LOW ? HEALTH_ERR : HEALTH_WARN;
@@ -98,7 +98,7 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
             "restart",
             m->node, text_bytes(m->space_free, left), effect);
     else
-        add(r, health, "META_DISK_%s  disk %s: %s left on m%u, %s; make room in %.*s",
+        add(r, health, "META_DISK_%s  disk %s: %s left on m%u, %s; free some space in %.*s",
             m->space_level == SPACE_LOW ? "LOW" : "FULL", states[m->space_level],
             text_bytes(m->space_free, left), m->node, effect, size,
             (const char *)m->space_place.data);
@@ -147,8 +147,7 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
     if (t->admin_left_ms)
         add_single(
             r, HEALTH_OK,
-            "MAINTENANCE  %s is away; its copies wait for it for %s more, then they are made "
-            "anew",
+            "MAINTENANCE  %s is away; its copies wait for it for %s more, then they are rebuilt",
             name, text_duration(t->admin_left_ms, left));
     else
         add_single(
@@ -162,7 +161,7 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
 static void judge_absent(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
-    const char *advice = s->vanished ? "" : ", or leave it: its copies are made anew";
+    const char *advice = s->vanished ? "" : ", or leave it: its copies are rebuilt";
     char name[TARGET_NAME_MAX];
     int address = (int)t->address.size;
     bool is_disk = server_is_up(s, t);
@@ -243,7 +242,7 @@ static void judge_pace(const struct msg_status_r *s, const struct rec_target_sta
     add_single(r, HEALTH_WARN,
                "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks",
                server_name(s, t, name), (int)t->address.size, (const char *)t->address.data,
-               t->pace == PACE_ASIDE ? "who do its work where they can"
+               t->pace == PACE_ASIDE ? "which take over its work where they can"
                                      : "but not alone, so it stays in use");
 }
 
@@ -270,12 +269,11 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
     char *at = text, *host, *target;
     (void)snprintf(text, sizeof text, "%.*s", (int)t->relays.size, (const char *)t->relays.data);
     while ((host = strtok_r(at, " ", &at)) && (target = strtok_r(at, " ", &at)))
-        add_single(
-            r, HEALTH_WARN,
-            "BROKEN_PATH  %s does not reach %s, and goes by %s; look at the cable, the switch and "
-            "the firewall between them",
-            host_name(s, host, from), target_name(s, (uint32_t)strtoul(target, NULL, 10), to),
-            server_name(s, t, via));
+        add_single(r, HEALTH_WARN,
+                   "BROKEN_PATH  %s does not reach %s, and is relayed by %s; look at the cable, "
+                   "the switch and the firewall between them",
+                   host_name(s, host, from),
+                   target_name(s, (uint32_t)strtoul(target, NULL, 10), to), server_name(s, t, via));
 }
 
 static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
@@ -287,21 +285,20 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
         add(r, HEALTH_ERR,
-            "WENT_BACK  %s is an older state of itself, so %u %s nothing; start the other "
+            "WENT_BACK  %s was rolled back to an older state, so %u %s nothing; start the other "
             "servers or put the right disk back; else: cairn target accept %s --data-loss",
             name, t->slots_went_back,
             text_plural(t->slots_went_back, "shard serves", "shards serve"), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, HEALTH_WARN,
-                   "WENT_BACK  %s came back as an older state of itself, and is mended from the "
+                   "WENT_BACK  %s was rolled back to an older state, and is repaired from the "
                    "other copies; find out why, then: cairn target accept %s",
                    name, name);
     else
-        add_single(
-            r, HEALTH_WARN,
-            "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; have it "
-            "filled anew (docs/guide/troubleshooting.md), then: cairn target accept %s",
-            name, name);
+        add_single(r, HEALTH_WARN,
+                   "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; refill "
+                   "it (docs/guide/troubleshooting.md), then: cairn target accept %s",
+                   name, name);
 }
 
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
@@ -318,14 +315,14 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         judge_routes(s, &t, r);
         if (t.state == TARGET_FAILED)
             add_single(r, HEALTH_WARN,
-                       "DISK_FAILED  %.*s was taken out, its copies are made anew; replace its "
-                       "disk, then: cairn target remove %.*s",
+                       "DISK_FAILED  %.*s was taken out, its copies are rebuilt; replace its disk, "
+                       "then: cairn target remove %.*s",
                        size, name, size, name);
         if (t.admin != TARGET_DRAINING && t.figures.bytes_total &&
             t.figures.bytes_used > t.figures.bytes_total / 10 * 9)
             add_single(r, HEALTH_WARN,
-                       "NEARLY_FULL  %.*s is over 90 %% full, and balancing passes it by; delete "
-                       "files or add a server",
+                       "NEARLY_FULL  %.*s is over 90 %% full, and balancing skips it; delete files "
+                       "or add a server",
                        size, name);
         else if (t.admin != TARGET_DRAINING && figures_inodes_percent(&t.figures) >= 90)
             add_single(r, HEALTH_WARN,
@@ -357,7 +354,7 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
         uint32_t blocked = job.slots_blocked > open ? job.slots_blocked - open : 0;
         if (job.state == JOB_RUNNING && blocked > 0)
             add(report, HEALTH_WARN,
-                "JOB_BLOCKED  %s (%.80s): %u %s cannot go on; why: cairn job show %s --blocked",
+                "JOB_BLOCKED  %s (%.80s): %u %s cannot proceed; why: cairn job show %s --blocked",
                 job_name(job.kind, job.job, name), job_what(s, &job, what), blocked,
                 job.kind == JOB_COPIES ? "files" : "shards", name);
     }
@@ -437,7 +434,7 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
         unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX;
     if (unheard)
         add(r, HEALTH_WARN,
-            "NEW_LEADER  m%u leads since a moment ago, and does not know yet whether %u %s "
+            "NEW_LEADER  m%u has just become the leader, and does not know yet whether %u %s "
             "there; ask again in a few seconds",
             s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
 }
@@ -452,12 +449,12 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     bool is_on_purpose = sum_targets(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
-            "KEY_CHANGES  the old key opens the cluster, too, until this has ended: sudo cairn key "
+            "KEY_CHANGES  the old key stays valid until this command has finished: sudo cairn key "
             "change");
     if (s->vanished)
         add(r, HEALTH_WARN,
-            "STORM  %u %s away at once, so no copies are made anew: start their servers",
-            s->vanished, text_plural(s->vanished, "disk is", "disks are"));
+            "STORM  %u %s away at once, so no copies are rebuilt: start their servers", s->vanished,
+            text_plural(s->vanished, "disk is", "disks are"));
     judge_last_copies(s, is_on_purpose, r);
     if (r->figures.lost_chunks)
         add(r, HEALTH_ERR,
@@ -491,8 +488,8 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                 : "they heal by themselves");
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
-            "NO_ROOM  %u %s missing, and no server that could take %s has room; delete "
-            "files or add a server",
+            "NO_ROOM  %u %s missing, and no server that could take %s has free space; delete files "
+            "or add a server",
             s->slots_no_room, text_plural(s->slots_no_room, "copy is", "copies are"),
             text_plural(s->slots_no_room, "it", "them"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)

@@ -84,14 +84,14 @@ static const struct {
     [JOB_NO_SOURCE] = {"no_source", "no good copy of them is up",
                        "start the servers that are down"},
     [JOB_REPAIR] = {"repair", "another copy of them is being made first",
-                    "they go on by themselves"},
+                    "they continue automatically"},
     [JOB_STORM] = {"storm", "too many servers are away",
                    "start those that are down; nothing moves meanwhile"},
-    [JOB_FILE_OPEN] = {"file_open", "being written", "they go on by themselves"},
+    [JOB_FILE_OPEN] = {"file_open", "being written", "they continue automatically"},
     [JOB_LOST] = {"lost", "no server has all their bytes",
                   "the job ends without them; what to do: cairn health"},
-    [JOB_OTHER_JOB] = {"other_job", "another job has them in hand",
-                       "they go on when it is done with them; see: cairn job ls"},
+    [JOB_OTHER_JOB] = {"other_job", "another job is working on them",
+                       "they continue when it is done with them; see: cairn job ls"},
 };
 
 static unsigned reason_index(uint8_t reason)

@@ -42,13 +42,15 @@ static void on_interrupt_say(const struct job_wait *w, const char *name)
     struct sigaction action = {.sa_handler = on_signal};
     if (w->kind == JOB_COPIES)
         (void)snprintf(parting, sizeof parting,
-                       "\n%s goes on without this command\n"
+                       "\n"
+                       "%s continues without this command\n"
                        "  follow it: cairn job show %s     or: cairn job ls -w\n"
                        "  end it:    cairn job cancel %s\n",
                        name, name, name);
     else
         (void)snprintf(parting, sizeof parting,
-                       "\n%s goes on without this command\n"
+                       "\n"
+                       "%s continues without this command\n"
                        "  follow it: cairn %s drain %s --wait     or: cairn job ls -w\n"
                        "  end it:    cairn job cancel %s\n",
                        name, noun(w), w->set->text, name);
@@ -173,7 +175,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 /* It is not waited for any longer; `v` is NULL when the cluster did not tell of it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
-    (void)printf("%s: existing files get %u %s by job %s, which goes on by itself\n", w->path,
+    (void)printf("%s: existing files get %u %s by job %s, which runs in the background\n", w->path,
                  w->copies, text_plural(w->copies, "replica", "replicas"), name);
     if (v)
         blocked_print(stdout, v);
@@ -196,11 +198,12 @@ static json_t *drained_json(const struct job_wait *w, const struct rec_job_info 
 
 static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
 {
-    return complain_text(EXIT_PARTIAL,
-                         "%s is NOT safe to %s: %u %s joined or became active since the "
-                         "drain began\n  go on with: cairn %s drain %s --wait",
-                         w->set->text, is_whole ? "power off" : "take out", in_use,
-                         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
+    return complain_text(
+        EXIT_PARTIAL,
+        "%s is NOT safe to %s: %u %s joined or became active since the drain began\n"
+        "  continue with: cairn %s drain %s --wait",
+        w->set->text, is_whole ? "power off" : "take out", in_use,
+        text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
 }
 
 /* What was drained holds nothing; whether that is all there is now, `now` says. */

@@ -39,7 +39,7 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
     case JOB_CHECK_SPACE:
         (void)fprintf(out,
                       c->is_good ? "needs %s, free on the others %s\n"
-                                 : "needs %s, there is room on the others for only %s\n",
+                                 : "needs %s, but the others have only %s free\n",
                       text_bytes(need, a), text_bytes(have, b));
         return;
     case JOB_CHECK_SERVERS:
@@ -78,7 +78,7 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
         if (c->target)
             (void)fprintf(out, "wait for %s, which is in maintenance, or ",
                           target_name(s, c->target, name));
-        (void)fprintf(out, "add a server or delete files: %s more room is needed\n",
+        (void)fprintf(out, "add a server or delete files: %s more space is needed\n",
                       text_bytes(lacking, size));
         return;
     case JOB_CHECK_SERVERS:

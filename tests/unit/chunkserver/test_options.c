@@ -109,7 +109,7 @@ static void any_address(void)
     CU_ASSERT_EQUAL(load(good, &o, &why), 0);
     options_release(&o);
     CU_ASSERT_NOT_EQUAL(load(bad, &o, &why), 0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "every address of this host"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "is a wildcard address"));
     options_release(&o);
 }
 
@@ -147,9 +147,9 @@ static void bad_targets(void)
     } rows[] = {
         {"--target=2=/tmp/x", NULL, "targets c1 and c1.2 have the same directory"},
         {"--target=2=/tmp/../tmp/x/", NULL, "the same directory"},
-        {"--target=2=/tmp/x/y", NULL, "lie in one another"},
-        {"--target=2=/tmp/y/z", "--target=3=/tmp/y", "lie in one another"},
-        {"--target=2=/", NULL, "lie in one another"},
+        {"--target=2=/tmp/x/y", NULL, "are nested"},
+        {"--target=2=/tmp/y/z", "--target=3=/tmp/y", "are nested"},
+        {"--target=2=/", NULL, "are nested"},
         {"--target=2=/tmp/y", "--target=2=/tmp/z", "target 2 is given twice"},
         {"--target=1=/tmp/y", NULL, "is the first target already"},
         {"--target=0=/tmp/y", NULL, "give it a number"},
@@ -157,7 +157,7 @@ static void bad_targets(void)
         {"--target=d2=/tmp/y", NULL, "give it a number"},
         {"--target=/tmp/y", NULL, "NAME=VALUE"},
         {"--target=2=", NULL, "has no directory"},
-        {"--target=9=/tmp/y", "--listen=127.0.0.1:65530", "has no port"},
+        {"--target=9=/tmp/y", "--listen=127.0.0.1:65530", "no valid port"},
     };
     for (unsigned i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct options o;

@@ -254,7 +254,7 @@ static void removal(void)
     CU_ASSERT_EQUAL(jobs_may_remove(fs_shard_table(m.fs), 1, false, &why), -ERR_REFUSED);
     (void)snprintf(expected, sizeof expected,
                    "c1 still holds copies of %u shards: drain it first; if it is gone for ever, "
-                   "say that its data is lost",
+                   "forget it with --data-loss",
                    count);
     CU_ASSERT_STRING_EQUAL(why.text, expected);
     uint32_t shard = held(1, 0);

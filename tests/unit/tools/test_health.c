@@ -160,7 +160,7 @@ static void dead_servers_warn(void)
     expect_one(HEALTH_WARN, "SLOW  c2");
     healthy();
     targets[1].relays = slice_str("10.9.9.9 1 ");
-    expect_one(HEALTH_WARN, "BROKEN_PATH  10.9.9.9 does not reach c1, and goes by c2;");
+    expect_one(HEALTH_WARN, "BROKEN_PATH  10.9.9.9 does not reach c1, and is relayed by c2;");
 }
 
 /* D26: while too many are away nothing heals by itself, and nobody is told that it does. */
@@ -168,11 +168,11 @@ static void storm_is_told(void)
 {
     healthy();
     targets[0].state = TARGET_DOWN;
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "made anew"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "rebuilt"));
     status.vanished = 2;
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.line_count, 2);
-    CU_ASSERT_PTR_NULL(strstr(r.lines[1].text, "made anew"));
+    CU_ASSERT_PTR_NULL(strstr(r.lines[1].text, "rebuilt"));
     CU_ASSERT_EQUAL(strncmp(r.lines[0].text, "STORM  2 disks", 14), 0);
     CU_ASSERT_PTR_NULL(strstr(r.lines[0].text, "forget")); /* no command that destroys data */
     status.vanished = 0;
@@ -352,9 +352,9 @@ static void room_on_metaservers(void)
     CU_ASSERT_EQUAL(judge().line_count, 0);
     lacks_room(1, SPACE_LOW, "/var/lib/cairn");
     expect_one(HEALTH_WARN, "META_DISK_LOW  disk low: 1.2 GiB left on m2, the others serve");
-    CU_ASSERT_TRUE(says("make room in /var/lib/cairn"));
+    CU_ASSERT_TRUE(says("free some space in /var/lib/cairn"));
     status.space_level = SPACE_LOW;
-    expect_one(HEALTH_WARN, "META_DISK_LOW  disk low: 1.2 GiB left on m2, no new names are taken");
+    expect_one(HEALTH_WARN, "META_DISK_LOW  disk low: 1.2 GiB left on m2, new files are refused");
     lacks_room(1, SPACE_NONE, "/var/lib/cairn");
     status.space_level = SPACE_NONE;
     expect_one(HEALTH_ERR, "META_DISK_FULL  disk full: ");

@@ -344,9 +344,9 @@ static void refused_plan_names_what_lacks(void)
     expect(
         out,
         "plan: drain c3 (2 targets)   1.7 TiB in 30,190 chunks, 20 shards\n"
-        " \xe2\x9c\x97 space      needs 100.0 GiB, there is room on the others for only 60.0 GiB\n"
+        " \xe2\x9c\x97 space      needs 100.0 GiB, but the others have only 60.0 GiB free\n"
         "   fix: wait for c30, which is in maintenance, or add a server or delete files: 40.0 GiB "
-        "more room is needed\n"
+        "more space is needed\n"
         " \xe2\x9c\x97 servers    new files have 2 replicas: the 1 server that stays cannot hold "
         "them\n"
         "   fix: add 1 server first, or name fewer\n"

@@ -260,7 +260,7 @@ static void interrupt_leaves_the_job(void)
     static const struct answer script[] = {{.state = JOB_RUNNING, .done = 40, .left = 60}};
     int status = run(script, 1, false, 2);
     CU_ASSERT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGINT);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 goes on without this command"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "d-17 continues without this command"));
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn server drain c3 --wait"));
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn job cancel d-17"));
 }
@@ -294,7 +294,7 @@ static void patience_ends(void)
         run_with((struct leader){.script = silent, .count = 2, .patience_ms = 1000}, false);
     CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_GOOD);
     CU_ASSERT_TRUE(loop_now_ms() - begun_ms < 12000);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "by job r-17, which goes on by itself"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "by job r-17, which runs in the background"));
     (void)run_with((struct leader){.script = gone, .count = 1, .patience_ms = 1000}, false);
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn replicas get cairn:/db"));
 }

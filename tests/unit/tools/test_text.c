@@ -58,10 +58,10 @@ static void tables_fit_the_terminal(void)
                                "c1  a     1.00  0.3 s\n";
     static const char narrow[] = "ID  ZONE  HEARD\n"
                                  "c1  a     0.3 s\n"
-                                 "(a wider window also has RING)\n";
+                                 "(a wider window also shows RING)\n";
     static const char least[] = "ID  HEARD\n"
                                 "c1  0.3 s\n"
-                                "(a wider window also has RING ZONE)\n";
+                                "(a wider window also shows RING ZONE)\n";
     const struct {
         unsigned width;
         const char *text;

@@ -57,7 +57,7 @@ static int ask(struct rpc_peer_options options)
     (void)call(peer, CODE_ECHO, "", 5000, &o);
     CU_ASSERT(wait_for(&o.count, 1));
     if (o.status)
-        CU_ASSERT_PTR_NOT_NULL(strstr(o.detail, "metaserver 1 answers there"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(o.detail, "metaserver 1 replies at this address"));
     rpc_peer_destroy(peer);
     return o.status;
 }

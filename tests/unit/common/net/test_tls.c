@@ -150,7 +150,7 @@ static void join_lines_end(void)
         for (uint8_t role = ROLE_CLIENT; role <= ROLE_CHUNK; role++)
             CU_ASSERT_EQUAL(ask_with(tls, role, why) == 0, i == 0 && role == ROLE_ADMIN);
         CU_ASSERT_EQUAL(ask_with(tls, ROLE_ADMIN, why), i == 0 ? 0 : -ERR_WRONG_CLUSTER);
-        CU_ASSERT_EQUAL(strstr(why, "has ended") != NULL, i == 1);
+        CU_ASSERT_EQUAL(strstr(why, "has expired") != NULL, i == 1);
         tls_destroy(tls);
     }
     CU_ASSERT_EQUAL(f.served, 2);

@@ -209,15 +209,15 @@ static void each_damage_is_named(void)
         void (*plant)(void);
         const char *text;
     } damages[] = {
-        {drop_name, "inode 4: nlink 1, 0 names"},
+        {drop_name, "inode 4: nlink 1, 0 directory entries"},
         {drop_inode, "leads to 3: missing"},
         {drop_target, "symbolic link 4: no target"},
-        {wrong_nlink, "inode 3: nlink 7, 2 names"},
+        {wrong_nlink, "inode 3: nlink 7, 2 directory entries"},
         {drop_slot, "inode 3: 1 chunk slots, total 2"},
         {wrong_blocks, "inode 3: 0 blocks with data, its chunks have 9"},
-        {ring_of_directories, "directory 5: no way to the root"},
+        {ring_of_directories, "directory 5: no path to the root"},
         {unreadable_inode, "inode 4: unreadable"},
-        {unwanted_copies, "inode 3: nobody forms a table for 4 replicas"},
+        {unwanted_copies, "inode 3: no shard table is being formed for 4 replicas"},
         {wrong_counter, "counters: "},
         {living_garbage, "names a living chunk"},
         {unreadable_job, "jobs: a row is unreadable"},
