@@ -25,12 +25,12 @@ def listed():
     count, end = 0, time.time() + 5
     try:
         with open(f'{A}/held', 'ab', buffering=0) as held:
-            while time.time() < end:
+            while time.time() < end or count < 100:
                 append(f'{A}/log', b'%07d\n' % count); held.write(b'%07d\n' % count); count += 1
     finally:
         for p in listers: p.kill()
     wanted = b''.join(b'%07d\n' % n for n in range(count))
-    return count > 100 and all(open(f'{M}/{name}', 'rb').read() == wanted for M in (A, B) for name in ('log', 'held'))
+    return all(open(f'{M}/{name}', 'rb').read() == wanted for M in (A, B) for name in ('log', 'held'))
 
 def small_listing():
     """A batch of names is kept while the kernel takes it in small pieces."""
