@@ -139,7 +139,7 @@ class Node:
         self.mark = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(f'{work}/{self.name}.err', 'wb') as err:
             self.process = subprocess.Popen(self.arguments, stdout=err, stderr=err, env=dict(
-                os.environ, LD_PRELOAD=f'{build}/tests/integration/fail_at.so', FAIL_AT_DIRECTORY=self.directory,
+                os.environ, LD_PRELOAD=f'{build}/tests/integration/fail_at.so', FAIL_AT_DIR=self.directory,
                 FAIL_AT_CONTROL=self.control.path))
 
     def said(self, mark=None):

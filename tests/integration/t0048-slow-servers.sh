@@ -18,7 +18,7 @@ goes_on() {
 
 # Each call on its disk takes 200 ms: seven bytes of struct fail_control (fail_at.h).
 head -c 4096 /dev/zero > "$work/disk"
-preload[c3]="LD_PRELOAD=$build/tests/integration/fail_at.so FAIL_AT_DIRECTORY=$work/c3/data FAIL_AT_CONTROL=$work/disk"
+preload[c3]="LD_PRELOAD=$build/tests/integration/fail_at.so FAIL_AT_DIR=$work/c3/data FAIL_AT_CONTROL=$work/disk"
 set_disk() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("<III", int(sys.argv[2]), 0, 200))' "$work/disk" "$1"; }
 rig_up
 load "slow disk"

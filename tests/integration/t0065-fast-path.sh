@@ -23,7 +23,8 @@ listed() { (cd "$1" && find . -mindepth 1 -printf "%p %m $2\n" | sort); }
 same() { diff <(listed "$1" "$3") <(listed "$2" "$3") && diff -r "$1" "$2"; }
 mkdir "$M/a" "$M/r" "$M/g" && chgrp 100 "$M/g" && chmod g+s "$M/g" && mkdir "$work/g" && chgrp 100 "$work/g" && chmod g+s "$work/g"
 check "cp -a waits for no single file" entries_below 200 cp -a "$tree" "$M/a"
-check "nor does rsync -a" entries_below 200 rsync -a "$tree" "$M/r"
+# Without the option rsync leaves the time of a directory alone if it is right to the second.
+check "nor does rsync -a" entries_below 200 rsync -a --modify-window=-1 "$tree" "$M/r"
 check "nor cp -r into a set-gid directory" entries_below 200 cp -r "$tree" "$M/g"
 cp -r "$tree" "$work/g"
 check "another host sees what cp -a has kept" same "$tree" "$second/a/tree" "%U %G %T@"
