@@ -51,8 +51,10 @@ __attribute__((constructor)) static void begin(void)
     mmap_fn *real_mmap = NULL;
     *(void **)&real_open = dlsym(RTLD_NEXT, "open");
     *(void **)&real_mmap = dlsym(RTLD_NEXT, "mmap");
-    if (!its_dir || !path || !real_open || !real_mmap)
-        return;
+    if (!its_dir || !path || !real_open || !real_mmap) { /* else a test passes without its faults */
+        (void)dprintf(2, "fail_at: needs FAIL_AT_DIR and FAIL_AT_CONTROL\n");
+        _exit(99);
+    }
     int fd = real_open(path, O_RDWR | O_CLOEXEC);
     void *page = fd < 0
                      ? MAP_FAILED
