@@ -77,7 +77,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     if (status == 0 && reply->code != MSG_session_open_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_session_open_r(reply->body, reply->version, &r);
+        status = decode_session_open_r(reply->body, &r);
     if (status == 0 && (r.session == 0 || r.copies == 0 || r.copies > COPIES_MAX))
         status = -ERR_PROTOCOL;
     if (status == -ERR_REFUSED) { /* this host was taken out of the cluster */
@@ -227,7 +227,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         return;
     }
     if (status == 0 && reply->code == MSG_session_alive_r &&
-        decode_session_alive_r(reply->body, reply->version, &r) == 0) {
+        decode_session_alive_r(reply->body, &r) == 0) {
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
         write_behind_heard(c, r.is_ample != 0);

@@ -45,9 +45,9 @@ static int take_answer(const struct rpc_reply *reply, struct member_file *ret)
     struct msg_member_state_r r;
     if (reply->status != 0)
         return reply->status;
-    if (reply->code != MSG_member_state_r ||
-        decode_member_state_r(reply->body, reply->version, &r) != 0 || r.state < MEMBER_NEW ||
-        r.state > MEMBER_FULL || r.life == 0 || r.lives.count > RAFT_VOTERS_MAX)
+    if (reply->code != MSG_member_state_r || decode_member_state_r(reply->body, &r) != 0 ||
+        r.state < MEMBER_NEW || r.state > MEMBER_FULL || r.life == 0 ||
+        r.lives.count > RAFT_VOTERS_MAX)
         return -ERR_PROTOCOL;
     struct member_file s = {.state = (enum member_state)r.state, .life = r.life};
     struct slice cursor = r.lives.raw;

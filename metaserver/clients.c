@@ -42,19 +42,17 @@ static bool is_within(void *arg, uint64_t *inode)
 static int check_dir(const struct rpc_request *request, uint64_t root)
 {
     struct msg_meta_lookup lookup;
-    struct slice changes = msg_changes(request->code, request->body, request->version);
+    struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     uint16_t export_id = export_of(root);
     int status = request->code == MSG_job_list
                      ? -ERR_REFUSED
-                     : msg_each_inode(request->code, request->body, request->version, is_within,
-                                      &export_id, NULL);
+                     : msg_each_inode(request->code, request->body, is_within, &export_id, NULL);
     while (status == 0 && rec_change_next(&changes, &change))
-        status =
-            msg_each_inode(change.code, change.body, request->version, is_within, &export_id, NULL);
+        status = msg_each_inode(change.code, change.body, is_within, &export_id, NULL);
     if (status == 0 && request->code == MSG_meta_lookup &&
-        decode_meta_lookup(request->body, request->version, &lookup) == 0 &&
-        lookup.parent == root && slice_equal(lookup.name, slice_str("..")))
+        decode_meta_lookup(request->body, &lookup) == 0 && lookup.parent == root &&
+        slice_equal(lookup.name, slice_str("..")))
         status = -ERR_REFUSED;
     return status;
 }
@@ -64,8 +62,7 @@ static bool changes_cluster(const struct rpc_request *request)
 {
     struct msg_job_start job;
     if (request->code == MSG_job_start)
-        return decode_job_start(request->body, request->version, &job) == 0 &&
-               job.kind != JOB_COPIES;
+        return decode_job_start(request->body, &job) == 0 && job.kind != JOB_COPIES;
     return request->code == MSG_job_set || !msg_may_send(request->code, ROLE_CLIENT);
 }
 
@@ -75,14 +72,12 @@ static bool changes_files(const struct rpc_request *request)
     struct msg_meta_lock lock;
     struct msg_meta_claim claim;
     if (request->code == MSG_meta_open)
-        return decode_meta_open(request->body, request->version, &open) == 0 &&
+        return decode_meta_open(request->body, &open) == 0 &&
                (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
     if (request->code == MSG_meta_lock) /* who reads may ask writers to wait until he has */
-        return decode_meta_lock(request->body, request->version, &lock) == 0 &&
-               lock.type == LOCK_EXCLUSIVE;
+        return decode_meta_lock(request->body, &lock) == 0 && lock.type == LOCK_EXCLUSIVE;
     if (request->code == MSG_meta_claim) /* who may not write holds up nobody who reads */
-        return decode_meta_claim(request->body, request->version, &claim) == 0 &&
-               claim.hold == DELEG_MODE_WRITE;
+        return decode_meta_claim(request->body, &claim) == 0 && claim.hold == DELEG_MODE_WRITE;
     return fs_is_command(request->code) && msg_may_send(request->code, ROLE_CLIENT) &&
            request->code != MSG_session_open && request->code != MSG_session_close;
 }
@@ -91,15 +86,14 @@ static bool changes_files(const struct rpc_request *request)
 static int squash_root(const struct rpc_request *request, struct err_text *why)
 {
     struct msg_job_start job;
-    struct slice changes = msg_changes(request->code, request->body, request->version);
+    struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     if (msg_has_caller(request->code)) /* the body is the request's own */
         caller_squash_root((uint8_t *)(uintptr_t)request->body.data, request->body.size);
     while (rec_change_next(&changes, &change))
         caller_squash_root((uint8_t *)(uintptr_t)change.body.data, change.body.size);
-    if (request->code == MSG_job_start &&
-        decode_job_start(request->body, request->version, &job) == 0 && job.kind == JOB_COPIES &&
-        job.uid == 0)
+    if (request->code == MSG_job_start && decode_job_start(request->body, &job) == 0 &&
+        job.kind == JOB_COPIES && job.uid == 0)
         return err_set(ERR_PERMISSION, why,
                        "root of this host is mapped to nobody (--squash-root)");
     return 0;

@@ -149,7 +149,7 @@ void dumper_on_dump(struct metaserver *m, struct rpc_request *take_request)
 {
     struct dumper *d = m->dumper;
     struct msg_meta_dump ask;
-    int status = decode_meta_dump(take_request->body, take_request->version, &ask);
+    int status = decode_meta_dump(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;

@@ -149,7 +149,7 @@ void fsck_on_request(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fsck *f = m->fsck;
     struct msg_fsck ask;
-    int status = decode_fsck(take_request->body, take_request->version, &ask);
+    int status = decode_fsck(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;

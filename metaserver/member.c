@@ -101,7 +101,7 @@ void member_on_transfer(struct metaserver *m, struct rpc_request *take_request)
     struct msg_meta_transfer ask;
     struct bytes out = {0};
     const char *why = NULL;
-    int status = decode_meta_transfer(take_request->body, take_request->version, &ask);
+    int status = decode_meta_transfer(take_request->body, &ask);
     if (status == 0 && ask.node != m->options.id) {
         if (raft_driver_peer_address(m->driver, ask.node)[0] == '\0') {
             status = -ERR_NO_ENTRY;
@@ -208,7 +208,7 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_change ask;
     const char *why = NULL;
-    int status = decode_meta_change(take_request->body, take_request->version, &ask);
+    int status = decode_meta_change(take_request->body, &ask);
     if (status == 0 && (ask.kind < RAFT_CHANGE_ADD || ask.kind >= RAFT_CHANGE_MAX))
         status = -ERR_PROTOCOL;
     if (status != 0) {

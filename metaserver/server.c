@@ -22,7 +22,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request);
 static void note_open(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_meta_open ask;
-    if (decode_meta_open(request->body, request->version, &ask) != 0)
+    if (decode_meta_open(request->body, &ask) != 0)
         return;
     delegs_on_open(m, request, ask.inode, (ask.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
 }
@@ -32,8 +32,7 @@ static void note_open(struct metaserver *m, struct rpc_request *request)
 static bool must_wait(struct metaserver *m, const struct rpc_request *request)
 {
     struct msg_meta_open ask;
-    if (request->code != MSG_meta_open ||
-        decode_meta_open(request->body, request->version, &ask) != 0)
+    if (request->code != MSG_meta_open || decode_meta_open(request->body, &ask) != 0)
         return false;
     return meta_removes(m, ask.inode) || tickets_is_changing(m, ask.inode);
 }
@@ -41,8 +40,7 @@ static bool must_wait(struct metaserver *m, const struct rpc_request *request)
 static bool has_session(struct metaserver *m, const struct rpc_request *request)
 {
     struct msg_meta_open ask;
-    if (request->code != MSG_meta_open ||
-        decode_meta_open(request->body, request->version, &ask) != 0)
+    if (request->code != MSG_meta_open || decode_meta_open(request->body, &ask) != 0)
         return true;
     return sessions_exists(m, ask.caller.session);
 }
@@ -167,7 +165,7 @@ static void on_shard_report(struct metaserver *m, struct rpc_request *take_reque
     struct msg_shard_report report;
     struct msg_done_r done = {.index = 0};
     struct bytes out = {0};
-    int status = decode_shard_report(take_request->body, take_request->version, &report);
+    int status = decode_shard_report(take_request->body, &report);
     const struct shard *s =
         status == 0 ? shard_table_shard(fs_shard_table(m->fs), report.copies, report.shard) : NULL;
     if (s && s->epoch == report.epoch &&
@@ -191,7 +189,7 @@ static void change(struct metaserver *m, struct rpc_request *take_request)
     struct err_text why = {""};
     int status = 0;
     if (take_request->code == MSG_meta_set_copies &&
-        decode_meta_set_copies(take_request->body, take_request->version, &set) == 0)
+        decode_meta_set_copies(take_request->body, &set) == 0)
         status = targets_suffice(m, set.copies, &why);
     if (status != 0)
         meta_refuse_change(m, take_request, status, why.text);

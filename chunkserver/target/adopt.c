@@ -239,8 +239,7 @@ static int read_answer(const struct adoption *a, const struct rpc_reply *reply,
 {
     if (a->cs->closing || reply->status != 0)
         return a->cs->closing ? -ERR_CLOSED : reply->status;
-    if (reply->code != MSG_witness_read_r ||
-        decode_witness_read_r(reply->body, reply->version, ret_m) != 0)
+    if (reply->code != MSG_witness_read_r || decode_witness_read_r(reply->body, ret_m) != 0)
         return -ERR_PROTOCOL;
     *ret_copy = (struct store_copy){.version = {ret_m->version_epoch, ret_m->version_seq},
                                     .length = ret_m->chunk_length,

@@ -121,7 +121,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         return;
     int status = reply->status;
     if (status == 0)
-        status = decode_inventory_check_r(reply->body, reply->version, &r);
+        status = decode_inventory_check_r(reply->body, &r);
     struct store_position heard = {.term = r.term, .index = r.index};
     if (status == 0 && chunkserver_has_lease(cs) && stray_position_is_good(cs, heard))
         take_answer(cs, &r);

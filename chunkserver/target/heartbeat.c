@@ -132,7 +132,7 @@ static void on_register(void *arg, struct rpc_reply *reply)
         return;
     int status = reply->status;
     if (status == 0)
-        status = decode_target_register_r(reply->body, reply->version, &m);
+        status = decode_target_register_r(reply->body, &m);
     if (status == 0 && term_take(cs, m.term, 0)) {
         registered(cs, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
@@ -269,7 +269,7 @@ static void on_heartbeat(void *arg, struct rpc_reply *reply)
     else if (!cs->closing && reply->status == -ERR_OTHER_HISTORY)
         begin_anew(cs);
     else if (!cs->closing) {
-        if (reply->status == 0 && decode_heartbeat_r(reply->body, reply->version, &m) == 0)
+        if (reply->status == 0 && decode_heartbeat_r(reply->body, &m) == 0)
             answered(cs, b, &m);
         if (b->has_strangers)
             strangers_look_again(cs);

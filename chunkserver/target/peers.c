@@ -161,7 +161,7 @@ static int take_inventory(struct call *call, const struct rpc_reply *reply)
 {
     struct msg_resync_inventory_r m;
     struct rec_chunk_inventory row;
-    int status = decode_resync_inventory_r(reply->body, reply->version, &m);
+    int status = decode_resync_inventory_r(reply->body, &m);
     if (status != 0 || m.chunks.count > INVENTORY_MAX)
         return -ERR_PROTOCOL;
     call->entries = xcalloc(m.chunks.count + 1, sizeof *call->entries);
@@ -181,7 +181,7 @@ static int take_inventory(struct call *call, const struct rpc_reply *reply)
 static int take_crcs(struct call *call, const struct rpc_reply *reply)
 {
     struct msg_resync_crcs_r m;
-    int status = decode_resync_crcs_r(reply->body, reply->version, &m);
+    int status = decode_resync_crcs_r(reply->body, &m);
     if (status != 0 || m.crcs.size % sizeof(uint32_t) ||
         m.crcs.size > CHUNK_BLOCK_COUNT * sizeof(uint32_t))
         return -ERR_PROTOCOL;
@@ -197,7 +197,7 @@ static int take_crcs(struct call *call, const struct rpc_reply *reply)
 static int take_ack(struct call *call, const struct rpc_reply *reply)
 {
     struct msg_chunk_write_r m;
-    if (decode_chunk_write_r(reply->body, reply->version, &m) != 0)
+    if (decode_chunk_write_r(reply->body, &m) != 0)
         return -ERR_PROTOCOL;
     call->action.done.reserved = m.reserved != 0;
     return 0;

@@ -339,8 +339,7 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
 static void take_block(struct repair *r, struct rpc_reply *reply)
 {
     struct msg_chunk_read_r m;
-    if (reply->code != MSG_chunk_read_r ||
-        decode_chunk_read_r(reply->body, reply->version, &m) != 0)
+    if (reply->code != MSG_chunk_read_r || decode_chunk_read_r(reply->body, &m) != 0)
         return;
     if (m.crcs.size == sizeof r->crc && reply->payload && reply->payload_size == BLOCK_SIZE) {
         r->crc = load_u32(m.crcs.data);
@@ -458,7 +457,7 @@ static bool is_in_sync(const struct chunkserver *cs, const struct wire_shardref 
 void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)
 {
     struct msg_chunk_suspect m;
-    int status = decode_chunk_suspect(take_request->body, take_request->version, &m);
+    int status = decode_chunk_suspect(take_request->body, &m);
     if (status == 0 && m.block >= CHUNK_BLOCK_COUNT)
         status = -ERR_INVALID;
     if (status == 0 && !is_in_sync(cs, &m.shard))

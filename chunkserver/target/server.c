@@ -202,7 +202,7 @@ static int event_decode(const struct rpc_request *q, union request *m, struct ch
     case MSG_##message:                   \
         e->kind = event_kind;             \
         e->u.member = &m->member;         \
-        return decode_##message(q->body, q->version, &m->member)
+        return decode_##message(q->body, &m->member)
     switch (q->code) {
         CASE(chunk_write, write, CHAIN_EVENT_WRITE);
         CASE(chunk_change, change, CHAIN_EVENT_CHANGE);
@@ -271,7 +271,7 @@ static uint32_t stored_length(struct store *store, const struct chunk_id *id, un
 static int pending_check(struct pending *p)
 {
     struct msg_chunk_write m;
-    int status = decode_chunk_write(p->rpc->body, p->rpc->version, &m);
+    int status = decode_chunk_write(p->rpc->body, &m);
     if (status != 0)
         return status;
     uint32_t count = (uint32_t)(m.crcs.size / CRC_SIZE);
@@ -299,7 +299,7 @@ static int pending_check(struct pending *p)
 static bool may_meet_loss(const struct pending *p)
 {
     struct msg_chunk_write m;
-    if (decode_chunk_write(p->rpc->body, p->rpc->version, &m) != 0 || m.shard.copies > COPIES_MAX ||
+    if (decode_chunk_write(p->rpc->body, &m) != 0 || m.shard.copies > COPIES_MAX ||
         store_shard_size(p->cs->store, m.shard.copies, m.shard.shard).lost == 0)
         return false;
     struct chain_view chain = shard_table_chain(&p->cs->table, m.shard.copies, m.shard.shard);
@@ -334,7 +334,7 @@ static void on_length(void *arg, int status, const struct store_action *result)
     struct msg_chunk_write m;
     if (p->cs->closing)
         return; /* it is dropped with all others */
-    CHECK(decode_chunk_write(p->rpc->body, p->rpc->version, &m) == 0);
+    CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
     if (status == 0 && hides_loss(&m, result->read.length))
         status = -ERR_LOST_CHUNK;
     else if (status == -ERR_LOST_CHUNK && result && result->fault.header)
@@ -354,7 +354,7 @@ static void on_length(void *arg, int status, const struct store_action *result)
 static void ask_length(struct pending *p)
 {
     struct msg_chunk_write m;
-    CHECK(decode_chunk_write(p->rpc->body, p->rpc->version, &m) == 0);
+    CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
     struct msg_chunk_read read = {
         .id = m.id, .shard = m.shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
     struct pending *own = pending_create(p->cs, NULL);

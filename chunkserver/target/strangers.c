@@ -13,21 +13,21 @@ static int check(const struct chunkserver *cs, const struct rpc_request *q)
     int status;
     switch (q->code) {
     case MSG_chunk_write:
-        status = decode_chunk_write(q->body, q->version, &write);
+        status = decode_chunk_write(q->body, &write);
         return status
                    ? status
                    : allowlist_check(&cs->allowlist, write.session, client, write.id.inode, true);
     case MSG_chunk_change:
-        status = decode_chunk_change(q->body, q->version, &change);
+        status = decode_chunk_change(q->body, &change);
         return status
                    ? status
                    : allowlist_check(&cs->allowlist, change.session, client, change.id.inode, true);
     case MSG_chunk_read:
-        status = decode_chunk_read(q->body, q->version, &read);
+        status = decode_chunk_read(q->body, &read);
         return status ? status
                       : allowlist_check(&cs->allowlist, read.session, client, read.id.inode, false);
     case MSG_chunk_suspect:
-        status = decode_chunk_suspect(q->body, q->version, &suspect);
+        status = decode_chunk_suspect(q->body, &suspect);
         return status ? status
                       : allowlist_check(&cs->allowlist, suspect.session, client, suspect.id.inode,
                                         false);

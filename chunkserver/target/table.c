@@ -116,7 +116,7 @@ static void on_table(void *arg, struct rpc_reply *reply)
         return;
     int status = reply->status;
     if (status == 0)
-        status = decode_shard_table_r(reply->body, reply->version, &m);
+        status = decode_shard_table_r(reply->body, &m);
     if (status == 0)
         status = table_take(cs, &m);
     if (status != 0)

@@ -113,7 +113,7 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     struct msg_chunk_read_r r;
     if (reply->code != MSG_chunk_read_r)
         return -ERR_PROTOCOL;
-    int status = decode_chunk_read_r(reply->body, reply->version, &r);
+    int status = decode_chunk_read_r(reply->body, &r);
     if (status != 0 || reply->payload_size > io->length)
         return -ERR_PROTOCOL;
     if (r.chunk_length < io->known_length &&
@@ -157,8 +157,7 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
 static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
 {
     struct msg_chunk_write_r r;
-    if (reply->code != MSG_chunk_write_r ||
-        decode_chunk_write_r(reply->body, reply->version, &r) != 0)
+    if (reply->code != MSG_chunk_write_r || decode_chunk_write_r(reply->body, &r) != 0)
         return -ERR_PROTOCOL;
     if (io->kind == CHUNK_IO_WRITE)
         io->c->counters.bytes_written += io->length;

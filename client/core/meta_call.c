@@ -92,8 +92,7 @@ static void translate(struct meta_call *call)
     struct bytes body = {0};
     if (call->c->session.root == 0)
         return;
-    int status = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, put_root,
-                                call->c, &body);
+    int status = msg_each_inode(call->code, bytes_slice(&call->body), put_root, call->c, &body);
     if (status == 0) {
         bytes_release(&call->body);
         call->body = body;
@@ -224,8 +223,8 @@ static uint64_t after_of(const struct meta_call *call)
     bool is_behind = c->queue.added != c->queue.answered && call->code != MSG_meta_many &&
                      call->kind != META_PLAIN;
     if (is_behind && call->kind != META_CHANGE)
-        is_behind = msg_each_inode(call->code, bytes_slice(&call->body), WIRE_VERSION, is_told, c,
-                                   NULL) == -ERR_REFUSED;
+        is_behind =
+            msg_each_inode(call->code, bytes_slice(&call->body), is_told, c, NULL) == -ERR_REFUSED;
     return is_behind ? c->queue.added : c->queue.answered;
 }
 

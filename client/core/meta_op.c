@@ -137,7 +137,7 @@ int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_
         return status;
     if (reply->code != MSG_meta_entry_r)
         return -ERR_PROTOCOL;
-    status = decode_meta_entry_r(reply->body, reply->version, ret_entry);
+    status = decode_meta_entry_r(reply->body, ret_entry);
     return status == 0 && ret_entry->attr.inode == 0 ? -ERR_PROTOCOL : status;
 }
 
@@ -149,7 +149,7 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
     if (status == 0 && reply->code != MSG_meta_statfs_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_statfs_r(reply->body, reply->version, &r);
+        status = decode_meta_statfs_r(reply->body, &r);
     struct client_statfs answer = {
         .bytes_total = r.bytes_total,
         .bytes_free = r.bytes_free,

@@ -139,7 +139,7 @@ static void finish_many(struct meta_op *op, int status, struct rpc_reply *reply)
     if (c->closing)
         return;
     if (status == 0)
-        status = decode_done_r(reply->body, reply->version, &done);
+        status = decode_done_r(reply->body, &done);
     if (status != 0) { /* L8: what follows was built on it */
         session_lost(c, c->session.id);
         return;

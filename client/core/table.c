@@ -80,7 +80,7 @@ static int apply(struct client *c, const struct rpc_reply *reply)
     struct msg_shard_table_r r;
     if (reply->code != MSG_shard_table_r)
         return -ERR_PROTOCOL;
-    int status = decode_shard_table_r(reply->body, reply->version, &r);
+    int status = decode_shard_table_r(reply->body, &r);
     if (status == 0 && (r.shard_count == 0 || r.shard_count > SHARD_COUNT_MAX))
         status = -ERR_PROTOCOL;
     if (status != 0)

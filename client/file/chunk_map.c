@@ -260,7 +260,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && reply->code != MSG_meta_chunks_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_chunks_r(reply->body, reply->version, &r);
+        status = decode_meta_chunks_r(reply->body, &r);
     if (status == 0 && (r.copies == 0 || r.copies > COPIES_MAX))
         status = -ERR_PROTOCOL;
     if (status == 0 && load->next == 0) {

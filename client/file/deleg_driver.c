@@ -284,7 +284,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && reply->code != MSG_meta_open_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_open_r(reply->body, reply->version, &r);
+        status = decode_meta_open_r(reply->body, &r);
     if (status != 0) {
         refused(t, status);
         return;

@@ -309,7 +309,7 @@ static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
     struct lock_call *call = op->arg;
     struct msg_done_r done = {0};
     if (status == 0)
-        status = decode_done_r(reply->body, reply->version, &done);
+        status = decode_done_r(reply->body, &done);
     if (status == -ERR_LOCKED) {
         on_refused(call);
         return;
@@ -424,7 +424,7 @@ static void on_found(struct meta_op *op, int status, struct rpc_reply *reply)
     if (status == 0 && reply->code != MSG_meta_lock_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_lock_r(reply->body, reply->version, &r);
+        status = decode_meta_lock_r(reply->body, &r);
     if (status == 0)
         (void)rec_lock_next(&r.locks.raw, &found);
     end_with(op->arg, status,

@@ -326,7 +326,7 @@ static void finish_rename(struct meta_op *op, int status, struct rpc_reply *repl
     if (status == 0 && reply->code != MSG_meta_rename_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_rename_r(reply->body, reply->version, &r);
+        status = decode_meta_rename_r(reply->body, &r);
     if (status == 0 && r.moved.inode == 0)
         status = -ERR_PROTOCOL;
     if (status != 0) {

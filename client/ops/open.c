@@ -128,7 +128,7 @@ static int decode_open(const struct rpc_reply *reply, int status, struct msg_met
         return status;
     if (reply->code != MSG_meta_open_r)
         return -ERR_PROTOCOL;
-    status = decode_meta_open_r(reply->body, reply->version, ret);
+    status = decode_meta_open_r(reply->body, ret);
     return status == 0 && ret->attr.inode == 0 ? -ERR_PROTOCOL : status;
 }
 

@@ -20,7 +20,7 @@ static void finish_readlink(struct meta_op *op, int status, struct rpc_reply *re
     if (status == 0 && reply->code != MSG_meta_readlink_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_readlink_r(reply->body, reply->version, &r);
+        status = decode_meta_readlink_r(reply->body, &r);
     op->fn.link_target(op->arg, status, status == 0 ? r.link_target : slice_of(NULL, 0));
 }
 
@@ -68,7 +68,7 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
     if (status == 0 && reply->code != MSG_meta_readdir_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_readdir_r(reply->body, reply->version, &r);
+        status = decode_meta_readdir_r(reply->body, &r);
     if (status == 0 && r.entries.count != 0) {
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;

@@ -100,8 +100,7 @@ static void on_jobs(void *arg, int status, uint16_t code, struct slice body, con
     struct msg_job_list_r list;
     struct rec_job_info job = {.state = JOB_DONE}; /* one that ended long ago is forgotten */
     struct rec_job_blocked blocked = {.reason = 0}, row;
-    if (status == 0 &&
-        (code != MSG_job_list_r || decode_job_list_r(body, WIRE_VERSION, &list) != 0))
+    if (status == 0 && (code != MSG_job_list_r || decode_job_list_r(body, &list) != 0))
         status = -ERR_PROTOCOL;
     if (status != 0) {
         finish(ch, status, NULL, detail);
@@ -143,8 +142,7 @@ static void on_started(void *arg, int status, uint16_t code, struct slice body, 
 {
     struct client_change *ch = arg;
     struct msg_job_start_r started;
-    if (status == 0 &&
-        (code != MSG_job_start_r || decode_job_start_r(body, WIRE_VERSION, &started) != 0))
+    if (status == 0 && (code != MSG_job_start_r || decode_job_start_r(body, &started) != 0))
         status = -ERR_PROTOCOL;
     if (status != 0) {
         finish(ch, status, NULL, detail);

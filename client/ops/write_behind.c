@@ -30,8 +30,7 @@ static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *rep
     struct msg_meta_numbers_r r;
     c->behind.is_asked = false;
     if (status != 0 || reply->code != MSG_meta_numbers_r ||
-        decode_meta_numbers_r(reply->body, reply->version, &r) != 0 ||
-        op->call.session != c->session.id)
+        decode_meta_numbers_r(reply->body, &r) != 0 || op->call.session != c->session.id)
         return; /* the next keep-alive reply repeats the request */
     c->behind.from = c->behind.next = c->behind.said = r.first;
     c->behind.end = r.first + r.count;

@@ -22,7 +22,7 @@ static void finish_xattrs(struct meta_op *op, int status, struct rpc_reply *repl
     if (status == 0 && reply->code != MSG_meta_xattrs_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_xattrs_r(reply->body, reply->version, &r);
+        status = decode_meta_xattrs_r(reply->body, &r);
     if (status == 0 && r.xattrs.count != 0) {
         list = xcalloc(r.xattrs.count, sizeof *list);
         while (rec_xattr_next(&r.xattrs.raw, &x))

@@ -23,7 +23,7 @@ static bool take_list(const struct rpc_reply *reply, struct learned *ret)
     struct msg_meta_member_r r;
     struct rec_meta_status row;
     if (reply->status != 0 || reply->code != MSG_meta_member_r ||
-        decode_meta_member_r(reply->body, reply->version, &r) != 0 || r.role != MEMBER_LEADER)
+        decode_meta_member_r(reply->body, &r) != 0 || r.role != MEMBER_LEADER)
         return false;
     struct slice cursor = r.metas.raw;
     while (rec_meta_status_next(&cursor, &row)) {

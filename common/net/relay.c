@@ -237,7 +237,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
     struct msg_reach m;
     char text[SOCK_TEXT_SIZE] = "";
     struct sock_address address;
-    int status = decode_reach(message->body, message->header.version, &m);
+    int status = decode_reach(message->body, &m);
     if (status == 0)
         status = o->find ? o->find(o->arg, m.node, text) : -ERR_NO_ENTRY;
     if (status == 0 && has_too_many(session))

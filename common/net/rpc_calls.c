@@ -220,8 +220,7 @@ void calls_read_error(const struct conn_message *message, struct rpc_reply *repl
 {
     struct msg_error_r error;
     detail[0] = leader[0] = '\0';
-    if (message->header.code == MSG_error_r &&
-        decode_error_r(message->body, message->header.version, &error) == 0) {
+    if (message->header.code == MSG_error_r && decode_error_r(message->body, &error) == 0) {
         copy_text(detail, 240, error.detail);
         copy_text(leader, 128, error.leader);
     }
@@ -229,7 +228,6 @@ void calls_read_error(const struct conn_message *message, struct rpc_reply *repl
         (struct rpc_reply){.status = -(int)message->header.status,
                            .is_remote = true,
                            .code = message->header.code,
-                           .version = message->header.version,
                            .table_version = message->header.table_version,
                            .is_leased = message->header.is_leased,
                            .hold = message->header.hold,
@@ -251,7 +249,6 @@ void calls_on_reply(struct rpc_peer *peer, struct conn_message *message)
     }
     reply = (struct rpc_reply){.is_remote = true,
                                .code = message->header.code,
-                               .version = message->header.version,
                                .body = message->body,
                                .payload = message->payload,
                                .payload_size = message->header.payload_size,

@@ -234,8 +234,7 @@ static void on_hello_reply(struct rpc_peer *peer, const struct conn_message *mes
         char detail[240], leader[128];
         calls_read_error(message, &reply, detail, leader);
         peer_down(peer, reply.status, detail);
-    } else if (message->header.code != MSG_hello_r ||
-               decode_hello_r(message->body, message->header.version, &hello) != 0) {
+    } else if (message->header.code != MSG_hello_r || decode_hello_r(message->body, &hello) != 0) {
         peer_down(peer, -ERR_PROTOCOL, "answered hello with something else");
     } else if (clusters_differ(&hello.cluster, &peer->options.identity->cluster)) {
         peer_down(peer, -ERR_WRONG_CLUSTER, "the server belongs to another cluster");

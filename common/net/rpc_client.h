@@ -28,7 +28,6 @@ struct rpc_reply {
                             -ERR_CANCELLED, -ERR_PROTOCOL made here */
     bool is_remote;      /* the server itself answered this */
     uint16_t code;       /* message code of the reply */
-    uint8_t version;     /* the server's protocol version, for the decoder */
     struct slice body;   /* valid only during the callback */
     struct buf *payload; /* bytes 0 .. payload_size-1; NULL when there is none. To keep it, use the
                             pointer and set it to NULL here */

@@ -142,7 +142,7 @@ static void on_hello(struct rpc_session *session, const struct conn_message *mes
     struct rpc_server *server = session->server;
     const struct rpc_identity *mine = server->options.identity;
     struct msg_hello hello;
-    if (session->has_hello || decode_hello(message->body, message->header.version, &hello) != 0 ||
+    if (session->has_hello || decode_hello(message->body, &hello) != 0 ||
         hello.role < ROLE_CLIENT || hello.role > ROLE_CHUNK) {
         conn_close(session->conn, -ERR_PROTOCOL, "sent a malformed hello");
         return;
@@ -351,7 +351,7 @@ static void on_take_keys(struct rpc_session *session, const struct conn_message 
     struct tls *tls = server->options.identity->tls;
     struct msg_take_keys ask;
     struct err_text why = {""};
-    int status = decode_take_keys(message->body, message->header.version, &ask);
+    int status = decode_take_keys(message->body, &ask);
     if (!tls || session->remote.has_client_key || !may_ask(session, MSG_take_keys))
         status =
             err_set(ERR_REFUSED, &why, "only a server can change the key: sudo cairn key change");
@@ -383,7 +383,6 @@ static void on_request(struct rpc_session *session, struct conn_message *message
     request->bytes = (uint64_t)header->body_size + header->payload_size;
     struct slice body = keep_body(request, message);
     request->public = (struct rpc_request){.code = header->code,
-                                           .version = header->version,
                                            .is_oneway = header->request_id == 0,
                                            .table_version = header->table_version,
                                            .body = body,

@@ -39,7 +39,6 @@ struct rpc_remote {
  * read-only for the handler except `payload`, `user`, `is_leased` and `hold`. */
 struct rpc_request {
     uint16_t code;
-    uint8_t version;        /* the sender's protocol version, for the decoder */
     bool is_oneway;         /* no answer is wanted; replying is harmless and sends nothing */
     uint64_t table_version; /* of the sender's shard table, 0 = it has none */
     struct slice body;      /* valid as long as the request */

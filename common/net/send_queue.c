@@ -83,7 +83,6 @@ void send_queue_add(struct send_queue *queue, struct frame_header header, struct
 {
     uint64_t payload_size = net_slices_size(payload, payload_count);
     CHECK(body.size <= FRAME_BODY_MAX && payload_size <= FRAME_PAYLOAD_MAX);
-    header.version = WIRE_VERSION;
     header.body_size = (uint32_t)body.size;
     header.payload_size = (uint32_t)payload_size;
     header.body_crc = frame_body_crc(body);

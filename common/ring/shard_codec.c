@@ -11,8 +11,8 @@
 
 /* The whole table goes in one answer: what its rows take at most, as messages.tbl has them. */
 enum {
-    TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1,
-    SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE, /* and its slots */
+    TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1 + 1 + 1,
+    SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE + 1, /* and its slots */
     SLOTS_OF_ALL = COPIES_MAX * (COPIES_MAX + 1) / 2,
     ANSWER_REST = 64,
     ANSWER_MAX = TARGET_COUNT_MAX * TARGET_ROW +

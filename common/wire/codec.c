@@ -54,15 +54,21 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
 
 #define RECORD(name)                                                   \
     void put_rec_##name(struct bytes *out, const struct rec_##name *m) \
-    {
+    {                                                                  \
+        const bool is_record = true;                                   \
+        struct tail_out tail = {0};
 #define MSG(code, name, served_by, sent_by, repeat)                   \
     void encode_##name(struct bytes *out, const struct msg_##name *m) \
-    {
-#define FIELD(type, name, since)  put_##type(out, m->name);
-#define LIST(record, name, since) put_list(out, &m->name, put_any_##record);
-#define END(name) \
-    (void)out;    \
-    (void)m;      \
+    {                                                                 \
+        const bool is_record = false;                                 \
+        struct tail_out tail = {0};
+#define FIELD(type, name, since) WIRE_PUT(type, m->name, since)
+#define LIST(record, name, since)      \
+    tail_put_field(out, &tail, since); \
+    put_list(out, &m->name, put_any_##record);
+#define END(name)                                                         \
+    (void)m;                                                              \
+    (is_record ? tail_put_end_record : tail_put_end_message)(out, &tail); \
     }
 #include "common/wire/messages.tbl"
 #undef RECORD
@@ -71,23 +77,23 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
 #undef LIST
 #undef END
 
-/* ---- pass 3: decoders; a field newer than the sender's version stays zero ---- */
+/* ---- pass 3: decoders; a field that the sender left out stays zero ---- */
 
 #define RECORD(name)                                                            \
     static bool get_fields_rec_##name(struct wire_in *in, struct rec_##name *m) \
-    {
+    {                                                                           \
+        struct tail_in tail = {.is_record = true};
 #define MSG(code, name, served_by, sent_by, repeat)                             \
     static bool get_fields_msg_##name(struct wire_in *in, struct msg_##name *m) \
-    {
-#define FIELD(type, name, since)                             \
-    if (in->version >= (since) && !get_##type(in, &m->name)) \
+    {                                                                           \
+        struct tail_in tail = {.is_record = false};
+#define FIELD(type, name, since) WIRE_GET(type, m->name, since)
+#define LIST(record, name, since)                                                   \
+    if (tail_get_field(in, &tail, since) && !get_list(in, &m->name, skip_##record)) \
         return false;
-#define LIST(record, name, since)                                         \
-    if (in->version >= (since) && !get_list(in, &m->name, skip_##record)) \
-        return false;
-#define END(name)             \
-    m->no_field_ = 0;         \
-    return in->at <= in->end; \
+#define END(name)                   \
+    m->no_field_ = 0;               \
+    return tail_get_end(in, &tail); \
     }
 #include "common/wire/messages.tbl"
 #undef RECORD
@@ -113,7 +119,7 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
     }                                                                                \
     bool rec_##name##_next(struct slice *cursor, struct rec_##name *ret)             \
     {                                                                                \
-        struct wire_in in = wire_in_of(*cursor, WIRE_VERSION);                       \
+        struct wire_in in = wire_in_of(*cursor);                                     \
         struct rec_##name record = {0};                                              \
         if (cursor->size == 0 || !get_fields_rec_##name(&in, &record))               \
             return false;                                                            \
@@ -121,25 +127,25 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
         *ret = record;                                                               \
         return true;                                                                 \
     }
-#define MSG(code, name, served_by, sent_by, repeat)                                    \
-    int decode_##name(struct slice body, unsigned version, struct msg_##name *ret)     \
-    {                                                                                  \
-        struct wire_in in = wire_in_of(body, version);                                 \
-        struct msg_##name m = {0};                                                     \
-        if (!get_fields_msg_##name(&in, &m))                                           \
-            return -ERR_PROTOCOL;                                                      \
-        if (in.at != in.end && version <= WIRE_VERSION)                                \
-            return -ERR_PROTOCOL; /* a newer peer may append fields, nobody else */    \
-        *ret = m;                                                                      \
-        return 0;                                                                      \
-    }                                                                                  \
-    static int reencode_##name(struct slice body, unsigned version, struct bytes *out) \
-    {                                                                                  \
-        struct msg_##name m;                                                           \
-        int status = decode_##name(body, version, &m);                                 \
-        if (status == 0 && out)                                                        \
-            encode_##name(out, &m);                                                    \
-        return status;                                                                 \
+#define MSG(code, name, served_by, sent_by, repeat)                  \
+    int decode_##name(struct slice body, struct msg_##name *ret)     \
+    {                                                                \
+        struct wire_in in = wire_in_of(body);                        \
+        struct msg_##name m = {0};                                   \
+        if (!get_fields_msg_##name(&in, &m))                         \
+            return -ERR_PROTOCOL;                                    \
+        *ret = m;                                                    \
+        return 0;                                                    \
+    }                                                                \
+    static int reencode_##name(struct slice body, struct bytes *out) \
+    {                                                                \
+        struct wire_in in = wire_in_of(body);                        \
+        struct msg_##name m = {0};                                   \
+        if (!get_fields_msg_##name(&in, &m))                         \
+            return -ERR_PROTOCOL;                                    \
+        if (out)                                                     \
+            encode_##name(out, &m);                                  \
+        return (int)in.level;                                        \
     }
 #include "common/wire/messages.tbl"
 #undef RECORD
@@ -227,17 +233,16 @@ enum {
 #undef END
 
 #define RECORD(name)
-#define MSG(code, name, served_by, sent_by, repeat)                                            \
-    static int inodes_##name(struct slice body, msg_inode_fn *fn, unsigned version, void *arg, \
-                             struct bytes *out)                                                \
-    {                                                                                          \
-        struct msg_##name m;                                                                   \
-        int status = decode_##name(body, version, &m);                                         \
-        if (status == 0 && !each_##name(&m, fn, arg))                                          \
-            status = -ERR_REFUSED;                                                             \
-        if (status == 0 && out)                                                                \
-            encode_##name(out, &m);                                                            \
-        return status;                                                                         \
+#define MSG(code, name, served_by, sent_by, repeat)                                             \
+    static int inodes_##name(struct slice body, msg_inode_fn *fn, void *arg, struct bytes *out) \
+    {                                                                                           \
+        struct msg_##name m;                                                                    \
+        int status = decode_##name(body, &m);                                                   \
+        if (status == 0 && !each_##name(&m, fn, arg))                                           \
+            status = -ERR_REFUSED;                                                              \
+        if (status == 0 && out)                                                                 \
+            encode_##name(out, &m);                                                             \
+        return status;                                                                          \
     }
 #define FIELD(type, name, since)
 #define LIST(record, name, since)
@@ -262,9 +267,8 @@ struct row {
     enum msg_sent_by sent_by;
     bool may_repeat;
     int session; /* how it names one: 0 or NAMES_x */
-    int (*reencode)(struct slice body, unsigned version, struct bytes *out);
-    int (*inodes)(struct slice body, msg_inode_fn *fn, unsigned version, void *arg,
-                  struct bytes *out);
+    int (*reencode)(struct slice body, struct bytes *out);
+    int (*inodes)(struct slice body, msg_inode_fn *fn, void *arg, struct bytes *out);
 };
 
 enum { REPEAT_SAFE = true, REPEAT_ONCE = false };
@@ -350,29 +354,28 @@ bool msg_has_caller(uint16_t code)
     return row && row->session == NAMES_caller;
 }
 
-int msg_reencode(uint16_t code, struct slice body, unsigned version, struct bytes *out)
+int msg_reencode(uint16_t code, struct slice body, struct bytes *out)
 {
     const struct row *row = row_of(code);
-    return row ? row->reencode(body, version, out) : -ERR_NOT_SUPPORTED;
+    return row ? row->reencode(body, out) : -ERR_NOT_SUPPORTED;
 }
 
-int msg_each_inode(uint16_t code, struct slice body, unsigned version, msg_inode_fn *fn, void *arg,
-                   struct bytes *out)
+int msg_each_inode(uint16_t code, struct slice body, msg_inode_fn *fn, void *arg, struct bytes *out)
 {
     const struct row *row = row_of(code);
-    return row ? row->inodes(body, fn, version, arg, out) : -ERR_NOT_SUPPORTED;
+    return row ? row->inodes(body, fn, arg, out) : -ERR_NOT_SUPPORTED;
 }
 
-struct slice msg_changes(uint16_t code, struct slice body, unsigned version)
+struct slice msg_changes(uint16_t code, struct slice body)
 {
     struct msg_meta_many many;
-    bool has_some = code == MSG_meta_many && decode_meta_many(body, version, &many) == 0;
+    bool has_some = code == MSG_meta_many && decode_meta_many(body, &many) == 0;
     return has_some ? many.changes.raw : slice_of("", 0);
 }
 
-int msg_validate(uint16_t code, struct slice body, unsigned version)
+int msg_level(uint16_t code, struct slice body)
 {
-    return msg_reencode(code, body, version, NULL);
+    return msg_reencode(code, body, NULL);
 }
 
 uint16_t msg_next_code(uint16_t code)

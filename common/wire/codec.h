@@ -2,7 +2,7 @@
  *
  *   struct msg_NAME                          the decoded message
  *   void encode_NAME(out, const msg *)       appends the body
- *   int decode_NAME(body, version, ret_msg)  0 or -ERR_PROTOCOL; strings and lists borrow the body
+ *   int decode_NAME(body, ret_msg)           0 or -ERR_PROTOCOL; strings and lists borrow the body
  *   struct rec_NAME, rec_NAME_next           records of lists */
 #ifndef CAIRN_WIRE_CODEC_H
 #define CAIRN_WIRE_CODEC_H
@@ -41,7 +41,7 @@ enum msg_code {
     void put_rec_##name(struct bytes *out, const struct rec_##name *record);
 #define MSG(code, name, served_by, sent_by, repeat)                    \
     void encode_##name(struct bytes *out, const struct msg_##name *m); \
-    int decode_##name(struct slice body, unsigned version, struct msg_##name *ret);
+    int decode_##name(struct slice body, struct msg_##name *ret);
 #include "common/wire/messages.tbl"
 #undef RECORD
 #undef MSG
@@ -83,18 +83,20 @@ bool msg_may_send(uint16_t code, unsigned role);
  * session or a caller (S9). */
 bool msg_names_session(uint16_t code);
 bool msg_has_caller(uint16_t code); /* it is a caller */
-/* Decodes and forgets: 0 or -ERR_PROTOCOL, -ERR_NOT_SUPPORTED for an unknown code. */
-int msg_validate(uint16_t code, struct slice body, unsigned version);
-/* Decodes and encodes again into `out`: for round-trip tests and fuzzing. */
-int msg_reencode(uint16_t code, struct slice body, unsigned version, struct bytes *out);
+/* The level that a program needs to understand all of the message: 1 or more. WIRE_LEVEL_UNKNOWN
+ * when it has fields that this program does not know. -ERR_PROTOCOL when it cannot be decoded,
+ * -ERR_NOT_SUPPORTED for an unknown code. */
+int msg_level(uint16_t code, struct slice body);
+/* Decodes and encodes again into `out`: for round-trip tests and fuzzing. Returns as msg_level. */
+int msg_reencode(uint16_t code, struct slice body, struct bytes *out);
 /* Calls `fn` for each inode that the message names, in its lists too: -ERR_REFUSED when it says no
  * to one. It may change those that stand in fields; `out` (may be NULL) gets the message with them.
  */
 typedef bool msg_inode_fn(void *arg, uint64_t *inode);
-int msg_each_inode(uint16_t code, struct slice body, unsigned version, msg_inode_fn *fn, void *arg,
+int msg_each_inode(uint16_t code, struct slice body, msg_inode_fn *fn, void *arg,
                    struct bytes *out);
 /* The changes in a meta_many, for rec_change_next; in other messages there are none. */
-struct slice msg_changes(uint16_t code, struct slice body, unsigned version);
+struct slice msg_changes(uint16_t code, struct slice body);
 /* Iterates over all codes: pass 0 first; 0 at the end. */
 uint16_t msg_next_code(uint16_t code);
 

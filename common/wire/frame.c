@@ -5,13 +5,14 @@
 #include "common/base/err.h"
 #include "common/wire/prim.h"
 
+enum { FRAME_FORMAT = 2 }; /* 1 was before messages described themselves */
 static const uint8_t magic[4] = {'C', 'R', 'N', '1'};
 
 void frame_pack(const struct frame_header *h, uint8_t b[FRAME_HEADER_SIZE])
 {
     memset(b, 0, FRAME_HEADER_SIZE);
     memcpy(b, magic, sizeof magic);
-    b[4] = h->version;
+    b[4] = FRAME_FORMAT;
     b[5] = (uint8_t)((h->is_leased ? 1 : 0) | h->hold << 1);
     store_u16(b + 6, h->code);
     store_u64(b + 8, h->request_id);
@@ -29,7 +30,6 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
     if (memcmp(b, magic, sizeof magic) != 0 || load_u32(b + 44) != checksum_crc32(0, b, 44))
         return -ERR_PROTOCOL;
     struct frame_header h = {
-        .version = b[4],
         .is_leased = (b[5] & 1) != 0,
         .hold = b[5] >> 1,
         .code = load_u16(b + 6),
@@ -40,7 +40,8 @@ int frame_unpack(const uint8_t b[FRAME_HEADER_SIZE], struct frame_header *ret_he
         .table_version = load_u64(b + 32),
         .body_crc = load_u32(b + 40),
     };
-    if (h.version == 0 || h.hold > DELEG_MODE_WRITE || memcmp(b + 26, zeros, sizeof zeros) != 0)
+    if (b[4] != FRAME_FORMAT || h.hold > DELEG_MODE_WRITE ||
+        memcmp(b + 26, zeros, sizeof zeros) != 0)
         return -ERR_PROTOCOL;
     if (h.body_size > FRAME_BODY_MAX || h.payload_size > FRAME_PAYLOAD_MAX)
         return -ERR_PROTOCOL;

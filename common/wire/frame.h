@@ -1,16 +1,20 @@
-/* Frames: header of 48 bytes, body (a message), payload (bulk data). Pure; any thread.
+/* Frames: a header of 48 bytes, a body (one message) and a payload (bulk data). Pure; any thread.
  *
- *   at size field
- *    0  4   magic "CRN1"
- *    4  1   protocol version of the sender
- *    5  1   of a reply (docs/internals/coherence.md): bit 0 = it is leased; the next two = enum
- * deleg_mode 6  2   message code 8  8   request id; a reply carries the request's; 0 = no reply is
- * wanted 16  4   body size 20  4   payload size 24  2   status of a reply: 0 or a wire error number
- *   26  6   zero, checked
- *   32  8   version of the sender's shard table, 0 when it has none
- *   40  4   crc of the body
- *   44  4   crc of the 44 bytes before it
- * The payload has no crc here: the block crcs in the body cover it from end to end. */
+ *   at  size  field
+ *    0  4     magic "CRN1"
+ *    4  1     format of this header: 2. No release changes it
+ *    5  1     of a reply: bit 0 = it carries a lease; bits 1 and 2 = enum deleg_mode
+ *    6  2     message code
+ *    8  8     request id. A reply has that of its request; 0 = no reply is wanted
+ *   16  4     body size
+ *   20  4     payload size
+ *   24  2     status of a reply: 0 or a wire error number
+ *   26  6     zero, checked
+ *   32  8     version of the sender's shard table, 0 when it has none
+ *   40  4     CRC of the body
+ *   44  4     CRC of the 44 bytes before it
+ *
+ * The payload has no CRC here: the block CRCs in the body cover it from end to end. */
 #ifndef CAIRN_WIRE_FRAME_H
 #define CAIRN_WIRE_FRAME_H
 
@@ -25,7 +29,6 @@ enum {
 };
 
 struct frame_header {
-    uint8_t version;
     uint16_t code;
     uint64_t request_id;
     uint32_t body_size, payload_size;

@@ -3,6 +3,35 @@
 
 #include "common/base/check.h"
 
+enum { TAIL_IS_LONG = 255 }; /* in place of its size: a u32 follows */
+
+/* Type, name, level. Fields are only appended. */
+#define CALLER_FIELDS(X)         \
+    X(u64, session, 1)           \
+    X(u64, sequence, 1)          \
+    X(u64, lowest_unanswered, 1) \
+    X(u32, uid, 1)               \
+    X(u32, gid, 1)               \
+    X(blob, groups, 1)           \
+    X(u8, flags, 1)
+#define ATTR_FIELDS(X)          \
+    X(u64, inode, 1)            \
+    X(u32, mode, 1)             \
+    X(u32, nlink, 1)            \
+    X(u32, uid, 1)              \
+    X(u32, gid, 1)              \
+    X(u32, rdev, 1)             \
+    X(u64, size, 1)             \
+    X(i64, atime_ns, 1)         \
+    X(i64, mtime_ns, 1)         \
+    X(i64, ctime_ns, 1)         \
+    X(u64, version, 1)          \
+    X(u64, data_version, 1)     \
+    X(u32, chunk_generation, 1) \
+    X(u8, copies, 1)            \
+    X(u8, extras, 1)            \
+    X(u64, blocks, 1)
+
 static uint8_t *grow(struct bytes *out, size_t size)
 {
     bytes_reserve(out, size);
@@ -75,33 +104,20 @@ void put_chunk(struct bytes *out, struct chunk_id v)
 void put_caller(struct bytes *out, struct wire_caller v)
 {
     CHECK(v.groups.size <= GROUPS_MAX * 4);
-    put_u64(out, v.session);
-    put_u64(out, v.sequence);
-    put_u64(out, v.lowest_unanswered);
-    put_u32(out, v.uid);
-    put_u32(out, v.gid);
-    put_blob(out, v.groups);
-    put_u8(out, v.flags);
+    struct tail_out tail = {0};
+#define X(type, name, since) WIRE_PUT(type, v.name, since)
+    CALLER_FIELDS(X)
+#undef X
+    tail_put_end_record(out, &tail);
 }
 
 void put_attr(struct bytes *out, struct wire_attr v)
 {
-    put_u64(out, v.inode);
-    put_u32(out, v.mode);
-    put_u32(out, v.nlink);
-    put_u32(out, v.uid);
-    put_u32(out, v.gid);
-    put_u32(out, v.rdev);
-    put_u64(out, v.size);
-    put_i64(out, v.atime_ns);
-    put_i64(out, v.mtime_ns);
-    put_i64(out, v.ctime_ns);
-    put_u64(out, v.version);
-    put_u64(out, v.data_version);
-    put_u32(out, v.chunk_generation);
-    put_u8(out, v.copies);
-    put_u8(out, v.extras);
-    put_u64(out, v.blocks);
+    struct tail_out tail = {0};
+#define X(type, name, since) WIRE_PUT(type, v.name, since)
+    ATTR_FIELDS(X)
+#undef X
+    tail_put_end_record(out, &tail);
 }
 
 void put_shardref(struct bytes *out, struct wire_shardref v)
@@ -113,9 +129,11 @@ void put_shardref(struct bytes *out, struct wire_shardref v)
 
 void put_figures(struct bytes *out, struct wire_figures v)
 {
-#define X(name) put_u64(out, v.name);
+    struct tail_out tail = {0};
+#define X(name, since) WIRE_PUT(u64, v.name, since)
     TARGET_FIGURES(X)
 #undef X
+    tail_put_end_record(out, &tail);
 }
 
 static const uint8_t *take(struct wire_in *in, size_t size)
@@ -213,20 +231,23 @@ bool get_chunk(struct wire_in *in, struct chunk_id *ret)
 
 bool get_caller(struct wire_in *in, struct wire_caller *ret)
 {
-    return get_u64(in, &ret->session) && get_u64(in, &ret->sequence) &&
-           get_u64(in, &ret->lowest_unanswered) && get_u32(in, &ret->uid) &&
-           get_u32(in, &ret->gid) && get_blob(in, &ret->groups) && ret->groups.size % 4 == 0 &&
-           ret->groups.size <= GROUPS_MAX * 4 && get_u8(in, &ret->flags);
+    struct tail_in tail = {.is_record = true};
+    memset(ret, 0, sizeof *ret);
+#define X(type, name, since) WIRE_GET(type, ret->name, since)
+    CALLER_FIELDS(X)
+#undef X
+    return tail_get_end(in, &tail) && ret->groups.size % 4 == 0 &&
+           ret->groups.size <= GROUPS_MAX * 4;
 }
 
 void caller_squash_root(uint8_t *body, size_t size)
 {
     enum { AT_UID = 24, AT_GROUPS_SIZE = 32, NOBODY = 65534 };
-    struct wire_in in = wire_in_of(slice_of(body, size), WIRE_VERSION);
+    struct wire_in in = wire_in_of(slice_of(body, size));
     struct wire_caller c;
     if (!get_caller(&in, &c))
         return;
-    uint8_t *flags = body + (in.at - body) - 1;
+    uint8_t *flags = body + (c.groups.data - body) + c.groups.size;
     *flags = 0; /* that root could give any process of its host a capability */
     for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
@@ -235,12 +256,12 @@ void caller_squash_root(uint8_t *body, size_t size)
 
 bool get_attr(struct wire_in *in, struct wire_attr *ret)
 {
-    return get_u64(in, &ret->inode) && get_u32(in, &ret->mode) && get_u32(in, &ret->nlink) &&
-           get_u32(in, &ret->uid) && get_u32(in, &ret->gid) && get_u32(in, &ret->rdev) &&
-           get_u64(in, &ret->size) && get_i64(in, &ret->atime_ns) && get_i64(in, &ret->mtime_ns) &&
-           get_i64(in, &ret->ctime_ns) && get_u64(in, &ret->version) &&
-           get_u64(in, &ret->data_version) && get_u32(in, &ret->chunk_generation) &&
-           get_u8(in, &ret->copies) && get_u8(in, &ret->extras) && get_u64(in, &ret->blocks);
+    struct tail_in tail = {.is_record = true};
+    memset(ret, 0, sizeof *ret);
+#define X(type, name, since) WIRE_GET(type, ret->name, since)
+    ATTR_FIELDS(X)
+#undef X
+    return tail_get_end(in, &tail);
 }
 
 bool get_shardref(struct wire_in *in, struct wire_shardref *ret)
@@ -250,14 +271,68 @@ bool get_shardref(struct wire_in *in, struct wire_shardref *ret)
 
 bool get_figures(struct wire_in *in, struct wire_figures *ret)
 {
-#define X(name) get_u64(in, &ret->name) &&
-    return TARGET_FIGURES(X) true;
+    struct tail_in tail = {.is_record = true};
+    memset(ret, 0, sizeof *ret);
+#define X(name, since) WIRE_GET(u64, ret->name, since)
+    TARGET_FIGURES(X)
 #undef X
+    return tail_get_end(in, &tail);
 }
 
 void figures_add(struct wire_figures *sum, const struct wire_figures *more)
 {
-#define X(name) sum->name += more->name;
+#define X(name, since) sum->name += more->name;
     TARGET_FIGURES(X)
 #undef X
+}
+
+/* ---- tails ---- */
+
+void tail_put_end_message(struct bytes *out, struct tail_out *t)
+{
+    if (!t->is_open)
+        return;
+    tail_put_field(out, t, WIRE_LEVEL_UNKNOWN); /* looks at the last field */
+    out->size = t->kept;
+}
+
+void tail_put_end_record(struct bytes *out, struct tail_out *t)
+{
+    tail_put_end_message(out, t);
+    size_t size = t->is_open ? out->size - t->start : 0;
+    size_t head = size < TAIL_IS_LONG ? 1 : 5;
+    uint8_t *at = grow(out, head) - size;
+    memmove(at + head, at, size);
+    at[0] = size < TAIL_IS_LONG ? (uint8_t)size : TAIL_IS_LONG;
+    if (size >= TAIL_IS_LONG)
+        store_u32(at + 1, (uint32_t)size);
+}
+
+void tail_get_open(struct wire_in *in, struct tail_in *t)
+{
+    uint8_t small = 0;
+    t->is_open = true;
+    t->outer_end = in->end;
+    if (!t->is_record)
+        return;
+    t->is_bad = !get_u8(in, &small);
+    uint32_t size = small;
+    if (small == TAIL_IS_LONG) /* each size has one form */
+        t->is_bad = !get_u32(in, &size) || size < TAIL_IS_LONG;
+    t->is_bad = t->is_bad || size > (size_t)(in->end - in->at);
+    if (!t->is_bad)
+        in->end = in->at + size;
+}
+
+bool tail_get_end(struct wire_in *in, struct tail_in *t)
+{
+    if (!t->is_open)
+        tail_get_open(in, t);
+    if (t->is_bad)
+        return false;
+    if (in->at != in->end)
+        in->level = WIRE_LEVEL_UNKNOWN;
+    in->at = in->end;
+    in->end = t->outer_end;
+    return true;
 }

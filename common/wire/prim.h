@@ -7,19 +7,19 @@
 #include "common/base/bytes.h"
 #include "common/wire/types.h"
 
-enum { BLOB_SIZE_MAX = 16 << 20, LIST_COUNT_MAX = 1 << 20 };
+enum { BLOB_SIZE_MAX = 16 << 20, LIST_COUNT_MAX = 1 << 20, WIRE_LEVEL_UNKNOWN = UINT16_MAX };
 
 /* What is left to decode. */
 struct wire_in {
     const uint8_t *at, *end;
-    unsigned version;
+    unsigned level; /* of the newest field decoded so far; WIRE_LEVEL_UNKNOWN after skipped bytes */
 };
 
 /* Borrows `bytes`. An empty slice may hold NULL, and C allows no arithmetic on that. */
-static inline struct wire_in wire_in_of(struct slice bytes, unsigned version)
+static inline struct wire_in wire_in_of(struct slice bytes)
 {
     const uint8_t *at = bytes.size ? bytes.data : (const uint8_t *)"";
-    return (struct wire_in){at, at + bytes.size, version};
+    return (struct wire_in){at, at + bytes.size, 1};
 }
 
 static inline uint16_t load_u16(const uint8_t *p)
@@ -93,6 +93,71 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret);
 bool get_attr(struct wire_in *in, struct wire_attr *ret);
 bool get_shardref(struct wire_in *in, struct wire_shardref *ret);
 bool get_figures(struct wire_in *in, struct wire_figures *ret);
+
+/* ---- fields of later levels (docs/internals/upgrades.md) ----
+ *
+ * A message or record has the fields of level 1, which are always there, and a tail: the fields of
+ * later levels. Zeros at the end of the tail are left out, so a field that is not used
+ * leaves no byte. A decoder reads a missing field as zero, and skips fields that it does not know.
+ * A message's tail is the rest of its body. A record's tail begins with its size: one byte, or 255
+ * and a u32.
+ *
+ * Coders call tail_put_field or tail_get_field before each field. With constant `since` the
+ * compiler removes all that a struct without a tail does not need. */
+
+struct tail_out {
+    bool is_open;
+    size_t start, field,
+        kept; /* in `out`: the tail, its last field, the end of its last non-zero */
+};
+
+static inline void tail_put_field(const struct bytes *out, struct tail_out *t, unsigned since)
+{
+    if (since == 1)
+        return;
+    if (!t->is_open)
+        t->start = t->field = t->kept = out->size;
+    t->is_open = true;
+    for (; t->field < out->size; t->field++)
+        if (out->data[t->field] != 0)
+            t->kept = out->size;
+}
+
+void tail_put_end_message(struct bytes *out, struct tail_out *t);
+void tail_put_end_record(struct bytes *out, struct tail_out *t);
+
+struct tail_in {
+    bool is_record;
+    bool is_open, is_bad;
+    const uint8_t *outer_end; /* in->end, while that is the end of a record's tail */
+};
+
+void tail_get_open(struct wire_in *in, struct tail_in *t);
+
+/* Whether the field is there. If not it is zero, and tail_get_end reports any error. */
+static inline bool tail_get_field(struct wire_in *in, struct tail_in *t, unsigned since)
+{
+    if (since == 1)
+        return true;
+    if (!t->is_open)
+        tail_get_open(in, t);
+    if (t->is_bad || in->at == in->end)
+        return false;
+    if (since > in->level)
+        in->level = since;
+    return true;
+}
+
+/* Skips unknown fields. False when the tail is longer than the input. */
+bool tail_get_end(struct wire_in *in, struct tail_in *t);
+
+/* For a coder with the variables `out` or `in`, and `tail`. */
+#define WIRE_PUT(type, value, since)   \
+    tail_put_field(out, &tail, since); \
+    put_##type(out, value);
+#define WIRE_GET(type, place, since)                                   \
+    if (tail_get_field(in, &tail, since) && !get_##type(in, &(place))) \
+        return false;
 
 /* In a body that begins with a caller: root, as user and as group, becomes nobody. */
 void caller_squash_root(uint8_t *body, size_t size);

@@ -8,8 +8,6 @@
 #include "common/base/chunk.h"
 #include "common/base/slice.h"
 
-enum { WIRE_VERSION = 1 };
-
 enum wire_role { ROLE_CLIENT = 1, ROLE_ADMIN, ROLE_META, ROLE_CHUNK };
 
 typedef uint8_t wire_u8;
@@ -100,24 +98,24 @@ typedef struct wire_shardref wire_shardref;
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
  * The others only grow, and restart with each process. */
 #define TARGET_FIGURES(X) \
-    X(bytes_total)        \
-    X(bytes_used)         \
-    X(bytes_reserve)      \
-    X(inodes_total)       \
-    X(inodes_free)        \
-    X(chunks)             \
-    X(chunk_bytes)        \
-    X(lost_chunks)        \
-    X(stray_chunks)       \
-    X(stray_bytes)        \
-    X(read_bytes)         \
-    X(write_bytes)        \
-    X(resync_bytes)       \
-    X(resync_chunks)      \
-    X(crc_errors)         \
-    X(blocks_repaired)
+    X(bytes_total, 1)     \
+    X(bytes_used, 1)      \
+    X(bytes_reserve, 1)   \
+    X(inodes_total, 1)    \
+    X(inodes_free, 1)     \
+    X(chunks, 1)          \
+    X(chunk_bytes, 1)     \
+    X(lost_chunks, 1)     \
+    X(stray_chunks, 1)    \
+    X(stray_bytes, 1)     \
+    X(read_bytes, 1)      \
+    X(write_bytes, 1)     \
+    X(resync_bytes, 1)    \
+    X(resync_chunks, 1)   \
+    X(crc_errors, 1)      \
+    X(blocks_repaired, 1)
 struct wire_figures {
-#define X(name) uint64_t name;
+#define X(name, since) uint64_t name;
     TARGET_FIGURES(X)
 #undef X
 };

@@ -52,7 +52,7 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
         meta_refuse(m, take_request);
         return;
     }
-    int status = decode_inventory_check(take_request->body, take_request->version, &ask);
+    int status = decode_inventory_check(take_request->body, &ask);
     if (status == 0)
         status = asker_check(m, &ask);
     if (status == 0) {

@@ -284,7 +284,7 @@ void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request)
     struct drain_plan plan;
     struct bytes out = {0};
     struct err_text why = {""};
-    int status = decode_job_plan(take_request->body, take_request->version, &ask);
+    int status = decode_job_plan(take_request->body, &ask);
     if (status == 0)
         status = read_targets(m, &ask.targets, ask.kind, &asked, &why);
     if (status == 0)
@@ -354,7 +354,7 @@ void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_job_start ask;
     struct err_text why = {""};
-    int status = decode_job_start(take_request->body, take_request->version, &ask);
+    int status = decode_job_start(take_request->body, &ask);
     if (status == 0)
         status =
             ask.kind == JOB_COPIES ? may_start_copies(m, &ask, &why) : may_start(m, &ask, &why);
@@ -371,7 +371,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
     struct msg_target_remove ask;
     struct rec_target_ref ref;
     struct err_text why = {""};
-    int status = decode_target_remove(take_request->body, take_request->version, &ask);
+    int status = decode_target_remove(take_request->body, &ask);
     struct slice cursor = status == 0 ? ask.targets.raw : slice_of("", 0);
     while (status == 0 && rec_target_ref_next(&cursor, &ref)) {
         const struct job *j = fs_job_draining(m->fs, ref.target);

@@ -235,7 +235,7 @@ void slow_on_late(struct metaserver *m, struct rpc_request *take_request)
     struct msg_late late;
     struct msg_done_r done = {0};
     struct bytes out = {0};
-    int status = decode_late(take_request->body, take_request->version, &late);
+    int status = decode_late(take_request->body, &late);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;

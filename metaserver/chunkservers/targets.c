@@ -106,7 +106,7 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
 bool targets_may_register(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_target_register ask;
-    int status = decode_target_register(request->body, request->version, &ask);
+    int status = decode_target_register(request->body, &ask);
     if (status == 0 && ask.incarnation == 0)
         status = -ERR_INVALID;
     if (status != 0) {
@@ -186,7 +186,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     struct msg_heartbeat_r r = {0};
     struct rec_copy_task tasks[COPY_TASKS_MAX];
     struct bytes out = {0};
-    int status = decode_heartbeat(take_request->body, take_request->version, &ask);
+    int status = decode_heartbeat(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;

@@ -148,7 +148,7 @@ __attribute__((noreturn)) void raft_driver_die(const struct raft_driver *d, cons
 void raft_driver_send(struct raft_driver *d, const struct raft_messages *messages);
 /* Decodes into a message whose entries are put into `ret_entries` (to be released by
  * raft_driver_release_entries). *ret_address lies in `body`. */
-int raft_driver_decode(struct slice body, unsigned version, struct raft_message *ret_message,
+int raft_driver_decode(struct slice body, struct raft_message *ret_message,
                        struct raft_entry **ret_entries, struct slice *ret_address);
 void raft_driver_release_entries(struct raft_entry *entries, unsigned count);
 

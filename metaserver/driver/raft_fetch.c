@@ -164,10 +164,10 @@ static void on_piece(void *arg, struct rpc_reply *reply)
         return;
     }
     uint64_t offset = f->receiver ? checkpoint_receiver_offset(f->receiver) : 0;
-    if (reply->code != MSG_snapshot_fetch_r ||
-        decode_snapshot_fetch_r(reply->body, reply->version, &m) != 0 || m.index != f->id.index ||
-        m.term != f->id.term || reply->payload_size == 0 || m.total < offset ||
-        reply->payload_size > m.total - offset || (f->total != 0 && m.total != f->total) ||
+    if (reply->code != MSG_snapshot_fetch_r || decode_snapshot_fetch_r(reply->body, &m) != 0 ||
+        m.index != f->id.index || m.term != f->id.term || reply->payload_size == 0 ||
+        m.total < offset || reply->payload_size > m.total - offset ||
+        (f->total != 0 && m.total != f->total) ||
         checksum_crc32(0, reply->payload->data, reply->payload_size) != m.crc) {
         fetch_failed(f, -ERR_PROTOCOL, "unexpected answer");
         return;

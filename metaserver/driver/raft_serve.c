@@ -124,7 +124,7 @@ void raft_serve_close(struct raft_driver *d, bool all)
 void raft_driver_on_snapshot_fetch(struct raft_driver *d, struct rpc_request *take_request)
 {
     struct msg_snapshot_fetch ask;
-    int status = decode_snapshot_fetch(take_request->body, take_request->version, &ask);
+    int status = decode_snapshot_fetch(take_request->body, &ask);
     if (status == 0 && (ask.length == 0 || ask.length > SNAPSHOT_PIECE_SIZE ||
                         ask.node != take_request->remote->identity.node))
         status = -ERR_INVALID;

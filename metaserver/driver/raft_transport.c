@@ -88,11 +88,11 @@ static struct raft_entry *decode_entries(const struct msg_raft_message *wire)
     return entries;
 }
 
-int raft_driver_decode(struct slice body, unsigned version, struct raft_message *ret_message,
+int raft_driver_decode(struct slice body, struct raft_message *ret_message,
                        struct raft_entry **ret_entries, struct slice *ret_address)
 {
     struct msg_raft_message wire;
-    int status = decode_raft_message(body, version, &wire);
+    int status = decode_raft_message(body, &wire);
     if (status != 0)
         return status;
     if (wire.log_index > UINT64_MAX - LIST_COUNT_MAX)
@@ -140,8 +140,7 @@ void raft_driver_on_message(struct raft_driver *d, struct rpc_request *take_requ
     struct raft_message message = {0};
     struct raft_entry *entries = NULL;
     struct slice address;
-    int status =
-        raft_driver_decode(take_request->body, take_request->version, &message, &entries, &address);
+    int status = raft_driver_decode(take_request->body, &message, &entries, &address);
     if (status == 0 && message.from != take_request->remote->identity.node)
         status = -ERR_PROTOCOL; /* nobody speaks for another node */
     if (status == 0) {

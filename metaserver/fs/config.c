@@ -71,7 +71,7 @@ static unsigned find(struct slice name)
 
 int config_unpack(struct slice key, struct slice value, struct config_values *ret)
 {
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     struct config_value v = {0};
     struct slice text;
     unsigned at = key.size > 0 ? find(slice_of(key.data + 1, key.size - 1)) : CONFIG_COUNT;

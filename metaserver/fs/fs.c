@@ -10,18 +10,18 @@
 
 /* ---- dispatch, generated from ops.tbl ---- */
 
-#define COMMAND(name, caller, full, reply)                  \
-    static int run_##name(struct op *o, struct slice body)  \
-    {                                                       \
-        struct msg_##name m;                                \
-        int status = decode_##name(body, WIRE_VERSION, &m); \
-        return status ? status : op_##name(o, &m);          \
+#define COMMAND(name, caller, full, reply)                 \
+    static int run_##name(struct op *o, struct slice body) \
+    {                                                      \
+        struct msg_##name m;                               \
+        int status = decode_##name(body, &m);              \
+        return status ? status : op_##name(o, &m);         \
     }
 #define QUERY(name, reply)                                       \
     static int answer_##name(struct query *q, struct slice body) \
     {                                                            \
         struct msg_##name m;                                     \
-        int status = decode_##name(body, WIRE_VERSION, &m);      \
+        int status = decode_##name(body, &m);                    \
         return status ? status : query_##name(q, &m);            \
     }
 #include "metaserver/fs/ops.tbl"
@@ -75,12 +75,11 @@ bool fs_is_command(uint16_t code)
 bool fs_understands(uint16_t code, struct slice body)
 {
     struct rec_change change;
-    if (!fs_is_command(code) || msg_validate(code, body, WIRE_VERSION) != 0)
+    if (!fs_is_command(code) || msg_level(code, body) != 1)
         return false;
-    struct slice changes = msg_changes(code, body, WIRE_VERSION);
+    struct slice changes = msg_changes(code, body);
     while (rec_change_next(&changes, &change))
-        if (!fs_is_command(change.code) ||
-            msg_validate(change.code, change.body, WIRE_VERSION) != 0)
+        if (!fs_is_command(change.code) || msg_level(change.code, change.body) != 1)
             return false;
     return true;
 }
@@ -120,7 +119,7 @@ void fs_command_encode(const struct fs_command *c, struct bytes *out)
 
 int fs_command_decode(struct slice envelope, struct fs_command *ret)
 {
-    struct wire_in in = wire_in_of(envelope, WIRE_VERSION);
+    struct wire_in in = wire_in_of(envelope);
     struct fs_command c = {0};
     uint8_t version;
     uint16_t count;
@@ -347,7 +346,7 @@ bool fs_hash_at(const struct fs *fs, uint64_t index, uint64_t *ret_hash)
 
 static int read_caller(struct slice body, struct wire_caller *ret)
 {
-    struct wire_in in = wire_in_of(body, WIRE_VERSION);
+    struct wire_in in = wire_in_of(body);
     return get_caller(&in, ret) ? 0 : -ERR_PROTOCOL;
 }
 

@@ -22,7 +22,7 @@
 #include "metaserver/fs/kv.h"
 
 enum {
-    FS_COMMAND_VERSION = 6,   /* raise it when a log of before would be replayed otherwise */
+    FS_COMMAND_VERSION = 7,   /* raise it when a log of before would be replayed otherwise */
     FS_HOLDERS_MAX = 65535,   /* sessions in one envelope */
     FS_SESSIONS_MAX = 65536,  /* more: -ERR_LIMIT */
     FS_SESSION_WINDOW = 4096, /* answers kept per session: lowest_unanswered + this is -ERR_LIMIT */

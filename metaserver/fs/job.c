@@ -111,7 +111,7 @@ static bool get_copies(struct wire_in *in, struct job_copies *c)
 
 int job_unpack(struct slice key, struct slice value, struct job *ret)
 {
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     struct job j = {.number = (uint32_t)key_u64(key, 1)};
     struct slice by;
     uint8_t kind, state;

@@ -12,7 +12,7 @@
 
 static int unpack(struct slice key, struct slice value, struct fs_client *ret)
 {
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     struct slice name, path;
     if (key.size != 1 + UUID_SIZE || !get_u8(&in, &ret->rights) || !get_u32(&in, &ret->sessions) ||
         !get_i64(&in, &ret->added_ns) || !get_i64(&in, &ret->seen_ns) || !get_str(&in, &name) ||

@@ -73,8 +73,7 @@ static int run_one(struct op *o, const struct rec_change *c)
                     c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
                     c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
                     c->code == MSG_meta_setattr || c->code == MSG_meta_commit;
-    int status =
-        is_plain ? msg_each_inode(c->code, c->body, WIRE_VERSION, is_own, o, NULL) : -ERR_INVALID;
+    int status = is_plain ? msg_each_inode(c->code, c->body, is_own, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
 }
 

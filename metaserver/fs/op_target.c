@@ -63,7 +63,7 @@ static bool text_get(struct wire_in *in, char ret[TARGET_TEXT_MAX])
 
 int target_unpack(struct slice value, struct target *ret)
 {
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     uint8_t state, admin = TARGET_ACTIVE;
     if (!get_uuid(&in, &ret->uuid) || !text_get(&in, ret->name) || !text_get(&in, ret->address) ||
         !text_get(&in, ret->host) || !get_u8(&in, &state) || !get_u64(&in, &ret->incarnation) ||

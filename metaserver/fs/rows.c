@@ -178,7 +178,7 @@ int state_unpack(struct slice value, struct fs_state *ret)
 {
     uint16_t version;
     struct fs_state s = {0};
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     if (!get_u16(&in, &version))
         return -ERR_CORRUPT;
     if (version != FS_FORMAT_VERSION)

@@ -260,7 +260,7 @@ int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)
     int status = row_seek(v, key_of_u64('S', after + 1), 1, &key, &value);
     if (status)
         return status;
-    struct wire_in in = wire_in_of(value, WIRE_VERSION);
+    struct wire_in in = wire_in_of(value);
     if (key.size != 9 || !get_uuid(&in, &client) || !get_uuid(&in, &owner) ||
         !get_str(&in, &name) || !get_str(&in, &mount) || !get_u8(&in, &rights) ||
         !get_u8(&in, &keeps) || !get_u64(&in, &root))

@@ -35,7 +35,7 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
 
-enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 9, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
+enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 10, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
 
 struct fs_hash {
     uint64_t index, hash;

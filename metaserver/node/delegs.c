@@ -34,7 +34,7 @@ static bool may_claim(const struct metaserver *m, const struct rpc_request *requ
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_claim ask;
-    int status = decode_meta_claim(take_request->body, take_request->version, &ask);
+    int status = decode_meta_claim(take_request->body, &ask);
     if (status == 0 && !sessions_exists(m, ask.caller.session))
         status = -ERR_NO_SESSION;
     else if (status == 0 && ask.hold > DELEG_MODE_WRITE)
@@ -67,7 +67,7 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     struct bytes out = {0}, told = {0};
     uint16_t code = 0;
     struct msg_meta_claim ask;
-    bool is_refused = decode_meta_claim(request->body, request->version, &ask) != 0 ||
+    bool is_refused = decode_meta_claim(request->body, &ask) != 0 ||
                       ask.hold != take_claim->claim.hold || !may_claim(m, request, &ask);
     request->hold = take_claim->claim.hold;
     list_remove(&take_claim->node);

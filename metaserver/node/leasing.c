@@ -120,22 +120,22 @@ static uint64_t *make_many(struct leasing_change *c, unsigned count)
     return c->many;
 }
 
-static void add_times(struct leasing_change *c, uint8_t version, struct slice body)
+static void add_times(struct leasing_change *c, struct slice body)
 {
     struct msg_meta_read_times times;
     struct rec_read_time time;
-    if (decode_meta_read_times(body, version, &times) != 0 || times.files.count > READ_TIMES_MAX)
+    if (decode_meta_read_times(body, &times) != 0 || times.files.count > READ_TIMES_MAX)
         return;
     uint64_t *inodes = make_many(c, times.files.count);
     while (c->change.count < times.files.count && rec_read_time_next(&times.files.raw, &time))
         inodes[c->change.count++] = time.inode;
 }
 
-static void add_list(struct leasing_change *c, uint8_t version, struct slice body)
+static void add_list(struct leasing_change *c, struct slice body)
 {
     struct msg_copies_change change;
     struct rec_inode_ref ref;
-    if (decode_copies_change(body, version, &change) != 0)
+    if (decode_copies_change(body, &change) != 0)
         return;
     uint64_t *inodes = make_many(c, change.inodes.count);
     while (c->change.count < change.inodes.count && rec_inode_ref_next(&change.inodes.raw, &ref))
@@ -143,9 +143,9 @@ static void add_list(struct leasing_change *c, uint8_t version, struct slice bod
 }
 
 static void find_inodes(struct metaserver *m, struct leasing_change *c, uint16_t code,
-                        uint8_t version, struct slice body)
+                        struct slice body)
 {
-    struct wire_in in = wire_in_of(body, version);
+    struct wire_in in = wire_in_of(body);
     uint32_t job;
     enum kind kind = kind_of(code);
     if (!skip_head(code, &in))
@@ -170,23 +170,23 @@ static void find_inodes(struct metaserver *m, struct leasing_change *c, uint16_t
         add_name(m, c, 1, &in);
         break;
     case KIND_TIMES:
-        add_times(c, version, body);
+        add_times(c, body);
         break;
     case KIND_JOB:
         if (get_u32(&in, &job))
             add_inode(c, &in);
         break;
     case KIND_JOB_LIST:
-        add_list(c, version, body);
+        add_list(c, body);
         break;
     case KIND_NONE:
         break;
     }
 }
 
-static void read_names(struct leasing_change *c, uint16_t code, uint8_t version, struct slice body)
+static void read_names(struct leasing_change *c, uint16_t code, struct slice body)
 {
-    struct wire_in in = wire_in_of(body, version);
+    struct wire_in in = wire_in_of(body);
     enum kind kind = kind_of(code);
     uint64_t inode;
     unsigned count = kind == KIND_RENAME ? 2 : 1;
@@ -218,10 +218,10 @@ static void begin(struct metaserver *m, struct leasing_change *c)
 }
 
 static void take_turn(struct metaserver *m, struct leasing_change *c, uint16_t code,
-                      uint8_t version, struct slice body)
+                      struct slice body)
 {
     c->has_turn = true;
-    find_inodes(m, c, code, version, body);
+    find_inodes(m, c, code, body);
     if (!private_holds_up_change(m, c))
         begin(m, c);
 }
@@ -238,13 +238,12 @@ void leasing_again(struct metaserver *m, struct leasing_change *c)
     c->many = NULL;
     c->change.inodes = c->few;
     c->change.count = 0;
-    take_turn(m, c, r->code, r->version, r->body);
+    take_turn(m, c, r->code, r->body);
 }
 
 void leasing_begin(struct metaserver *m, struct leasing_change *c,
                    const struct rpc_request *request, uint16_t code, struct slice body)
 {
-    uint8_t version = request ? request->version : WIRE_VERSION;
     c->request = request;
     c->term = m->leader_term;
     c->has_turn = false;
@@ -260,10 +259,10 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
         c->change.session = fs_has_caller(code)
                                 ? session_of(request)
                                 : leases_session_at(m->leases, request->remote->connection);
-        read_names(c, code, version, body);
+        read_names(c, code, body);
     }
     if (leases_queue(m->leases, &c->change))
-        take_turn(m, c, code, version, body);
+        take_turn(m, c, code, body);
 }
 
 void leasing_end(struct metaserver *m, struct leasing_change *c)
@@ -296,17 +295,16 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
 }
 
 /* The inode that the change makes; 0 = none. */
-static uint64_t made_by(const struct rec_change *change, uint8_t version)
+static uint64_t made_by(const struct rec_change *change)
 {
     struct msg_meta_create create;
     struct msg_meta_mkdir mkdir;
     struct msg_meta_symlink symlink;
-    if (change->code == MSG_meta_create && decode_meta_create(change->body, version, &create) == 0)
+    if (change->code == MSG_meta_create && decode_meta_create(change->body, &create) == 0)
         return create.number;
-    if (change->code == MSG_meta_mkdir && decode_meta_mkdir(change->body, version, &mkdir) == 0)
+    if (change->code == MSG_meta_mkdir && decode_meta_mkdir(change->body, &mkdir) == 0)
         return mkdir.number;
-    if (change->code == MSG_meta_symlink &&
-        decode_meta_symlink(change->body, version, &symlink) == 0)
+    if (change->code == MSG_meta_symlink && decode_meta_symlink(change->body, &symlink) == 0)
         return symlink.number;
     return 0;
 }
@@ -315,14 +313,14 @@ static uint64_t made_by(const struct rec_change *change, uint8_t version)
 static void leasing_made(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t inodes[MANY_MAX];
-    struct slice changes = msg_changes(request->code, request->body, request->version);
+    struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     struct leases_answer answer = {.session = session_of(request),
                                    .connection = request->remote->connection,
                                    .inodes = inodes,
                                    .since = LEASES_IN_ORDER};
     while (answer.count < MANY_MAX && rec_change_next(&changes, &change))
-        if ((inodes[answer.count] = made_by(&change, request->version)) != 0)
+        if ((inodes[answer.count] = made_by(&change)) != 0)
             answer.count++;
     request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
 }
@@ -360,7 +358,7 @@ static void on_hook(void *arg)
         if (c->has_turn)
             c->propose(c);
         else
-            take_turn(m, c, r->code, r->version, r->body);
+            take_turn(m, c, r->code, r->body);
     }
     private_go_on(m);
     locks_go_on(m);

@@ -159,7 +159,7 @@ static struct lock_wait *place_for(struct metaserver *m, uint64_t session, uint6
 bool locks_on_find(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_meta_lock_find ask;
-    if (decode_meta_lock_find(request->body, request->version, &ask) != 0 || ask.wait == 0)
+    if (decode_meta_lock_find(request->body, &ask) != 0 || ask.wait == 0)
         return false;
     bool is_known = sessions_exists(m, ask.caller.session);
     struct lock_wait *w = is_known ? place_for(m, ask.caller.session, ask.wait) : NULL;
@@ -192,8 +192,7 @@ static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
 void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock ask;
-    if (decode_meta_lock(take_request->body, take_request->version, &ask) == 0 &&
-        !is_free(m, &FS_LOCK_OF(&ask)))
+    if (decode_meta_lock(take_request->body, &ask) == 0 && !is_free(m, &FS_LOCK_OF(&ask)))
         meta_refuse_change(m, take_request, -ERR_LOCKED, "");
     else
         meta_propose_request(m, take_request);

@@ -123,8 +123,8 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
 static bool is_guess(const struct rpc_request *request)
 {
     struct msg_meta_readdir ask;
-    return request->code == MSG_meta_readdir &&
-           decode_meta_readdir(request->body, request->version, &ask) == 0 && ask.is_guess;
+    return request->code == MSG_meta_readdir && decode_meta_readdir(request->body, &ask) == 0 &&
+           ask.is_guess;
 }
 
 bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, struct slice told,

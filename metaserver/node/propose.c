@@ -141,7 +141,7 @@ bool meta_is_told(const struct metaserver *m, uint64_t session)
 static void note_many(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t session = load_u64(request->body.data);
-    struct slice changes = msg_changes(request->code, request->body, request->version);
+    struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     struct msg_meta_create create;
     struct msg_meta_unlink unlink;
@@ -149,14 +149,11 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
     request->hold = DELEG_MODE_WRITE;
     while (rec_change_next(&changes, &change)) {
         uint64_t closed = 0;
-        if (change.code == MSG_meta_create &&
-            decode_meta_create(change.body, request->version, &create) == 0)
+        if (change.code == MSG_meta_create && decode_meta_create(change.body, &create) == 0)
             delegs_on_made(m, request, create.number);
-        else if (change.code == MSG_meta_unlink &&
-                 decode_meta_unlink(change.body, request->version, &unlink) == 0)
+        else if (change.code == MSG_meta_unlink && decode_meta_unlink(change.body, &unlink) == 0)
             closed = unlink.closed;
-        else if (change.code == MSG_meta_rename &&
-                 decode_meta_rename(change.body, request->version, &rename) == 0)
+        else if (change.code == MSG_meta_rename && decode_meta_rename(change.body, &rename) == 0)
             closed = rename.closed;
         if (private_is_of(m, session, closed))
             claims_forget(m->claims, closed);
@@ -171,19 +168,18 @@ static void note_answer(struct metaserver *m, struct rpc_request *request, uint1
     struct msg_meta_open_r opened;
     struct msg_target_register_r registered;
     struct msg_target_register ask;
-    if (code == MSG_meta_open_r && decode_meta_open_r(body, WIRE_VERSION, &opened) == 0 &&
-        decode_meta_create(request->body, request->version, &create) == 0) {
+    if (code == MSG_meta_open_r && decode_meta_open_r(body, &opened) == 0 &&
+        decode_meta_create(request->body, &create) == 0) {
         bool may_write = (create.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
         delegs_on_open(m, request, opened.attr.inode, may_write);
     }
     if (request->code == MSG_meta_many)
         note_many(m, request);
     struct msg_session_open_r begun;
-    if (code == MSG_session_open_r && decode_session_open_r(body, WIRE_VERSION, &begun) == 0)
+    if (code == MSG_session_open_r && decode_session_open_r(body, &begun) == 0)
         sessions_begun(m, begun.session);
-    if (code == MSG_target_register_r &&
-        decode_target_register_r(body, WIRE_VERSION, &registered) == 0 &&
-        decode_target_register(request->body, request->version, &ask) == 0)
+    if (code == MSG_target_register_r && decode_target_register_r(body, &registered) == 0 &&
+        decode_target_register(request->body, &ask) == 0)
         m->registered(m, registered.target, &ask);
 }
 
@@ -245,9 +241,9 @@ static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
 {
     struct msg_meta_unlink unlink;
     struct msg_meta_rename rename;
-    if (r->code == MSG_meta_unlink && decode_meta_unlink(r->body, r->version, &unlink) == 0)
+    if (r->code == MSG_meta_unlink && decode_meta_unlink(r->body, &unlink) == 0)
         return unlink.closed == victim ? unlink.caller.session : 0;
-    if (r->code == MSG_meta_rename && decode_meta_rename(r->body, r->version, &rename) == 0)
+    if (r->code == MSG_meta_rename && decode_meta_rename(r->body, &rename) == 0)
         return rename.closed == victim ? rename.caller.session : 0;
     return 0;
 }
@@ -256,7 +252,7 @@ static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
 
 static bool read_caller(const struct rpc_request *r, struct wire_caller *ret_caller)
 {
-    struct wire_in in = wire_in_of(r->body, r->version);
+    struct wire_in in = wire_in_of(r->body);
     return fs_has_caller(r->code) && get_caller(&in, ret_caller);
 }
 

@@ -288,8 +288,7 @@ static void on_gathered(void *arg)
 static bool is_long(const struct rpc_request *request)
 {
     struct msg_meta_readdir list;
-    return request->code == MSG_meta_readdir &&
-           decode_meta_readdir(request->body, request->version, &list) == 0 &&
+    return request->code == MSG_meta_readdir && decode_meta_readdir(request->body, &list) == 0 &&
            list.bytes_max > LONG_LISTING_BYTES;
 }
 

@@ -185,7 +185,7 @@ bool sessions_may_use(const struct metaserver *m, const struct rpc_request *requ
     const struct uuid *sender = &request->remote->identity.client;
     struct msg_session_open open;
     if (request->code == MSG_session_open)
-        return decode_session_open(request->body, request->version, &open) != 0 ||
+        return decode_session_open(request->body, &open) != 0 ||
                memcmp(&open.owner, sender, sizeof *sender) == 0;
     if (!msg_names_session(request->code) || request->body.size < sizeof(uint64_t))
         return true;
@@ -470,7 +470,7 @@ static void take_set(struct metaserver *m, struct session_state *s,
 static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_session_alive ask;
-    int status = decode_session_alive(take_request->body, take_request->version, &ask);
+    int status = decode_session_alive(take_request->body, &ask);
     if (status == 0 && !meta_has_been_at(m, ask.term_seen, ask.index_seen))
         status = -ERR_OTHER_HISTORY;
     else if (status == 0 && !sessions_exists(m, ask.session))

@@ -239,7 +239,7 @@ static struct space_peer *place_of(struct space *s, uint32_t id)
 void space_on_told(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_space said;
-    if (decode_meta_space(take_request->body, take_request->version, &said) == 0 &&
+    if (decode_meta_space(take_request->body, &said) == 0 &&
         said.node == take_request->remote->identity.node && said.level < SPACE_UNHEARD) {
         struct space_peer *peer = place_of(m->space, said.node);
         *peer = (struct space_peer){.id = said.node,

@@ -40,7 +40,7 @@ void hashes_on_told(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_hash said;
     struct hash_heard *place = &m->hashes[0];
-    if (decode_meta_hash(take_request->body, take_request->version, &said) == 0 &&
+    if (decode_meta_hash(take_request->body, &said) == 0 &&
         said.node == take_request->remote->identity.node) {
         for (unsigned i = 0; i < RAFT_MEMBERS_MAX && place->node != said.node; i++)
             if (m->hashes[i].node == said.node || m->hashes[i].heard_ms < place->heard_ms)

@@ -106,7 +106,7 @@ void tickets_stop(struct metaserver *m)
 
 static bool read_change(const struct rpc_request *r, struct msg_meta_set_copies *ret)
 {
-    return r->code == MSG_meta_set_copies && decode_meta_set_copies(r->body, r->version, ret) == 0;
+    return r->code == MSG_meta_set_copies && decode_meta_set_copies(r->body, ret) == 0;
 }
 
 static bool is_file(struct metaserver *m, uint64_t inode)

@@ -18,7 +18,7 @@ static void tell_lookup(const struct rpc_request *request, int status, struct sl
                         struct bytes *out)
 {
     struct msg_meta_lookup ask;
-    if (decode_meta_lookup(request->body, request->version, &ask) != 0)
+    if (decode_meta_lookup(request->body, &ask) != 0)
         return;
     bool is_itself = slice_equal(ask.name, slice_str("."));
     if (status != 0 && (status != -ERR_NO_ENTRY || is_itself))
@@ -34,8 +34,7 @@ static void tell_list(const struct rpc_request *request, struct slice body, stru
     struct msg_meta_readdir ask;
     struct msg_meta_readdir_r list;
     struct rec_dirent entry;
-    if (decode_meta_readdir(request->body, request->version, &ask) != 0 ||
-        decode_meta_readdir_r(body, WIRE_VERSION, &list) != 0)
+    if (decode_meta_readdir(request->body, &ask) != 0 || decode_meta_readdir_r(body, &list) != 0)
         return;
     tell(out, ask.inode);
     while (rec_dirent_next(&list.entries.raw, &entry))
@@ -45,7 +44,7 @@ static void tell_list(const struct rpc_request *request, struct slice body, stru
 void leasing_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
                   struct bytes *out)
 {
-    struct wire_in in = wire_in_of(request->body, request->version);
+    struct wire_in in = wire_in_of(request->body);
     struct wire_caller caller;
     uint64_t inode;
     if (request->code == MSG_meta_lookup)

@@ -68,7 +68,7 @@ int member_file_unpack(struct slice bytes, const struct uuid *cluster, uint32_t 
         load_u32(bytes.data + bytes.size - CRC_SIZE) !=
             checksum_crc32(0, bytes.data, bytes.size - CRC_SIZE))
         return -ERR_CORRUPT;
-    struct wire_in in = {bytes.data, bytes.data + bytes.size - CRC_SIZE, WIRE_VERSION};
+    struct wire_in in = wire_in_of(slice_of(bytes.data, bytes.size - CRC_SIZE));
     if (!get_u64(&in, &magic) || magic != MEMBER_FILE_MAGIC || !get_u32(&in, &version))
         return -ERR_CORRUPT;
     if (version != MEMBER_FILE_VERSION)

@@ -53,7 +53,7 @@ static uint64_t make(struct bench *b, uint64_t parent, uint64_t number, uint32_t
                                                          .mode = mode});
     apply(b, MSG_meta_mknod);
     struct msg_meta_entry_r r;
-    CHECK(decode_meta_entry_r(b->result.body, WIRE_VERSION, &r) == 0);
+    CHECK(decode_meta_entry_r(b->result.body, &r) == 0);
     return r.attr.inode;
 }
 
@@ -79,7 +79,7 @@ static void begin_cluster(struct bench *b)
     apply(b, MSG_session_open);
     CHECK(fs_commit_batch(b->fs) == 0);
     struct msg_session_open_r r;
-    CHECK(decode_session_open_r(b->result.body, WIRE_VERSION, &r) == 0);
+    CHECK(decode_session_open_r(b->result.body, &r) == 0);
     b->session = r.session;
 }
 

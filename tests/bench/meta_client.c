@@ -139,7 +139,7 @@ static int print_leader(void)
     encode_status(&body, &(struct msg_status){0});
     int status = call_leader(leader, MSG_status, &body, 30000);
     const char *address = rpc_leader_address(leader);
-    if (status != 0 || decode_status_r(bytes_slice(&b.reply), WIRE_VERSION, &r) != 0)
+    if (status != 0 || decode_status_r(bytes_slice(&b.reply), &r) != 0)
         return fprintf(stderr, "meta-client: %s\n", err_text(status)), 1;
     uint64_t lowest = UINT64_MAX;
     struct rec_meta_status row;
@@ -335,7 +335,7 @@ static int client_begin(struct client *c, unsigned which)
     encode_session_open(&body, &open);
     int status = call_leader(c->leader, MSG_session_open, &body, 30000);
     if (status == 0)
-        status = decode_session_open_r(bytes_slice(&b.reply), WIRE_VERSION, &begun);
+        status = decode_session_open_r(bytes_slice(&b.reply), &begun);
     if (status != 0)
         return status;
     c->session = begun.session;
@@ -347,7 +347,7 @@ static int client_begin(struct client *c, unsigned which)
     status = call_leader(c->leader, MSG_meta_mkdir, &body, 30000);
     c->open[0] = 0;
     if (status == 0)
-        status = decode_meta_entry_r(bytes_slice(&b.reply), WIRE_VERSION, &made);
+        status = decode_meta_entry_r(bytes_slice(&b.reply), &made);
     c->directory = status == 0 ? made.attr.inode : 0;
     return status;
 }

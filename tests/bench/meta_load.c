@@ -85,7 +85,7 @@ static void begin_cluster(struct load *l)
     apply(l, MSG_cluster_init);
     encode_session_open(&l->body, &(struct msg_session_open){.name = slice_str("loader")});
     apply(l, MSG_session_open);
-    CHECK(decode_session_open_r(l->result.body, WIRE_VERSION, &r) == 0);
+    CHECK(decode_session_open_r(l->result.body, &r) == 0);
     l->session = r.session;
     CHECK(fs_commit_batch(l->fs) == 0);
 }
@@ -100,7 +100,7 @@ static void make_directory(struct load *l, uint64_t file)
                                                          .name = slice_str(name),
                                                          .mode = 0755});
     apply(l, MSG_meta_mkdir);
-    CHECK(decode_meta_entry_r(l->result.body, WIRE_VERSION, &r) == 0);
+    CHECK(decode_meta_entry_r(l->result.body, &r) == 0);
     CHECK(r.attr.inode == meta_directory_inode(file));
 }
 
@@ -115,7 +115,7 @@ static void make_file(struct load *l, uint64_t file)
                                                            .name = meta_file_name(file, name),
                                                            .mode = 0644});
     apply(l, MSG_meta_create);
-    CHECK(decode_meta_open_r(l->result.body, WIRE_VERSION, &r) == 0);
+    CHECK(decode_meta_open_r(l->result.body, &r) == 0);
     CHECK(r.attr.inode == meta_file_inode(file));
     slot.generation = r.attr.chunk_generation;
     encode_meta_commit(&l->body, &(struct msg_meta_commit){.caller = caller(l),

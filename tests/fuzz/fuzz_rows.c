@@ -22,7 +22,7 @@ static void make_cluster(struct machine *m)
     struct msg_session_open_r opened;
     MUST(cluster_init, .copies = 2, .shard_count = 2, .initial_targets = 3);
     MUST(session_open, .client = {{1}}, .name = S("host"), .mount = S("/m"));
-    CHECK(decode_session_open_r(m->result.body, WIRE_VERSION, &opened) == 0);
+    CHECK(decode_session_open_r(m->result.body, &opened) == 0);
     m->session = opened.session;
     for (uint8_t i = 1; i <= 3; i++) {
         struct slice name = slice_of(&"abcd"[i], 1);

@@ -9,7 +9,7 @@ enum { ANSWERS_MAX = 4, SHARDS_MAX = 256 /* larger tables only take longer */ };
 static int update(struct shard_table *table, struct slice body)
 {
     struct msg_shard_table_r answer;
-    int status = decode_shard_table_r(body, WIRE_VERSION, &answer);
+    int status = decode_shard_table_r(body, &answer);
     if (status == 0 && answer.shard_count > SHARDS_MAX && answer.shard_count <= SHARD_COUNT_MAX)
         return -ERR_LIMIT;
     return status ? status : shard_table_update(table, &answer);

@@ -102,7 +102,7 @@ static uint64_t open_session(const struct key *key)
     struct msg_session_open_r r;
     DO(&a, key, ROLE_CLIENT, session_open, .client = uuid_make(), .name = slice_str("who-may"),
        .mount = slice_str(""), .owner = key->client);
-    CHECK(a.status == 0 && decode_session_open_r(bytes_slice(&a.body), WIRE_VERSION, &r) == 0);
+    CHECK(a.status == 0 && decode_session_open_r(bytes_slice(&a.body), &r) == 0);
     bytes_release(&a.body);
     return r.session;
 }
@@ -138,7 +138,7 @@ static void encode(const struct who *who, uint16_t code, struct bytes *out)
         store_u64(session, who->session);
         bytes_append(out, session, sizeof session);
     }
-    while (msg_validate(code, bytes_slice(out), WIRE_VERSION) != 0 && out->size < BODY_SIZE)
+    while (msg_level(code, bytes_slice(out)) < 0 && out->size < BODY_SIZE)
         bytes_append(out, zeros, 1); /* zeros are an empty text, an empty list, inode 0 */
     CHECK(out->size < BODY_SIZE);
 }
@@ -160,8 +160,7 @@ static char try(struct who *who, uint16_t code)
             result = 'y';
         else if (a.detail[0] == '\0' ||
                  (a.body.size > 0 &&
-                  (decode_error_r(bytes_slice(&a.body), WIRE_VERSION, &error) != 0 ||
-                   error.leader.size > 0)))
+                  (decode_error_r(bytes_slice(&a.body), &error) != 0 || error.leader.size > 0)))
             result = '!';
     }
     if (code == MSG_session_close && who->is_own && result == 'y')

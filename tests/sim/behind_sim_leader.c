@@ -82,7 +82,7 @@ static struct buf *spoil(struct slice payload, struct slice *ret_payload)
     struct bytes body = {0}, out = {0}, lock = {0};
     uint32_t count = 0;
     if (fs_command_decode(payload, &c) != 0 || c.code != MSG_meta_many ||
-        decode_meta_many(c.body, WIRE_VERSION, &many) != 0 || many.changes.count < 2)
+        decode_meta_many(c.body, &many) != 0 || many.changes.count < 2)
         return NULL;
     while (count < 2048 && rec_change_next(&many.changes.raw, &changes[count]))
         count++;
@@ -226,7 +226,7 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
     struct msg_meta_open open = {.inode = 0};
     uint16_t code = 0;
     bool opens = take_request->code == MSG_meta_open;
-    int status = opens ? decode_meta_open(take_request->body, take_request->version, &open) : 0;
+    int status = opens ? decode_meta_open(take_request->body, &open) : 0;
     leasing_asked(of, take_request);
     if (opens && (meta_removes(of, open.inode) || tickets_is_changing(of, open.inode)))
         status = -ERR_BUSY;

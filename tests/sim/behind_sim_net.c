@@ -88,7 +88,6 @@ static void on_request(void *arg)
     free(letter);
     q->remote = (struct rpc_remote){.identity = *l->options.identity, .connection = l->connection};
     q->r = (struct rpc_request){.code = q->letter.code,
-                                .version = WIRE_VERSION,
                                 .body = bytes_slice(&q->letter.body),
                                 .received_ms = loop_now_ms(),
                                 .remote = &q->remote};
@@ -139,7 +138,6 @@ static void on_answer(void *arg)
         end_call(call, &(struct rpc_reply){.status = letter->status,
                                            .is_remote = true,
                                            .code = letter->code,
-                                           .version = WIRE_VERSION,
                                            .body = bytes_slice(&letter->body),
                                            .is_leased = letter->is_leased,
                                            .hold = letter->hold,
@@ -345,7 +343,6 @@ static void end_chunk_call(struct chunk_call *take_call, int status, bool is_rem
     take_call->fn(take_call->arg, &(struct rpc_reply){.status = status,
                                                       .is_remote = is_remote,
                                                       .code = MSG_chunk_write_r,
-                                                      .version = WIRE_VERSION,
                                                       .body = bytes_slice(&take_call->reply),
                                                       .detail = "",
                                                       .leader = ""});
@@ -368,7 +365,7 @@ uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options,
     struct msg_chunk_write write;
     struct chunk_call *call = calloc(1, sizeof *call);
     CHECK(call != NULL && options->code == MSG_chunk_write &&
-          decode_chunk_write(options->body, WIRE_VERSION, &write) == 0);
+          decode_chunk_write(options->body, &write) == 0);
     *call = (struct chunk_call){
         .id = ++disk.calls, .session = write.session, .chunk = write.id, .fn = fn, .arg = arg};
     encode_chunk_write_r(

@@ -530,7 +530,7 @@ void server_take_table(struct world *w, unsigned i, struct slice answer)
     struct server *s = &w->servers[i];
     struct msg_shard_table_r m;
     struct view_before before[SHARDS_MAX];
-    CHECK(decode_shard_table_r(answer, WIRE_VERSION, &m) == 0);
+    CHECK(decode_shard_table_r(answer, &m) == 0);
     for (unsigned shard = 0; shard < w->shard_count; shard++)
         view_remember(&s->table, w->leader.copies[shard], w->leader.row[shard], &before[shard]);
     CHECK(shard_table_update(&s->table, &m) == 0);

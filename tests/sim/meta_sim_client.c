@@ -180,7 +180,7 @@ static void prepared(struct sim *s, struct session *c, const struct meta_message
         meta.is_formed = true;
         is_good = is_good || m->status == -ERR_EXISTS;
     } else if (c->step == 1) {
-        is_good = is_good && decode_session_open_r(body, WIRE_VERSION, &opened) == 0;
+        is_good = is_good && decode_session_open_r(body, &opened) == 0;
         c->session = is_good ? opened.session : 0;
         c->sequence = 0;
         c->may_be_ended = false;

@@ -97,7 +97,7 @@ static bool decode_list(struct history_op *op, struct slice body)
 {
     struct msg_meta_readdir_r m;
     struct rec_dirent entry;
-    if (decode_meta_readdir_r(body, WIRE_VERSION, &m) != 0 || !m.end)
+    if (decode_meta_readdir_r(body, &m) != 0 || !m.end)
         return false;
     struct slice cursor = m.entries.raw;
     while (rec_dirent_next(&cursor, &entry))
@@ -110,11 +110,11 @@ static bool decode_entry(struct slice body, uint16_t code, struct wire_attr *ret
     struct msg_meta_entry_r entry;
     struct msg_meta_open_r opened;
     struct msg_meta_rename_r renamed;
-    if (code == MSG_meta_entry_r && decode_meta_entry_r(body, WIRE_VERSION, &entry) == 0)
+    if (code == MSG_meta_entry_r && decode_meta_entry_r(body, &entry) == 0)
         *ret_attr = entry.attr;
-    else if (code == MSG_meta_open_r && decode_meta_open_r(body, WIRE_VERSION, &opened) == 0)
+    else if (code == MSG_meta_open_r && decode_meta_open_r(body, &opened) == 0)
         *ret_attr = opened.attr;
-    else if (code == MSG_meta_rename_r && decode_meta_rename_r(body, WIRE_VERSION, &renamed) == 0)
+    else if (code == MSG_meta_rename_r && decode_meta_rename_r(body, &renamed) == 0)
         *ret_attr = renamed.moved;
     else
         return false;

@@ -160,9 +160,9 @@ static uint64_t find_victim(struct node *n, const struct body *b)
     struct msg_meta_rename rename;
     uint64_t inode;
     int status = -ERR_NO_ENTRY;
-    if (b->code == MSG_meta_unlink && decode_meta_unlink(body, WIRE_VERSION, &unlink) == 0)
+    if (b->code == MSG_meta_unlink && decode_meta_unlink(body, &unlink) == 0)
         status = fs_find_name(n->replica->view, unlink.parent, unlink.name, &inode);
-    else if (b->code == MSG_meta_rename && decode_meta_rename(body, WIRE_VERSION, &rename) == 0)
+    else if (b->code == MSG_meta_rename && decode_meta_rename(body, &rename) == 0)
         status = fs_find_name(n->replica->view, rename.new_parent, rename.new_name, &inode);
     else
         return 0;

@@ -44,7 +44,7 @@ int admin_jobs(struct blocking_client *b, struct bytes *out, struct msg_job_list
     struct bytes body = {0};
     encode_job_list(&body, &(struct msg_job_list){0});
     int status = admin_ask(b, MSG_job_list, &body, MSG_job_list_r, out, why);
-    return status ? status : decode_job_list_r(bytes_slice(out), WIRE_VERSION, ret_jobs);
+    return status ? status : decode_job_list_r(bytes_slice(out), ret_jobs);
 }
 
 static bool is_match(const struct msg_status_r *s, const struct target_set *set,
@@ -90,7 +90,7 @@ int admin_plan(struct blocking_client *b, const struct target_set *set, struct b
     struct bytes body = {0};
     encode_job_plan(&body, &(struct msg_job_plan){.kind = JOB_DRAIN, .targets = target_refs(set)});
     int status = admin_ask(b, MSG_job_plan, &body, MSG_job_plan_r, out, why);
-    return status ? status : decode_job_plan_r(bytes_slice(out), WIRE_VERSION, ret_plan);
+    return status ? status : decode_job_plan_r(bytes_slice(out), ret_plan);
 }
 
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,

@@ -101,6 +101,5 @@ int status_fetch(struct blocking_client *b, struct bytes *bytes, struct msg_stat
     bytes_release(&body);
     if (status != 0)
         return status;
-    return code == MSG_status_r ? decode_status_r(bytes_slice(bytes), WIRE_VERSION, ret_status)
-                                : -ERR_PROTOCOL;
+    return code == MSG_status_r ? decode_status_r(bytes_slice(bytes), ret_status) : -ERR_PROTOCOL;
 }

@@ -103,7 +103,7 @@ int member_fetch(const struct key *key, const char *address, struct bytes *bytes
     int status = member_ask(key, address, MSG_meta_member, bytes_slice(&body), MEMBER_ASK_MS,
                             MSG_meta_member_r, bytes, why);
     bytes_release(&body);
-    return status ? status : decode_meta_member_r(bytes_slice(bytes), WIRE_VERSION, ret);
+    return status ? status : decode_meta_member_r(bytes_slice(bytes), ret);
 }
 
 static void add_rows(struct members *m, const struct msg_meta_member_r *said)
@@ -194,7 +194,7 @@ static void take_leaders_list(struct members *m)
     bytes_append(&bytes, m->leader->bytes.data, m->leader->bytes.size);
     members_release(m);
     *m = (struct members){.key = m->key};
-    if (decode_meta_member_r(bytes_slice(&bytes), WIRE_VERSION, &said) == 0)
+    if (decode_meta_member_r(bytes_slice(&bytes), &said) == 0)
         ask_all(m, &said);
     bytes_release(&bytes);
 }

@@ -29,7 +29,7 @@ static int fetch(struct clients *c, struct err_text *why)
     struct bytes body = {0};
     encode_client_list(&body, &(struct msg_client_list){0});
     int status = admin_ask(c->client, MSG_client_list, &body, MSG_client_list_r, &c->bytes, why);
-    return status ? status : decode_client_list_r(bytes_slice(&c->bytes), WIRE_VERSION, &c->list);
+    return status ? status : decode_client_list_r(bytes_slice(&c->bytes), &c->list);
 }
 
 /* To be ended in any case. */
@@ -162,7 +162,7 @@ static int add(const struct arguments *a, struct clients *c)
     encode_client_add(&body, &ask);
     int status = admin_ask(c->client, MSG_client_add, &body, MSG_client_add_r, &out, &why);
     if (status == 0)
-        status = decode_client_add_r(bytes_slice(&out), WIRE_VERSION, &r);
+        status = decode_client_add_r(bytes_slice(&out), &r);
     bool is_other = status == 0 && ((r.rights != rights && rights != 0) ||
                                     (only && !slice_equal(r.path, ask.path)));
     (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,

@@ -257,7 +257,7 @@ static int ask_key(const struct client_cluster *line, struct key *ret_key, char 
         (void)snprintf(ret_from, CLIENT_ADDRESS_SIZE, "%s", line->address[i]);
     }
     if (status == 0)
-        status = decode_join_r(bytes_slice(&answer), WIRE_VERSION, &r);
+        status = decode_join_r(bytes_slice(&answer), &r);
     if (status == 0) {
         char text[KEY_TEXT_SIZE];
         (void)snprintf(text, sizeof text, "%.*s", (int)r.key.size, (const char *)r.key.data);

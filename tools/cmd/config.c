@@ -31,7 +31,7 @@ static int fetch(struct policy *p)
     encode_config_get(&body, &(struct msg_config_get){0});
     int status = admin_ask(p->client, MSG_config_get, &body, MSG_config_get_r, &p->bytes, &why);
     if (status == 0)
-        status = decode_config_get_r(bytes_slice(&p->bytes), WIRE_VERSION, &reply);
+        status = decode_config_get_r(bytes_slice(&p->bytes), &reply);
     if (status != 0)
         return complain(status, "the policy cannot be read (%s)", why.text);
     struct slice cursor = reply.entries.raw;

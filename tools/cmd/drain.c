@@ -127,7 +127,7 @@ static int start(struct drain *d, uint32_t *ret_job)
                                              .force = option_given(d->a, "accept-degraded")});
     int status = admin_ask(d->client, MSG_job_start, &body, MSG_job_start_r, &out, &why);
     if (status == 0)
-        status = decode_job_start_r(bytes_slice(&out), WIRE_VERSION, &reply);
+        status = decode_job_start_r(bytes_slice(&out), &reply);
     if (status == 0)
         *ret_job = reply.job;
     bytes_release(&out);

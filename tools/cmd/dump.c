@@ -13,7 +13,7 @@ static int fetch_piece(struct blocking_client *b, uint64_t dump, struct slice af
     struct bytes body = {0};
     encode_meta_dump(&body, &(struct msg_meta_dump){.dump = dump, .after = after});
     int status = admin_ask(b, MSG_meta_dump, &body, MSG_meta_dump_r, answer, why);
-    return status ? status : decode_meta_dump_r(bytes_slice(answer), WIRE_VERSION, ret);
+    return status ? status : decode_meta_dump_r(bytes_slice(answer), ret);
 }
 
 static int dump_all(struct blocking_client *b, struct err_text *why)

@@ -68,7 +68,7 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
     int status = member_ask(leader->key, leader->address, MSG_fsck, bytes_slice(&body),
                             wait_s * 1000, MSG_fsck_r, &answer, &why);
     if (status == 0)
-        status = decode_fsck_r(bytes_slice(&answer), WIRE_VERSION, &r);
+        status = decode_fsck_r(bytes_slice(&answer), &r);
     if (status == -ERR_TIMEOUT)
         code = complain_text(EXIT_NO_LEADER,
                              "m%u has not finished within %u s\n  try: a larger --timeout",

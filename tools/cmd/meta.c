@@ -202,7 +202,7 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
     int status = member_ask(one->key, one->address, MSG_meta_checkpoint, bytes_slice(&body),
                             wait_s * 1000, MSG_meta_checkpoint_r, &answer, &why);
     if (status == 0)
-        status = decode_meta_checkpoint_r(bytes_slice(&answer), WIRE_VERSION, &r);
+        status = decode_meta_checkpoint_r(bytes_slice(&answer), &r);
     if (status == -ERR_NO_SPACE)
         code = complain_text(EXIT_ERROR,
                              "m%u wrote no checkpoint: %s\n"
@@ -273,8 +273,7 @@ static bool leads_now(const struct member *one)
     encode_meta_member(&body, &(struct msg_meta_member){0});
     int status = member_ask(one->key, one->address, MSG_meta_member, bytes_slice(&body),
                             MEMBER_ASK_MS, MSG_meta_member_r, &answer, NULL);
-    bool leads = status == 0 &&
-                 decode_meta_member_r(bytes_slice(&answer), WIRE_VERSION, &said) == 0 &&
+    bool leads = status == 0 && decode_meta_member_r(bytes_slice(&answer), &said) == 0 &&
                  said.role == MEMBER_LEADER;
     bytes_release(&body);
     bytes_release(&answer);

@@ -53,7 +53,7 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                                                     .path = slice_str(path + cut)});
     int status = admin_ask(b, MSG_job_start, &body, MSG_job_start_r, &out, &why);
     if (status == 0)
-        status = decode_job_start_r(bytes_slice(&out), WIRE_VERSION, &reply);
+        status = decode_job_start_r(bytes_slice(&out), &reply);
     if (status == 0)
         *ret_job = reply.job;
     bytes_release(&out);

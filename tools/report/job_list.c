@@ -86,8 +86,8 @@ void jobs_print(const struct msg_status_r *s, const struct msg_job_list_r *jobs)
 static json_t *job_targets_json(const struct msg_status_r *s, const struct rec_job_info *job)
 {
     struct target_set set = {0};
-    struct slice cursor = job->targets;
-    while (set.count < TARGETS_CHOSEN_MAX && rec_target_ref_next(&cursor, &set.refs[set.count]))
+    struct wire_in in = wire_in_of(job->targets);
+    while (set.count < TARGETS_CHOSEN_MAX && get_u32(&in, &set.refs[set.count].target))
         set.count++;
     return target_names_json(s, &set);
 }

@@ -114,7 +114,7 @@ static void add_state(const struct msg_status_r *now, const struct bytes *target
 const char *cancelled_text(const struct msg_status_r *now, struct slice targets,
                            char ret_text[CANCELLED_TEXT_MAX])
 {
-    struct wire_in in = {targets.data, targets.data + targets.size, WIRE_VERSION};
+    struct wire_in in = wire_in_of(targets);
     struct bytes active = {0}, drained = {0};
     struct rec_target_status t;
     uint32_t target;

@@ -149,7 +149,7 @@ const char *gone_text(const struct target_set *set, unsigned successors, const c
 static json_t *numbers_json(const struct rec_target_status *t)
 {
     json_t *row = json_object();
-#define X(name) json_object_set_new(row, #name, json_of_number(t->figures.name));
+#define X(name, since) json_object_set_new(row, #name, json_of_number(t->figures.name));
     TARGET_FIGURES(X)
 #undef X
     json_object_set_new(row, "slots", json_of_number(t->slots));

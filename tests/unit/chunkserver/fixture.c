@@ -205,14 +205,13 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     a->code = reply->code;
     if (a->status != 0)
         return;
-    if (reply->code == MSG_chunk_write_r &&
-        decode_chunk_write_r(reply->body, reply->version, &write) == 0) {
+    if (reply->code == MSG_chunk_write_r && decode_chunk_write_r(reply->body, &write) == 0) {
         a->version = (struct chunk_version){write.version_epoch, write.version_seq};
         a->reserved = write.reserved != 0;
     }
     if (reply->code != MSG_chunk_read_r)
         return;
-    CHECK(decode_chunk_read_r(reply->body, reply->version, &read) == 0);
+    CHECK(decode_chunk_read_r(reply->body, &read) == 0);
     a->version = (struct chunk_version){read.version_epoch, read.version_seq};
     a->chunk_length = read.chunk_length;
     a->crc_count = (uint32_t)read.crcs.size / 4;

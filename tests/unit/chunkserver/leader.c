@@ -30,7 +30,7 @@ static void on_register(struct leader *l, struct rpc_request *q)
 {
     struct msg_target_register m;
     struct msg_target_register_r r = {.term = l->term};
-    CHECK(decode_target_register(q->body, q->version, &m) == 0);
+    CHECK(decode_target_register(q->body, &m) == 0);
     struct target_registration t = {.uuid = m.uuid,
                                     .incarnation = m.incarnation,
                                     .memory_since = m.memory_since,
@@ -70,7 +70,7 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .index = l->table.version + l->index_ahead,
                                 .table_version = l->table.version,
                                 .index_term = l->term};
-    CHECK(decode_heartbeat(q->body, q->version, &m) == 0);
+    CHECK(decode_heartbeat(q->body, &m) == 0);
     l->heartbeats++;
     if (m.index_seen < l->allowlist_index || m.index_seen == 0) {
         r.allowlist_end = l->allowlist_end;
@@ -111,7 +111,7 @@ static void on_report(struct leader *l, struct rpc_request *q)
 {
     struct msg_shard_report m;
     struct msg_done_r r = {0};
-    CHECK(decode_shard_report(q->body, q->version, &m) == 0);
+    CHECK(decode_shard_report(q->body, &m) == 0);
     l->reports++;
     if (m.kind == REPORT_SYNCED)
         l->synced = m;
@@ -130,7 +130,7 @@ static void on_goodbye(struct leader *l, struct rpc_request *q)
 {
     struct msg_target_goodbye m;
     struct msg_done_r r = {0};
-    CHECK(decode_target_goodbye(q->body, q->version, &m) == 0);
+    CHECK(decode_target_goodbye(q->body, &m) == 0);
     l->goodbyes++;
     offline(l, m.target);
     REPLY(q, done_r, &r);
@@ -140,7 +140,7 @@ static void on_table(struct leader *l, struct rpc_request *q)
 {
     struct msg_shard_table m;
     struct bytes body = {0};
-    CHECK(decode_shard_table(q->body, q->version, &m) == 0);
+    CHECK(decode_shard_table(q->body, &m) == 0);
     if (l->table_mute) {
         rpc_reply_error(q, -ERR_BUSY, NULL, NULL);
         return;
@@ -157,7 +157,7 @@ static void on_inventory(struct leader *l, struct rpc_request *q)
     struct msg_inventory_check_r r = {.term = l->inventory_term ? l->inventory_term : l->term,
                                       .index = l->table.version + l->index_ahead,
                                       .dead.items = dead};
-    CHECK(decode_inventory_check(q->body, q->version, &m) == 0 && m.target <= SERVERS_MAX);
+    CHECK(decode_inventory_check(q->body, &m) == 0 && m.target <= SERVERS_MAX);
     struct slice at = m.chunks.raw;
     while (rec_chunk_ref_next(&at, &row))
         for (uint32_t i = 0; i < l->dead_count; i++)

@@ -230,7 +230,7 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
 {
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_write m;
-    CHECK(decode_chunk_write(req->body, req->version, &m) == 0);
+    CHECK(decode_chunk_write(req->body, &m) == 0);
     if (is_stale(k, req, &m.shard))
         return;
     k->writes++;
@@ -262,7 +262,7 @@ static void on_change(struct fake_target *t, struct rpc_request *req)
 {
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_change m;
-    CHECK(decode_chunk_change(req->body, req->version, &m) == 0);
+    CHECK(decode_chunk_change(req->body, &m) == 0);
     if (is_stale(k, req, &m.shard))
         return;
     k->changes++;
@@ -290,7 +290,7 @@ static void on_read(struct fake_target *t, struct rpc_request *req)
 {
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_read m;
-    CHECK(decode_chunk_read(req->body, req->version, &m) == 0);
+    CHECK(decode_chunk_read(req->body, &m) == 0);
     k->reads++;
     t->reads++;
     struct fake_chunk *c = find(k, &m.id, m.shard.copies, false);

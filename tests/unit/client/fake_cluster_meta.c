@@ -7,7 +7,7 @@
 
 #define DECODE(name, req) \
     struct msg_##name r;  \
-    CHECK(decode_##name((req)->body, (req)->version, &r) == 0)
+    CHECK(decode_##name((req)->body, &r) == 0)
 
 enum { ALIVE_MS = 200 };
 
@@ -181,8 +181,7 @@ static void on_many(struct fake_cluster *k, struct rpc_request *req)
     struct bytes body = {0};
     int status = 0;
     while (status == 0 && rec_change_next(&r.changes.raw, &change)) {
-        CHECK(change.code == MSG_meta_commit &&
-              decode_meta_commit(change.body, req->version, &one) == 0);
+        CHECK(change.code == MSG_meta_commit && decode_meta_commit(change.body, &one) == 0);
         status = commit(k, &one);
     }
     if (status != 0) {

@@ -7,7 +7,7 @@
 
 #define DECODE(name, req) \
     struct msg_##name r;  \
-    CHECK(decode_##name((req)->body, (req)->version, &r) == 0)
+    CHECK(decode_##name((req)->body, &r) == 0)
 
 struct fake_reply {
     int status;

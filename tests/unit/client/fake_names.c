@@ -447,8 +447,7 @@ static void do_many(struct fake_meta *m, struct fake_reply *a, const struct rpc_
     DECODE(meta_many, req);
     struct rec_change change;
     while (a->status == 0 && rec_change_next(&r.changes.raw, &change)) {
-        struct rpc_request one = {
-            .code = change.code, .version = req->version, .body = change.body};
+        struct rpc_request one = {.code = change.code, .body = change.body};
         struct fake_reply answer = {0};
         m->changes_seen++;
         m->commit_ns = change.code == MSG_meta_commit ? change.time_ns : m->commit_ns;

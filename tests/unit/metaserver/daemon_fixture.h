@@ -71,7 +71,7 @@ void pause_ms(unsigned ms);
         struct msg_##name m_ = {__VA_ARGS__}; \
         encode_##name((out), &m_);            \
     } while (0)
-#define DECODE(name, answer, ret) decode_##name(bytes_slice(&(answer)->body), WIRE_VERSION, (ret))
+#define DECODE(name, answer, ret) decode_##name(bytes_slice(&(answer)->body), (ret))
 
 /* A client's session with its own numbering. */
 struct client_session {

@@ -45,8 +45,7 @@ static int look_for_hash(void *arg, const struct log_entry *entry)
     struct told *t = arg;
     struct fs_command command;
     if (entry->kind == RAFT_ENTRY_COMMAND && fs_command_decode(entry->data, &command) == 0 &&
-        command.code == MSG_state_hash &&
-        decode_state_hash(command.body, WIRE_VERSION, &t->newest) == 0)
+        command.code == MSG_state_hash && decode_state_hash(command.body, &t->newest) == 0)
         t->count++;
     return 0;
 }

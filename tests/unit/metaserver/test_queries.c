@@ -69,7 +69,7 @@ static void make_files(void)
     encode_cluster_init(&f.body, &(struct msg_cluster_init){.copies = 1, .shard_count = 8});
     (void)apply(MSG_cluster_init);
     encode_session_open(&f.body, &(struct msg_session_open){.name = slice_str("test")});
-    CHECK(decode_session_open_r(apply(MSG_session_open).body, WIRE_VERSION, &opened) == 0);
+    CHECK(decode_session_open_r(apply(MSG_session_open).body, &opened) == 0);
     f.session = opened.session;
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(name, sizeof name, "file%u", i);
@@ -77,7 +77,7 @@ static void make_files(void)
                                                             .parent = ROOT_INODE,
                                                             .name = slice_str(name),
                                                             .mode = S_IFREG | 0644});
-        CHECK(decode_meta_entry_r(apply(MSG_meta_mknod).body, WIRE_VERSION, &made) == 0);
+        CHECK(decode_meta_entry_r(apply(MSG_meta_mknod).body, &made) == 0);
         f.inodes[i] = made.attr.inode;
     }
     CHECK(fs_commit_batch(f.fs) == 0);
@@ -116,8 +116,7 @@ static void ask(uint16_t code)
                                                                  .bytes_max = 1 << 20});
     else
         encode_meta_getattr(&a->body, &(struct msg_meta_getattr){.inode = f.inodes[a->file]});
-    a->request =
-        (struct rpc_request){.code = code, .version = WIRE_VERSION, .body = bytes_slice(&a->body)};
+    a->request = (struct rpc_request){.code = code, .body = bytes_slice(&a->body)};
     f.asked++;
     queries_add(f.queries, &a->request, f.asked, 0);
 }
@@ -127,7 +126,7 @@ static void look_at_list(const struct ask *a, struct slice body)
     struct msg_meta_readdir_r r;
     struct rec_dirent entry;
     bool found = false;
-    f.failed += decode_meta_readdir_r(body, WIRE_VERSION, &r) != 0;
+    f.failed += decode_meta_readdir_r(body, &r) != 0;
     while (rec_dirent_next(&r.entries.raw, &entry)) {
         if (entry.attr.inode != f.inodes[a->file])
             continue;
@@ -150,7 +149,7 @@ static void on_answers(void *arg, const struct query_answer *answers, unsigned c
             f.failed++;
         } else if (answers[i].code == MSG_meta_readdir_r) {
             look_at_list(a, answers[i].body);
-        } else if (decode_meta_entry_r(answers[i].body, WIRE_VERSION, &r) != 0 ||
+        } else if (decode_meta_entry_r(answers[i].body, &r) != 0 ||
                    r.attr.inode != f.inodes[a->file]) {
             f.failed++;
         } else {

@@ -39,7 +39,7 @@ static struct health_report judge(void)
     status.metas = (struct wire_list){.count = 3, .items = metas};
     status.targets = (struct wire_list){.count = target_count, .items = targets};
     encode_status_r(&bytes, &status);
-    CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), WIRE_VERSION, &decoded), 0);
+    CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &decoded), 0);
     health_judge(&decoded, &report);
     bytes_release(&bytes);
     return report;
@@ -120,7 +120,7 @@ static void the_worst_is_not_hidden(void)
     struct health_report r = judge();
     info.slots_blocked = 4;
     encode_job_list_r(&bytes, &list);
-    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), WIRE_VERSION, &jobs), 0);
+    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), &jobs), 0);
     health_judge_jobs(&status, &jobs, &r);
     bytes_release(&bytes);
     CU_ASSERT_TRUE(has_line(&r, "STORM  "));
@@ -310,7 +310,7 @@ static void blocked_jobs_warn(void)
     for (unsigned i = 0; i < 2; i++)
         infos[i].slots_blocked = 4;
     encode_job_list_r(&bytes, &list);
-    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), WIRE_VERSION, &jobs), 0);
+    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), &jobs), 0);
     health_judge_jobs(&status, &jobs, &report);
     CU_ASSERT_EQUAL(report.health, HEALTH_WARN);
     CU_ASSERT_EQUAL(report.line_count, 1);

@@ -20,7 +20,7 @@ static void take_status(const struct rec_target_status *targets, unsigned count)
     struct msg_status_r s = {.targets = {.count = count, .items = targets}};
     bytes_clear(&status_bytes);
     encode_status_r(&status_bytes, &s);
-    CU_ASSERT_EQUAL_FATAL(decode_status_r(bytes_slice(&status_bytes), WIRE_VERSION, &status), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_status_r(bytes_slice(&status_bytes), &status), 0);
 }
 
 static void setup(void)
@@ -147,7 +147,7 @@ static unsigned look_again(const struct msg_status_r *s, const struct target_wor
     struct msg_status_r now;
     bytes_clear(&other_bytes);
     encode_status_r(&other_bytes, s);
-    CU_ASSERT_EQUAL_FATAL(decode_status_r(bytes_slice(&other_bytes), WIRE_VERSION, &now), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_status_r(bytes_slice(&other_bytes), &now), 0);
     return targets_in_use(&status, &set, words, &now, ret_is_whole);
 }
 
@@ -289,7 +289,7 @@ static struct msg_job_plan_r plan_of(const struct rec_job_check *checks, unsigne
         plan.is_good &= checks[i].is_good;
     bytes_clear(&other_bytes);
     encode_job_plan_r(&other_bytes, &plan);
-    CU_ASSERT_EQUAL_FATAL(decode_job_plan_r(bytes_slice(&other_bytes), WIRE_VERSION, &decoded), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_job_plan_r(bytes_slice(&other_bytes), &decoded), 0);
     return decoded;
 }
 
@@ -383,7 +383,7 @@ static void make_jobs(void)
                                   .blocked = {.count = 2, .items = blocked}};
     bytes_clear(&other_bytes);
     encode_job_list_r(&other_bytes, &list);
-    CU_ASSERT_EQUAL_FATAL(decode_job_list_r(bytes_slice(&other_bytes), WIRE_VERSION, &jobs), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_job_list_r(bytes_slice(&other_bytes), &jobs), 0);
 }
 
 /* One block for a terminal, no wider than it; one line for a log. The reason is there. */
@@ -444,7 +444,7 @@ static void copies_are_about_files(void)
                                   .blocked = {.count = 1, .items = &blocked}};
     setup();
     encode_job_list_r(&other_bytes, &list);
-    CU_ASSERT_EQUAL_FATAL(decode_job_list_r(bytes_slice(&other_bytes), WIRE_VERSION, &jobs), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_job_list_r(bytes_slice(&other_bytes), &jobs), 0);
     CU_ASSERT_TRUE_FATAL(job_find(&jobs, 5, &job));
     struct progress p = progress_of(&job);
     struct job_view v = {&status, &jobs, &job, &p};

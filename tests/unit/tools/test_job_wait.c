@@ -123,7 +123,7 @@ static int follow(const char *address)
                               .patience_ms = leader.patience_ms};
     char why[BLOCKING_WHY_SIZE];
     encode_status_r(&bytes, &s);
-    CHECK(decode_status_r(bytes_slice(&bytes), WIRE_VERSION, &status) == 0);
+    CHECK(decode_status_r(bytes_slice(&bytes), &status) == 0);
     CHECK(targets_choose(&status, names, 1, false, &set, NULL) == 0);
     if (blocking_start(&options, &wait.client, why) != 0)
         return 99;

@@ -82,15 +82,13 @@ static bool take_order(const struct rpc_request *request)
     struct msg_target_admin admin;
     struct msg_job_set set;
     struct slice body = request->body;
-    uint16_t version = request->version;
-    if (request->code == MSG_target_remove && decode_target_remove(body, version, &gone) == 0) {
+    if (request->code == MSG_target_remove && decode_target_remove(body, &gone) == 0) {
         note("%s", gone.data_loss ? "forget" : "remove");
         note_targets(&gone.targets);
-    } else if (request->code == MSG_target_admin &&
-               decode_target_admin(body, version, &admin) == 0) {
+    } else if (request->code == MSG_target_admin && decode_target_admin(body, &admin) == 0) {
         note("admin %u:", admin.admin);
         note_targets(&admin.targets);
-    } else if (request->code == MSG_job_set && decode_job_set(body, version, &set) == 0) {
+    } else if (request->code == MSG_job_set && decode_job_set(body, &set) == 0) {
         note("job %u %u;", set.job, set.action);
     } else {
         return false;

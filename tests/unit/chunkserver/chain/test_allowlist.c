@@ -24,7 +24,7 @@ static void told(struct allowlist *g, uint64_t term, uint64_t index, uint32_t co
                                 .allowlist_end = end,
                                 .allowlist = {.count = count, .items = rows}};
     encode_heartbeat_r(&body, &m);
-    CU_ASSERT_EQUAL_FATAL(decode_heartbeat_r(bytes_slice(&body), WIRE_VERSION, &m), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_heartbeat_r(bytes_slice(&body), &m), 0);
     allowlist_take(g, &m);
     bytes_release(&body);
 }

@@ -217,8 +217,7 @@ void raw_send(int fd, const void *data, size_t size)
 struct bytes raw_frame(uint16_t code, uint64_t id, struct slice body, uint32_t payload_size)
 {
     struct bytes out = {0};
-    struct frame_header h = {.version = WIRE_VERSION,
-                             .code = code,
+    struct frame_header h = {.code = code,
                              .request_id = id,
                              .body_size = (uint32_t)body.size,
                              .payload_size = payload_size,

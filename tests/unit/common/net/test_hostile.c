@@ -73,8 +73,7 @@ static void lying_headers_are_closed(void)
     };
     for (unsigned i = 0; i < sizeof lies / sizeof lies[0]; i++) {
         uint8_t bytes[FRAME_HEADER_SIZE];
-        struct frame_header h = {.version = 1,
-                                 .code = lies[i].code,
+        struct frame_header h = {.code = lies[i].code,
                                  .request_id = 9,
                                  .body_size = lies[i].body_size,
                                  .payload_size = lies[i].payload_size};

@@ -12,7 +12,7 @@ static int transfer(const struct shard_table *from, uint64_t since, struct shard
     struct bytes body = {0};
     struct msg_shard_table_r m;
     shard_table_encode(from, since, &body);
-    int status = decode_shard_table_r(bytes_slice(&body), WIRE_VERSION, &m);
+    int status = decode_shard_table_r(bytes_slice(&body), &m);
     if (status == 0)
         status = shard_table_update(to, &m);
     if (ret_shards)
@@ -144,7 +144,7 @@ static void bad_rows_change_nothing(void)
         struct msg_shard_table_r m;
         struct bytes body = {0};
         encode_shard_table_r(&body, &out);
-        CU_ASSERT_EQUAL_FATAL(decode_shard_table_r(bytes_slice(&body), WIRE_VERSION, &m), 0);
+        CU_ASSERT_EQUAL_FATAL(decode_shard_table_r(bytes_slice(&body), &m), 0);
         CU_ASSERT_EQUAL(shard_table_update(&held.table, &m), -ERR_PROTOCOL);
         CU_ASSERT_TRUE(fixture_equal(&f.table, &held.table));
         bytes_release(&body);
@@ -206,7 +206,7 @@ static void damaged_answers(void)
         for (uint64_t flips = prng_below(&random, 3); flips > 0; flips--)
             damaged.data[prng_below(&random, damaged.size)] ^= (uint8_t)prng_next(&random);
         shard_table_init(&held, 16);
-        if (decode_shard_table_r(bytes_slice(&damaged), WIRE_VERSION, &m) == 0)
+        if (decode_shard_table_r(bytes_slice(&damaged), &m) == 0)
             (void)shard_table_update(&held, &m);
         for (uint32_t shard = 0; shard < 16; shard++)
             CU_ASSERT_TRUE(shard_table_chain(&held, 3, shard).member_count <= 3);

@@ -281,7 +281,7 @@ static void others_forget_it(void)
     for (unsigned round = 0; round < 3; round++) {
         bytes_clear(&body);
         shard_table_encode(&f.table, copy.version, &body);
-        CU_ASSERT_EQUAL(decode_shard_table_r(bytes_slice(&body), WIRE_VERSION, &m), 0);
+        CU_ASSERT_EQUAL(decode_shard_table_r(bytes_slice(&body), &m), 0);
         CU_ASSERT_EQUAL(shard_table_update(&copy, &m), 0);
         CU_ASSERT_EQUAL(shard_table_target(&copy, 1) != NULL, round < 2);
         CU_ASSERT_EQUAL(shard_table_check(&copy, NULL), 0);

@@ -184,8 +184,7 @@ static void every_message_round_trips(void)
             bytes_clear(&first);
             bytes_clear(&second);
             samples[i].sample(&first);
-            CU_ASSERT_EQUAL(
-                msg_reencode(samples[i].code, bytes_slice(&first), WIRE_VERSION, &second), 0);
+            CU_ASSERT_EQUAL(msg_reencode(samples[i].code, bytes_slice(&first), &second), 1);
             CU_ASSERT(slice_equal(bytes_slice(&first), bytes_slice(&second)));
         }
     }
@@ -193,7 +192,7 @@ static void every_message_round_trips(void)
     bytes_release(&second);
 }
 
-/* Every truncation and every appended byte of every message is refused. */
+/* Every truncation of every message is refused. An appended byte is a field of a later level. */
 static void every_truncation_is_refused(void)
 {
     struct bytes body = {0};
@@ -203,14 +202,11 @@ static void every_truncation_is_refused(void)
         for (size_t size = 0; size < body.size; size++) {
             uint8_t *exact = malloc(size ? size : 1); /* so that ASan sees a read beyond the end */
             memcpy(exact, body.data, size);
-            CU_ASSERT_EQUAL(msg_validate(samples[i].code, slice_of(exact, size), WIRE_VERSION),
-                            -ERR_PROTOCOL);
+            CU_ASSERT_EQUAL(msg_level(samples[i].code, slice_of(exact, size)), -ERR_PROTOCOL);
             free(exact);
         }
         bytes_append(&body, "x", 1);
-        CU_ASSERT_EQUAL(msg_validate(samples[i].code, bytes_slice(&body), WIRE_VERSION),
-                        -ERR_PROTOCOL);
-        CU_ASSERT_EQUAL(msg_validate(samples[i].code, bytes_slice(&body), WIRE_VERSION + 1), 0);
+        CU_ASSERT_EQUAL(msg_level(samples[i].code, bytes_slice(&body)), WIRE_LEVEL_UNKNOWN);
     }
     bytes_release(&body);
 }
@@ -227,11 +223,105 @@ static void garbage_is_survived(void)
         samples[i].sample(&body);
         for (int flips = 0; body.size && flips < 3; flips++)
             body.data[prng_below(&chance, body.size)] ^= (uint8_t)(1u << prng_below(&chance, 8));
-        if (msg_reencode(samples[i].code, bytes_slice(&body), WIRE_VERSION, &again) == 0)
+        if (msg_reencode(samples[i].code, bytes_slice(&body), &again) == 1)
             CU_ASSERT(slice_equal(bytes_slice(&body), bytes_slice(&again)));
     }
     bytes_release(&body);
     bytes_release(&again);
+}
+
+/* ---- tails: one record as three releases know it ---- */
+
+struct sample {
+    uint32_t first;
+    uint64_t second;    /* since level 2 */
+    struct slice third; /* since level 3 */
+};
+
+static void put_sample(struct bytes *out, const struct sample *v, unsigned release, bool is_record)
+{
+    struct tail_out tail = {0};
+    WIRE_PUT(u32, v->first, 1)
+    if (release >= 2) {
+        WIRE_PUT(u64, v->second, 2)
+    }
+    if (release >= 3) {
+        WIRE_PUT(str, v->third, 3)
+    }
+    (is_record ? tail_put_end_record : tail_put_end_message)(out, &tail);
+}
+
+static bool get_sample(struct wire_in *in, struct sample *ret, unsigned release, bool is_record)
+{
+    struct tail_in tail = {.is_record = is_record};
+    *ret = (struct sample){0};
+    WIRE_GET(u32, ret->first, 1)
+    if (release >= 2) {
+        WIRE_GET(u64, ret->second, 2)
+    }
+    if (release >= 3) {
+        WIRE_GET(str, ret->third, 3)
+    }
+    return tail_get_end(in, &tail);
+}
+
+static void read_by_each_release(const struct sample *v, unsigned level, bool is_record)
+{
+    struct bytes body = {0}, older = {0};
+    put_sample(&body, v, 3, is_record);
+    put_sample(&older, v, level, is_record);
+    CU_ASSERT(slice_equal(bytes_slice(&body), bytes_slice(&older))); /* unused: no byte */
+    size_t size = body.size;
+    if (is_record)
+        put_u8(&body, 77); /* what follows it */
+    for (unsigned release = 1; release <= 3; release++) {
+        struct wire_in in = wire_in_of(bytes_slice(&body));
+        struct sample got;
+        CU_ASSERT_FATAL(get_sample(&in, &got, release, is_record));
+        CU_ASSERT(in.at == body.data + size && in.end == body.data + body.size);
+        CU_ASSERT_EQUAL(in.level, release < level ? WIRE_LEVEL_UNKNOWN : level);
+        CU_ASSERT(got.first == v->first && got.second == (release >= 2 ? v->second : 0));
+        CU_ASSERT_EQUAL(got.third.size, release >= 3 ? v->third.size : 0);
+    }
+    for (size_t part = 0; is_record && part < size; part++) {
+        struct wire_in in = wire_in_of(slice_of(body.data, part));
+        CU_ASSERT_FALSE(get_sample(&in, &(struct sample){0}, 3, true));
+    }
+    bytes_release(&body);
+    bytes_release(&older);
+}
+
+/* Each release reads what each other one writes, and knows whether it has understood all. */
+static void later_fields_are_optional(void)
+{
+    for (int is_record = 0; is_record < 2; is_record++) {
+        read_by_each_release(&(struct sample){0}, 1, is_record);
+        read_by_each_release(&(struct sample){.first = 1, .second = 2}, 2, is_record);
+        for (size_t size = 240; size < 260; size++) /* around the longest short tail */
+            read_by_each_release(
+                &(struct sample){.second = size % 2, .third = slice_of(pool, size)}, 3, is_record);
+    }
+}
+
+/* A newer sender has appended a field to a record in a list, and one to the attributes in it. */
+static void lists_skip_unknown_fields(void)
+{
+    struct bytes raw = {0}, body = {0};
+    struct msg_meta_readdir_r list;
+    struct rec_dirent entry;
+    put_rec_dirent(&raw, &(struct rec_dirent){.cookie = 1, .attr.inode = 10});
+    raw.size -= 2; /* the two empty tails */
+    bytes_append(&raw, "\3abc\2de", 7);
+    put_rec_dirent(&raw, &(struct rec_dirent){.cookie = 2, .attr.inode = 20});
+    encode_meta_readdir_r(
+        &body, &(struct msg_meta_readdir_r){.entries = {.count = 2, .raw = bytes_slice(&raw)}});
+    CU_ASSERT_EQUAL(msg_level(MSG_meta_readdir_r, bytes_slice(&body)), WIRE_LEVEL_UNKNOWN);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_readdir_r(bytes_slice(&body), &list), 0);
+    for (uint64_t i = 1; i <= 2; i++)
+        CU_ASSERT(rec_dirent_next(&list.entries.raw, &entry) && entry.cookie == i &&
+                  entry.attr.inode == 10 * i);
+    bytes_release(&raw);
+    bytes_release(&body);
 }
 
 /* Codes ascend (the look-up is a binary search) and all have names. */
@@ -243,7 +333,7 @@ static void table_is_in_order(void)
         CU_ASSERT_PTR_NOT_NULL(msg_name(samples[i].code));
     }
     CU_ASSERT_PTR_NULL(msg_name(0xfff0));
-    CU_ASSERT_EQUAL(msg_validate(0xfff0, slice_of("", 0), 1), -ERR_NOT_SUPPORTED);
+    CU_ASSERT_EQUAL(msg_level(0xfff0, slice_of("", 0)), -ERR_NOT_SUPPORTED);
 }
 
 /* The words of the table as they are written there. */
@@ -328,10 +418,10 @@ static void root_becomes_nobody(void)
                                                                 .flags = CALLER_CHECKED},
                                                      .name = slice_str("x")});
         caller_squash_root(body.data, 30);
-        CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), WIRE_VERSION, &m), 0);
+        CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), &m), 0);
         CU_ASSERT(m.caller.uid == uid && m.caller.gid == 0);
         caller_squash_root(body.data, body.size);
-        CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), WIRE_VERSION, &m), 0);
+        CU_ASSERT_EQUAL(decode_meta_lookup(bytes_slice(&body), &m), 0);
         CU_ASSERT(m.caller.uid == (uid ? uid : 65534) && m.caller.gid == 65534);
         CU_ASSERT_EQUAL(m.caller.groups.size, 8 * uid);
         CU_ASSERT_EQUAL(m.caller.flags, 0);
@@ -361,18 +451,17 @@ static void inodes_are_found(void)
                             strstr(words[i].fields, "u64.parent"));
     encode_meta_rename(
         &body, &(struct msg_meta_rename){.parent = 1, .name = slice_str("x"), .new_parent = 3});
-    CU_ASSERT_EQUAL(msg_each_inode(MSG_meta_rename, bytes_slice(&body), WIRE_VERSION, is_not_seven,
-                                   &seen, &out),
+    CU_ASSERT_EQUAL(msg_each_inode(MSG_meta_rename, bytes_slice(&body), is_not_seven, &seen, &out),
                     0);
-    CU_ASSERT_EQUAL(decode_meta_rename(bytes_slice(&out), WIRE_VERSION, &m), 0);
+    CU_ASSERT_EQUAL(decode_meta_rename(bytes_slice(&out), &m), 0);
     CU_ASSERT(seen == 2 && m.parent == 100 && m.new_parent == 3 &&
               slice_equal(m.name, slice_str("x")));
     bytes_clear(&body);
     encode_meta_read_times(&body,
                            &(struct msg_meta_read_times){.files = {.count = 3, .items = times}});
-    CU_ASSERT_EQUAL(msg_each_inode(MSG_meta_read_times, bytes_slice(&body), WIRE_VERSION,
-                                   is_not_seven, &seen, NULL),
-                    -ERR_REFUSED);
+    CU_ASSERT_EQUAL(
+        msg_each_inode(MSG_meta_read_times, bytes_slice(&body), is_not_seven, &seen, NULL),
+        -ERR_REFUSED);
     CU_ASSERT_EQUAL(seen, 4);
     bytes_release(&body);
     bytes_release(&out);
@@ -381,8 +470,7 @@ static void inodes_are_found(void)
 /* A header survives its bytes; any flipped bit and any size over the limit is refused. */
 static void frame_headers_are_checked(void)
 {
-    struct frame_header h = {.version = WIRE_VERSION,
-                             .code = 7,
+    struct frame_header h = {.code = 7,
                              .request_id = 99,
                              .body_size = 10,
                              .payload_size = 4096,
@@ -454,11 +542,10 @@ static void table_matches_the_golden_dump(void)
 static void empty_input_may_be_null(void)
 {
     struct slice nothing = slice_of(NULL, 0);
-    struct wire_in in = wire_in_of(nothing, WIRE_VERSION);
+    struct wire_in in = wire_in_of(nothing);
     CU_ASSERT(in.at != NULL && in.at == in.end);
     for (uint16_t code = 0; (code = msg_next_code(code)) != 0;)
-        CU_ASSERT_EQUAL(msg_validate(code, nothing, WIRE_VERSION),
-                        msg_validate(code, slice_of(pool, 0), WIRE_VERSION));
+        CU_ASSERT_EQUAL(msg_level(code, nothing), msg_level(code, slice_of(pool, 0)));
     CU_ASSERT_FALSE(rec_xattr_next(&nothing, &(struct rec_xattr){0}));
     caller_squash_root(NULL, 0);
 }
@@ -467,6 +554,8 @@ static void empty_input_may_be_null(void)
     T(every_message_round_trips)   \
     T(every_truncation_is_refused) \
     T(empty_input_may_be_null)     \
+    T(later_fields_are_optional)   \
+    T(lists_skip_unknown_fields)   \
     T(garbage_is_survived)         \
     T(table_is_in_order)           \
     T(each_role_sends_its_own)     \

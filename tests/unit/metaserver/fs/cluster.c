@@ -31,7 +31,7 @@ int drain(uint32_t a, uint32_t b)
 struct msg_job_start_r started(void)
 {
     struct msg_job_start_r r = {0};
-    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, &r), 0);
     return r;
 }
 

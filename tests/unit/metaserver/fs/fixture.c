@@ -17,7 +17,7 @@ void machine_init_cluster(struct machine *m)
     CU_ASSERT_EQUAL(APPLY(m, session_open, .client = {{1}}, .name = S("test"), .mount = S("/m")),
                     0);
     struct msg_session_open_r r;
-    CU_ASSERT_EQUAL_FATAL(decode_session_open_r(m->result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_session_open_r(m->result.body, &r), 0);
     m->session = r.session;
 }
 
@@ -79,7 +79,7 @@ uint64_t machine_make(struct machine *m, struct wire_caller caller, uint64_t par
 {
     struct msg_meta_entry_r r = {0};
     CU_ASSERT_EQUAL(APPLY(m, meta_mknod, caller, parent, S(name), mode), 0);
-    CU_ASSERT_EQUAL(decode_meta_entry_r(m->result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m->result.body, &r), 0);
     return r.attr.inode;
 }
 

@@ -40,7 +40,7 @@ static struct slice get(uint64_t inode, const char *name)
     struct msg_meta_xattrs_r r = {0};
     struct rec_xattr x;
     CU_ASSERT_EQUAL(ASK(&m, meta_xattrs, .caller = caller_of(&m, 0, 0), .inode = inode), 0);
-    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), &r), 0);
     while (rec_xattr_next(&r.xattrs.raw, &x))
         if (slice_equal(x.name, S(name)))
             return x.value;
@@ -233,7 +233,7 @@ static uint64_t made(uint64_t parent, const char *name, uint32_t mode)
     struct msg_meta_entry_r r = {0};
     CU_ASSERT_EQUAL(APPLY(&m, meta_mknod, caller_of(&m, 0, 0), parent, S(name), mode, .umask = 077),
                     0);
-    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, &r), 0);
     return r.attr.inode;
 }
 
@@ -251,7 +251,7 @@ static void new_ones_inherit(void)
               attr_of(dir).extras == (ATTR_HAS_XATTRS | ATTR_HAS_DEFAULT_ACL));
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, caller_of(&m, 0, 0), dir, S("f"), 0640, .umask = 077),
                     0);
-    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, &r), 0);
     CU_ASSERT_EQUAL(r.attr.mode, S_IFREG | 0640);
     CU_ASSERT_TRUE(slice_equal(get(r.attr.inode, XATTR_ACL),
                                ACL({OWNER, 6, -1u}, {USER, 6, 5}, {OWNING_GROUP, 5, -1u},

@@ -10,7 +10,7 @@ static int add(const struct uuid *id, const char *name, uint8_t rights,
 {
     int status = APPLY(&m, client_add, *id, S(name), rights);
     if (status == 0)
-        CU_ASSERT_EQUAL(decode_client_add_r(m.result.body, WIRE_VERSION, ret), 0);
+        CU_ASSERT_EQUAL(decode_client_add_r(m.result.body, ret), 0);
     return status;
 }
 
@@ -19,7 +19,7 @@ static int open_session(uint8_t number, const struct uuid *owner, struct msg_ses
     int status = APPLY(&m, session_open, .client = {{9, number}}, .name = S("s"), .mount = S("/"),
                        .owner = *owner);
     if (status == 0)
-        CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, WIRE_VERSION, ret), 0);
+        CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, ret), 0);
     return status;
 }
 

@@ -24,7 +24,7 @@ static void end(void)
 static struct wire_attr entry(void)
 {
     struct msg_meta_entry_r r = {0};
-    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, &r), 0);
     return r.attr;
 }
 
@@ -66,7 +66,7 @@ static int move_begin(uint64_t inode, uint8_t copies, struct move *ret)
     int status = APPLY(&m, job_start, .kind = JOB_COPIES, .inode = inode, .copies = copies);
     if (status != 0)
         return status;
-    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, WIRE_VERSION, &started), 0);
+    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, &started), 0);
     CU_ASSERT_EQUAL(copies_look(m.view, inode, &ret->item), 0);
     ret->job = started.job;
     ret->generation = ret->item.attr.chunk_generation + 1;
@@ -193,7 +193,7 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(fs_job(m.fs, b.job)->slots_done, 1);
     CU_ASSERT_EQUAL(ASK(&m, meta_chunks, .inode = f, .count_max = 10), 0);
     struct msg_meta_chunks_r r;
-    CU_ASSERT_EQUAL(decode_meta_chunks_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_chunks_r(bytes_slice(&m.out), &r), 0);
     CU_ASSERT(r.copies == 3 && r.generation == 4 && r.chunks.count == 3 && r.end);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
     struct fs_status s;
@@ -303,7 +303,7 @@ static void late_commits_are_refused(void)
 static struct msg_job_start_r started(void)
 {
     struct msg_job_start_r r = {0};
-    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, &r), 0);
     return r;
 }
 

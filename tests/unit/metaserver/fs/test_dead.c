@@ -9,7 +9,7 @@ static uint64_t make_file(const char *name)
 {
     struct msg_meta_entry_r r = {0};
     CU_ASSERT_EQUAL(APPLY(&m, meta_mknod, ROOT, ROOT_INODE, S(name), S_IFREG | 0644), 0);
-    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, &r), 0);
     return r.attr.inode;
 }
 

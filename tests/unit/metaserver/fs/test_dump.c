@@ -40,7 +40,7 @@ static void make_orphan(void)
     uint8_t holder[8];
     struct msg_meta_open_r r;
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, caller_of(&m, 0, 0), ROOT_INODE, S("gone"), 0644, 0), 0);
-    CU_ASSERT_EQUAL_FATAL(decode_meta_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_open_r(m.result.body, &r), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, caller_of(&m, 0, 0), r.attr.inode, 2 * CHUNK_SIZE,
                           INT64_MIN, {.count = 2, .items = slots}),
                     0);

@@ -18,7 +18,7 @@ static void begin(void)
         CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{(uint8_t)(i + 2)}}, .name = S("test"),
                               .mount = S("/m")),
                         0);
-        CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, WIRE_VERSION, &r), 0);
+        CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, &r), 0);
         sessions[i] = r.session;
     }
 }

@@ -9,7 +9,7 @@ static uint64_t numbers(void)
 {
     struct msg_meta_numbers_r r = {0};
     CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
-    CU_ASSERT_EQUAL(decode_meta_numbers_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_numbers_r(m.result.body, &r), 0);
     CU_ASSERT(r.count == (1u << NUMBERS_SHIFT) - 1 && r.generation != 0);
     return r.first;
 }
@@ -19,7 +19,7 @@ static uint64_t open_session(uint8_t client)
     struct msg_session_open_r r = {0};
     CU_ASSERT_EQUAL(
         APPLY(&m, session_open, .client = {{client}}, .name = S("test"), .mount = S("/m")), 0);
-    CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, &r), 0);
     return r.session;
 }
 
@@ -32,7 +32,7 @@ static struct wire_attr attr_of(uint64_t inode)
 {
     struct msg_meta_entry_r r = {0};
     CU_ASSERT_EQUAL(ASK(&m, meta_getattr, ROOT, inode), 0);
-    CU_ASSERT_EQUAL(decode_meta_entry_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(bytes_slice(&m.out), &r), 0);
     return r.attr;
 }
 

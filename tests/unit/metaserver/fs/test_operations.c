@@ -10,7 +10,7 @@ static struct machine m;
 static struct wire_attr entry(void)
 {
     struct msg_meta_entry_r r = {0};
-    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, &r), 0);
     return r.attr;
 }
 
@@ -90,14 +90,14 @@ static void create_mknod_symlink(void)
     uint64_t pub = make_dir(ROOT_INODE, "pub", 0777);
     struct msg_meta_open_r r;
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, USER, pub, S("f"), 0600, OPEN_WRITE), 0);
-    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, &r), 0);
     CU_ASSERT(r.created == 1 && r.attr.uid == 100 && r.attr.chunk_generation == 1);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, USER, pub, S("f"), 0600, OPEN_EXCLUSIVE), -ERR_EXISTS);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, OTHER, pub, S("f"), 0600, OPEN_READ), -ERR_ACCESS);
     CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, USER, r.attr.inode, .valid = SETATTR_SIZE, .size = 5),
                     0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, USER, pub, S("f"), 0600, OPEN_TRUNCATE), 0);
-    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, &r), 0);
     CU_ASSERT(r.created == 0 && r.attr.size == 5);
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, ROOT_INODE, S("pub"), 0600, 0), -ERR_IS_DIR);
     CU_ASSERT_EQUAL(APPLY(&m, meta_mknod, USER, pub, S("c"), S_IFCHR | 0600, 5), -ERR_PERMISSION);
@@ -379,7 +379,7 @@ static uint64_t make_nameless(struct wire_caller c, uint64_t parent)
 {
     struct msg_meta_open_r r = {0};
     CU_ASSERT_EQUAL(APPLY(&m, meta_create, c, parent, S(""), 0644, OPEN_NAMELESS | OPEN_WRITE), 0);
-    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_meta_open_r(m.result.body, &r), 0);
     CU_ASSERT(r.created && r.attr.nlink == 0);
     return r.attr.inode;
 }
@@ -434,7 +434,7 @@ static void readdir_cookies_are_stable(void)
     for (int page = 0; !r.end && page < 1000; page++) {
         CU_ASSERT_EQUAL_FATAL(
             ASK(&m, meta_readdir, .inode = ROOT_INODE, .cookie = cookie, .bytes_max = 1000), 0);
-        CU_ASSERT_EQUAL_FATAL(decode_meta_readdir_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+        CU_ASSERT_EQUAL_FATAL(decode_meta_readdir_r(bytes_slice(&m.out), &r), 0);
         struct rec_dirent d;
         uint64_t victim = 0;
         for (struct slice at = r.entries.raw; rec_dirent_next(&at, &d);) {
@@ -552,7 +552,7 @@ static void repeats_get_the_first_answer(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, next, ROOT_INODE, S("e"), 0755), -ERR_NO_SESSION);
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
     struct msg_session_open_r r;
-    CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL(decode_session_open_r(m.result.body, &r), 0);
     CU_ASSERT_EQUAL(r.session, m.session);
     bytes_release(&first);
     end();

@@ -125,14 +125,14 @@ static void tell_story(struct machine *m)
     BOTH(cluster_init, .copies = 1, .shard_count = 8, .initial_targets = 1);
     BOTH(session_open, .client = {{1}}, .name = S("test"), .mount = S("/m"));
     struct msg_session_open_r session;
-    CU_ASSERT_EQUAL_FATAL(decode_session_open_r(good.result.body, WIRE_VERSION, &session), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_session_open_r(good.result.body, &session), 0);
     good.session = session.session;
     BOTH(target_register, .uuid = {{9}}, .name = S("c1"), .address = S("127.0.0.1:1"),
          .host = S("h"), .incarnation = 1);
     BOTH(shards_form, .copies = 1);
     BOTH(meta_mkdir, caller_of(&good, 0, 0), ROOT_INODE, S("a"), 0755);
     BOTH(meta_mknod, caller_of(&good, 0, 0), ROOT_INODE, S("f"), S_IFREG | 0644, 0);
-    CU_ASSERT_EQUAL_FATAL(decode_meta_entry_r(good.result.body, WIRE_VERSION, &entry), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_entry_r(good.result.body, &entry), 0);
     BOTH(meta_commit, .caller = caller_of(&good, 0, 0), .inode = entry.attr.inode, .size_min = 4096,
          .mtime_ns = INT64_MIN, .added = {.count = 1, .items = &slot});
     BOTH(meta_link, caller_of(&good, 0, 0), entry.attr.inode, ROOT_INODE, S("g"));

@@ -126,7 +126,7 @@ static void step_make(struct prng *p, unsigned parent, unsigned name)
     if (status)
         return;
     struct msg_meta_entry_r r;
-    CU_ASSERT_EQUAL_FATAL(decode_meta_entry_r(m.result.body, WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_entry_r(m.result.body, &r), 0);
     model->nodes[model->node_count] = (struct model_node){.inode = r.attr.inode,
                                                           .nlink = 1,
                                                           .copies = model->nodes[parent].copies,
@@ -200,7 +200,7 @@ static void step_copies(struct prng *p)
         return;
     CU_ASSERT_EQUAL_FATAL(
         APPLY(&m, job_start, .kind = JOB_COPIES, .inode = n->inode, .copies = copies), 0);
-    CU_ASSERT_EQUAL_FATAL(decode_job_start_r(m.result.body, WIRE_VERSION, &started), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_job_start_r(m.result.body, &started), 0);
     CU_ASSERT_EQUAL_FATAL(copies_look(m.view, n->inode, &item), 0);
     const struct wire_attr *a = &item.attr;
     CU_ASSERT_EQUAL_FATAL(
@@ -274,7 +274,7 @@ static void compare_xattrs(const struct model_node *n)
     struct rec_xattr x;
     uint8_t seen = 0;
     CU_ASSERT_EQUAL_FATAL(ASK(&m, meta_xattrs, .inode = n->inode), 0);
-    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), &r), 0);
     while (rec_xattr_next(&r.xattrs.raw, &x)) {
         unsigned which = x.name.data[5] - (unsigned)'0';
         seen |= (uint8_t)(1u << which);

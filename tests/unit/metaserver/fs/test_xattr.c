@@ -38,7 +38,7 @@ static uint32_t see(struct wire_caller c, const char *name, struct slice *ret_va
     struct rec_xattr x;
     *ret_value = slice_of(NULL, 0);
     CU_ASSERT_EQUAL(ASK(&m, meta_xattrs, .caller = c, .inode = file), 0);
-    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), WIRE_VERSION, &r), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_meta_xattrs_r(bytes_slice(&m.out), &r), 0);
     for (struct slice at = r.xattrs.raw; rec_xattr_next(&at, &x);)
         if (slice_equal(x.name, S(name)))
             *ret_value = x.value;
