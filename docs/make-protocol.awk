@@ -26,7 +26,7 @@ BEGIN {
     print ""
     print "A frame is a header of 48 bytes, a body (one of the messages below) and a payload (bulk data); the header is drawn in"
     print "`common/wire/frame.h`. Numbers are little-endian. Fields follow one another without padding, in the order given; a field"
-    print "came with the protocol version in its last column. All sizes are checked before they are used. A request is"
+    print "came with the level in its last column (docs/internals/upgrades.md). All sizes are checked before they are used. A request is"
     print "answered by the message behind the arrow, or by `error_r`, whose code is the status in the frame's header"
     print "(`common/base/err.tbl`)."
     print ""

@@ -194,3 +194,25 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
     bytes_release(&rows);
     free(items);
 }
+
+void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct fs_session row = {.id = 0};
+    struct bytes rows = {0}, out = {0};
+    uint32_t count = 0;
+    for (; fs_next_session(meta_view(m), row.id, &row) == 0; count++) {
+        const struct program_info *program = sessions_program(m, row.id);
+        put_rec_session_info(
+            &rows, &(struct rec_session_info){.session = row.id,
+                                              .owner = row.owner,
+                                              .name = slice_str(row.name),
+                                              .mount = slice_str(row.mount),
+                                              .release = slice_str(program ? program->release : ""),
+                                              .level_max = program ? program->level_max : 0});
+    }
+    encode_session_list_r(&out, &(struct msg_session_list_r){
+                                    .sessions = {.count = count, .raw = bytes_slice(&rows)}});
+    rpc_reply(take_request, MSG_session_list_r, bytes_slice(&out), NULL, 0);
+    bytes_release(&out);
+    bytes_release(&rows);
+}

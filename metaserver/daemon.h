@@ -60,6 +60,11 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
                 struct key *ret_key, struct err_text *why);
 /* Leader. Takes the request. */
 void clients_on_list(struct metaserver *m, struct rpc_request *take_request);
+void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request);
+
+/* ---- upgrade.c ---- */
+/* Leader. 0 if this level_raise may be proposed. -ERR_REFUSED names a server that is not ready. */
+int upgrade_refusal(struct metaserver *m, struct slice body, struct err_text *why);
 
 /* ---- fsck.c ---- */
 struct fsck *fsck_create(struct metaserver *m);

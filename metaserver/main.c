@@ -272,7 +272,8 @@ static int start(struct metaserver *m, struct err_text *why)
                                         .tls = m->tls,
                                         .role = ROLE_META,
                                         .node = (uint32_t)m->options.id,
-                                        .instance = random_u64()};
+                                        .instance = random_u64(),
+                                        .level = m->fs ? fs_level(m->fs) : 0};
     m->results = meta_results_create();
     m->checkpointer = checkpointer_create(m);
     m->fsck = fsck_create(m);

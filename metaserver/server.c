@@ -191,6 +191,8 @@ static void change(struct metaserver *m, struct rpc_request *take_request)
     if (take_request->code == MSG_meta_set_copies &&
         decode_meta_set_copies(take_request->body, &set) == 0)
         status = targets_suffice(m, set.copies, &why);
+    else if (take_request->code == MSG_level_raise)
+        status = upgrade_refusal(m, take_request->body, &why);
     if (status != 0)
         meta_refuse_change(m, take_request, status, why.text);
     else if (take_request->code == MSG_meta_lock)
@@ -226,6 +228,9 @@ static void dispatch_leader(struct metaserver *m, struct rpc_request *take_reque
         return;
     case MSG_client_list:
         clients_on_list(m, take_request);
+        return;
+    case MSG_session_list:
+        clients_on_sessions(m, take_request);
         return;
     case MSG_session_alive:
         sessions_on_alive(m, take_request);
@@ -345,7 +350,8 @@ static void initialize(struct metaserver *m)
     struct msg_cluster_init init = {.cluster = m->cluster,
                                     .copies = (uint8_t)m->options.replicas,
                                     .shard_count = (uint32_t)m->options.shards,
-                                    .initial_targets = (uint32_t)m->options.initial_targets};
+                                    .initial_targets = (uint32_t)m->options.initial_targets,
+                                    .level = this_program.level_max};
     encode_cluster_init(&body, &init);
     m->is_init_under_way = true;
     meta_propose_command(m, MSG_cluster_init, bytes_slice(&body), on_init, NULL);

@@ -73,6 +73,12 @@ static int open_state(struct metaserver *m, struct err_text *why)
         return err_set((enum err) - status, why, "cannot open the database in %.160s: %s",
                        m->database, err_text(status));
     status = fs_open(kv, &m->fs);
+    if (status == -ERR_VERSION) {
+        uint16_t level = fs_level_in(kv);
+        kv->ops->destroy(kv);
+        (void)program_runs_at(&this_program, level, why);
+        return -ERR_REFUSED;
+    }
     if (status != 0) {
         kv->ops->destroy(kv);
         return err_set((enum err) - status, why, "the database in %.160s cannot be read: %s",
@@ -221,7 +227,8 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     int removed = remove_dir(m->database, why);
     if (removed != 0)
         return removed;
-    for (int i = 0; i < count && status != 0 && status != -ERR_NO_SPACE; i++) {
+    for (int i = 0; i < count && status != 0 && status != -ERR_NO_SPACE && status != -ERR_REFUSED;
+         i++) {
         if (infos[i].id.index + 1 < m->recovery.first_index)
             continue; /* what is between it and the log was acknowledged, and is not here */
         status = meta_fill_database(m, infos[i].id, &m->config, why);
@@ -234,7 +241,7 @@ static int build_anew(struct metaserver *m, struct err_text *why)
             unread_why = *why;
         }
     }
-    if (status == 0 || status == -ERR_NO_SPACE)
+    if (status == 0 || status == -ERR_NO_SPACE || status == -ERR_REFUSED)
         return status;
     if (m->recovery.first_index > 1 && unread != 0) {
         *why = unread_why; /* a failing disk says nothing about the checkpoint */
@@ -295,8 +302,8 @@ static int open_database(struct metaserver *m, struct err_text *why)
             status = -ERR_CORRUPT;
         if (status != 0)
             close_state(m);
-        if (status == -ERR_NO_SPACE)
-            return status; /* it is as good as before, and a rebuild would need more */
+        if (status == -ERR_NO_SPACE || status == -ERR_REFUSED)
+            return status; /* it is as good as before, and a rebuild would not help */
     }
     if (status != 0) {
         log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
@@ -311,10 +318,6 @@ static int open_database(struct metaserver *m, struct err_text *why)
 }
 
 /* ---- life ---- */
-
-/* The log's identity says which commands stand in it: those of another version mean other things.
- */
-_Static_assert((int)LOG_FORMAT_VERSION == (int)FS_COMMAND_VERSION, "raise both");
 
 /* Nothing there, or what is left of a first start that was killed before its member file was
  * stored: that comes before all else. A directory that cannot be read is not new: it would be

@@ -72,6 +72,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
     if (!h)
         return;
     ret->figures = h->figures;
+    ret->release = slice_str(h->program.release);
+    ret->level_max = h->program.level_max;
     ret->relays = slice_str(h->relays);
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;
     if (h->heard_ms != 0)
@@ -116,6 +118,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     checkpointer_figures(m, &checkpoint);
     struct msg_status_r r = {
         .cluster = m->cluster,
+        .level = fs_level(m->fs),
         .leader = (uint32_t)m->options.id,
         .term = m->leader_term,
         .applied_index = counts.applied_index,

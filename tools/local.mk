@@ -35,6 +35,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/replicas.c \
     %D%/cmd/server.c \
     %D%/cmd/status.c \
+    %D%/cmd/upgrade.c \
     %D%/copy/attributes.c \
     %D%/copy/cluster.c \
     %D%/copy/copy.c %D%/copy/copy.h \

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/level.h"
 #include "common/base/banned.h"
 
 enum { RESERVE_PER_MILLE_DEFAULT = 50 };
@@ -221,6 +222,8 @@ static int take_target(struct store *s, const char *path, const struct store_opt
         return err_set(ERR_NOT_EMPTY_STATE, why, "%s already is a target", path);
     if (status == 0)
         status = label_read(s->label_fd, &s->label, why);
+    if (status == 0)
+        status = program_runs_at(&this_program, s->label.level, why);
     return status == 0 ? check_label(&s->label, o, path, why) : status;
 }
 
@@ -438,6 +441,18 @@ int store_set_number(struct store *s, uint32_t number)
     s->label.number = number;
     int status = store_failed(s, NULL),
         error = status == 0 ? label_write(s->label_fd, &s->label) : 0;
+    unlock_mutex(&s->label_lock);
+    return error == 0 ? status : store_fail(s, "write of the label", error);
+}
+
+int store_raise_level(struct store *s, uint16_t level)
+{
+    lock_mutex(&s->label_lock);
+    int status = store_failed(s, NULL), error = 0;
+    if (status == 0 && level > s->label.level) {
+        s->label.level = level;
+        error = label_write(s->label_fd, &s->label);
+    }
     unlock_mutex(&s->label_lock);
     return error == 0 ? status : store_fail(s, "write of the label", error);
 }

@@ -118,6 +118,10 @@ struct store_position store_position(struct store *s); /* NON-BLOCKING: what is 
 
 /* Makes the number that the cluster has given this target durable in its label. */
 int store_set_number(struct store *s, uint32_t number);
+/* Writes the cluster's level into the label, durably, unless it has a higher one. From then on a
+ * release that does not know the level refuses the directory. So call it before anything of that
+ * level is stored. Blocks; -ERR_IO. */
+int store_raise_level(struct store *s, uint16_t level);
 
 /* How far the label has come, for finding a disk that went back (docs/internals/authority.md). The
  * caller tells the newest log index that it has heard of. The next checkpoint flushes all that was

@@ -53,6 +53,7 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u64(slot + 104, l->memory_since);
     put_u64(slot + 112, l->flushed_index);
     put_u32(slot + 120, l->number);
+    put_u32(slot + 124, l->level);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -71,6 +72,7 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .memory_since = get_u64(slot + 104),
         .flushed_index = get_u64(slot + 112),
         .number = get_u32(slot + 120),
+        .level = (uint16_t)get_u32(slot + 124),
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
     };
@@ -170,8 +172,10 @@ int label_read(int fd, struct label *ret_label, struct err_text *why)
             continue;
         int status = unpack(slot, &l);
         if (status == -ERR_VERSION)
-            return err_set(ERR_VERSION, why, "the label has format %u; this program knows %u",
-                           get_u32(slot + 8), (unsigned)LABEL_FORMAT);
+            return err_set(
+                ERR_VERSION, why,
+                "the label has format %u; this program knows %u; use the release that wrote it",
+                get_u32(slot + 8), (unsigned)LABEL_FORMAT);
         if (status == 0 && (!found || l.sequence > best.sequence)) {
             best = l;
             found = true;

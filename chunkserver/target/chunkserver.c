@@ -82,8 +82,8 @@ static int store_refused(const struct chunkserver_config *config, int status, st
         advice = "check cluster and data in [node]";
     else if (status == -ERR_CONFIG)
         advice = "mount the disk, or give an empty directory to make a new target";
-    else if (status == -ERR_VERSION)
-        advice = "a newer program wrote it; use that one";
+    else if (status == -ERR_VERSION) /* the reason says what to do */
+        return err_set(ERR_VERSION, why, "data directory %.80s: %.150s", config->data, reason.text);
     return err_set((enum err) - status, why, "data directory %.80s: %.100s: %s", config->data,
                    reason.text[0] ? reason.text : err_text(status), advice);
 }

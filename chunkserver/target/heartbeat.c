@@ -27,6 +27,8 @@ static void see_run(struct work *work)
     struct chunkserver *cs = CONTAINER_OF(h, struct chunkserver, heartbeat);
     work->status = store_see_position(
         cs->store, (struct store_position){.term = h->term_wanted, .index = h->index_wanted});
+    if (work->status == 0)
+        work->status = store_raise_level(cs->store, h->level_wanted);
 }
 
 static void see_done(struct work *work)
@@ -37,12 +39,14 @@ static void see_done(struct work *work)
     if (cs->closing)
         return;
     store_status_note(cs, work->status);
-    if (work->status == 0)
-        h->term = store_position(cs->store).term;
+    if (work->status != 0)
+        return;
+    h->term = store_position(cs->store).term;
+    h->level = h->level_wanted;
 }
 
 /* False: an older service than one this disk has seen; nothing it says counts. */
-static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index)
+static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uint16_t level)
 {
     struct heartbeat *h = &cs->heartbeat;
     if (term < h->term) {
@@ -52,7 +56,8 @@ static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index)
                   (unsigned long long)term, (unsigned long long)h->term);
         return false;
     }
-    if (term > h->term && !h->seeing) {
+    if ((term > h->term || level > h->level) && !h->seeing) {
+        h->level_wanted = level > h->level ? level : h->level;
         h->term_wanted = term;
         h->index_wanted = index;
         h->see_work = (struct work){.run = see_run, .done = see_done};
@@ -133,7 +138,7 @@ static void on_register(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (status == 0)
         status = decode_target_register_r(reply->body, &m);
-    if (status == 0 && term_take(cs, m.term, 0)) {
+    if (status == 0 && term_take(cs, m.term, 0, 0)) {
         registered(cs, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
         log_error("register.refused",
@@ -216,7 +221,13 @@ static void label_hear(struct chunkserver *cs, const struct msg_heartbeat_r *m)
 static void answered(struct chunkserver *cs, const struct beat *b, const struct msg_heartbeat_r *m)
 {
     struct heartbeat *h = &cs->heartbeat;
-    if (!term_take(cs, m->term, m->index))
+    struct err_text why = {""};
+    if (program_runs_at(&this_program, m->level, &why) != 0) {
+        log_error("register.refused", "name=%s: %s", cs->config.name, why.text);
+        chunkserver_end(cs, CHUNKSERVER_REFUSED);
+        return;
+    }
+    if (!term_take(cs, m->term, m->index, m->level))
         return;
     if (m->lease_ms != 0 && m->index >= h->index_told) /* answers may overtake each other */
         label_hear(cs, m);

@@ -131,6 +131,7 @@ struct heartbeat {
     bool has_lease; /* as last logged */
     uint64_t term;  /* highest that is durable in the store */
     uint64_t term_wanted, index_wanted;
+    uint16_t level, level_wanted;   /* durable in the label; on its way there */
     uint64_t term_told, index_told; /* the newest entry that an answer named */
     uint64_t first_version;         /* of the table, at the first lease since it registered */
     bool is_disk_right;             /* a table that new has no went-back mark of this target */

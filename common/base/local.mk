@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/descriptors.c %D%/descriptors.h \
     %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/dir.c %D%/dir.h \
+    %D%/level.c %D%/level.h \
     %D%/list.h \
     %D%/lmdb_lock.c %D%/lmdb_lock.h \
     %D%/log.c %D%/log.h \

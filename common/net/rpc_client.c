@@ -291,7 +291,10 @@ static void say_hello(struct rpc_peer *peer)
                               .client = mine->client,
                               .caller = peer->caller,
                               .number = ++peer->connections,
-                              .meeting = meeting};
+                              .meeting = meeting,
+                              .release = slice_str(this_program.release),
+                              .level_min = this_program.level_min,
+                              .level_max = this_program.level_max};
     struct bytes body = {0};
     encode_hello(&body, &hello);
     (void)peer_send_frame(peer, 1, MSG_hello, bytes_slice(&body), NULL, 0);

@@ -137,6 +137,25 @@ static bool is_in_clear(const struct rpc_session *session, const struct msg_hell
            memcmp(&session->meeting, &hello->meeting, sizeof session->meeting) == 0;
 }
 
+/* A metaserver that cannot run at the level finds that in the log that it is sent, and ends. */
+static int admit_hello(struct rpc_session *session, const struct msg_hello *hello,
+                       struct err_text *why)
+{
+    const struct rpc_identity *mine = session->server->options.identity;
+    const struct program_info *caller = &session->remote.program;
+    const char *refusal = refuse_hello(mine, hello);
+    if (!refusal)
+        refusal = refuse_role(conn_client(session->conn), hello->role);
+    if (refusal)
+        return err_set(ERR_WRONG_CLUSTER, why, "%s", refusal);
+    int status = hello->role == ROLE_CHUNK ? program_runs_at(caller, mine->level, why) : 0;
+    if (status == 0 && hello->role != ROLE_META)
+        status = program_may_call(caller, &this_program, mine->level, why);
+    if (status == 0 && !take_budget(session))
+        status = err_set(ERR_LIMIT, why, "this client has too many connections here");
+    return status;
+}
+
 static void on_hello(struct rpc_session *session, const struct conn_message *message)
 {
     struct rpc_server *server = session->server;
@@ -156,14 +175,12 @@ static void on_hello(struct rpc_session *session, const struct conn_message *mes
     if (!uuid_is_zero(client))
         session->remote.identity.client = *client; /* whatever the hello says */
     session->remote.has_client_key = !uuid_is_zero(client);
-    const char *refusal = refuse_hello(mine, &hello);
-    if (!refusal)
-        refusal = refuse_role(client, hello.role);
-    int status = refusal ? -ERR_WRONG_CLUSTER : take_budget(session) ? 0 : -ERR_LIMIT;
+    session->remote.program = program_of(hello.release, hello.level_min, hello.level_max);
+    struct err_text why = {""};
+    int status = admit_hello(session, &hello, &why);
     if (status) {
-        refusal = refusal ? refusal : "this client has too many connections here";
-        rpc_session_error(session, message->header.request_id, status, refusal);
-        conn_close_after_flush(session->conn, status, refusal);
+        rpc_session_error(session, message->header.request_id, status, why.text);
+        conn_close_after_flush(session->conn, status, why.text);
         return;
     }
     session->caller = hello.caller;

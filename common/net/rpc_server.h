@@ -28,6 +28,7 @@ struct rpc_server;
 /* The peer at the other end of a connection. */
 struct rpc_remote {
     struct rpc_identity identity; /* as its hello says; cluster may be zero for clients, admins */
+    struct program_info program;
     bool has_client_key; /* or a join line's: identity.client is proved. Else it has a server's */
     bool gets_new_key;   /* it was here when the key began to be changed */
     uint64_t connection; /* never used twice by one server: tells a reconnect apart */

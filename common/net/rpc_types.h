@@ -7,6 +7,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/checksum.h"
+#include "common/base/level.h"
 #include "common/base/slice.h"
 
 enum { SOCK_TEXT_SIZE = 280 }; /* "[address]:port" or "name:port" with its zero */
@@ -19,6 +20,7 @@ struct rpc_identity {
     uint64_t instance;   /* incarnation of the process */
     struct tls *tls;     /* by whose key connections are made (tls.h); NULL: they are plain */
     struct uuid client;  /* of a client: the owner of its sessions (S9); all zero for others */
+    uint16_t level;      /* of the cluster, as a metaserver knows it; 0 = not known */
 };
 
 /* A part of a payload to send. The sender takes references of its own: the caller keeps its one. */

@@ -212,12 +212,14 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.index = meta_applied(m);
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;
+    r.level = fs_level(m->fs);
     if (target && target->incarnation == ask.incarnation) {
         struct target_heard *h = heard_of(m, ask.target);
         /* H8: a process that went back with its machine must register, which deals with that. */
         if (target->state == TARGET_UP && !ask.failed && !is_going_offline(m, ask.target) &&
             ask.flushed_index >= target->flushed_index) {
             r.lease_ms = (uint32_t)m->options.lease;
+            h->program = take_request->remote->program;
             take_figures(m, h, &ask);
             returns_heard(m, &ask);
             copies_heard(m, &ask);

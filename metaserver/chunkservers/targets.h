@@ -19,6 +19,7 @@ struct target_heard {
     uint64_t incarnation, heard_ms, up_since_ms;
     uint64_t deleted_batch;
     struct wire_figures figures;
+    struct program_info program;
     uint64_t table_version; /* of the shard table that these figures are by */
     uint64_t index_seen;    /* it knows the sessions that lived at this entry */
     /* As slow.h has found it: when it was last back in time, until when a slow one is left alone,

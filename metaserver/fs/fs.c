@@ -10,7 +10,7 @@
 
 /* ---- dispatch, generated from ops.tbl ---- */
 
-#define COMMAND(name, caller, full, reply)                 \
+#define COMMAND(name, caller, full, reply, since)          \
     static int run_##name(struct op *o, struct slice body) \
     {                                                      \
         struct msg_##name m;                               \
@@ -32,6 +32,7 @@ struct row_of_ops {
     uint16_t code, reply_code;
     bool has_caller;
     uint8_t refused_at;
+    uint16_t since;
     int (*run)(struct op *o, struct slice body);
     int (*answer)(struct query *q, struct slice body);
 };
@@ -44,9 +45,9 @@ enum {
 };
 
 static const struct row_of_ops ops[] = {
-#define COMMAND(name, caller, full, reply) \
-    {MSG_##name, MSG_##reply, caller, REFUSED_##full, run_##name, NULL},
-#define QUERY(name, reply) {MSG_##name, MSG_##reply, false, REFUSED_NEVER, NULL, answer_##name},
+#define COMMAND(name, caller, full, reply, since) \
+    {MSG_##name, MSG_##reply, caller, REFUSED_##full, since, run_##name, NULL},
+#define QUERY(name, reply) {MSG_##name, MSG_##reply, false, REFUSED_NEVER, 1, NULL, answer_##name},
 #include "metaserver/fs/ops.tbl"
 #undef COMMAND
 #undef QUERY
@@ -72,16 +73,34 @@ bool fs_is_command(uint16_t code)
     return row && row->run;
 }
 
-bool fs_understands(uint16_t code, struct slice body)
+static int level_of(uint16_t code, struct slice body)
+{
+    const struct row_of_ops *row = find_op(code);
+    int level = row && row->run ? msg_level(code, body) : -ERR_PROTOCOL;
+    return level > 0 && row->since > level ? row->since : level;
+}
+
+int fs_command_level(uint16_t code, struct slice body)
 {
     struct rec_change change;
-    if (!fs_is_command(code) || msg_level(code, body) != 1)
-        return false;
     struct slice changes = msg_changes(code, body);
-    while (rec_change_next(&changes, &change))
-        if (!fs_is_command(change.code) || msg_level(change.code, change.body) != 1)
-            return false;
-    return true;
+    int level = level_of(code, body);
+    while (level > 0 && rec_change_next(&changes, &change)) {
+        int its = level_of(change.code, change.body);
+        level = its < 0 || its > level ? its : level;
+    }
+    return level;
+}
+
+bool fs_understands(uint16_t code, struct slice body)
+{
+    int level = fs_command_level(code, body);
+    return level > 0 && level <= this_program.level_max;
+}
+
+uint16_t fs_level(const struct fs *fs)
+{
+    return fs->state.level;
 }
 
 bool fs_is_query(uint16_t code)
@@ -107,13 +126,13 @@ bool fs_is_refused_at(uint16_t code, enum space_level level)
 void fs_command_encode(const struct fs_command *c, struct bytes *out)
 {
     CHECK(c->holders.size % 8 == 0 && c->holders.size / 8 <= FS_HOLDERS_MAX);
-    put_u8(out, FS_COMMAND_VERSION);
     put_u16(out, c->code);
     put_i64(out, c->time_ns);
     put_u64(out, c->victim);
     put_u64(out, c->private_from);
     put_u16(out, (uint16_t)(c->holders.size / 8));
     bytes_append(out, c->holders.data, c->holders.size);
+    tail_put_end_record(out, &(struct tail_out){0});
     bytes_append(out, c->body.data, c->body.size);
 }
 
@@ -121,14 +140,15 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret)
 {
     struct wire_in in = wire_in_of(envelope);
     struct fs_command c = {0};
-    uint8_t version;
     uint16_t count;
-    if (!get_u8(&in, &version) || version != FS_COMMAND_VERSION || !get_u16(&in, &c.code) ||
-        !get_i64(&in, &c.time_ns) || !get_u64(&in, &c.victim) || !get_u64(&in, &c.private_from) ||
-        !get_u16(&in, &count) || (size_t)(in.end - in.at) < (size_t)count * 8)
+    if (!get_u16(&in, &c.code) || !get_i64(&in, &c.time_ns) || !get_u64(&in, &c.victim) ||
+        !get_u64(&in, &c.private_from) || !get_u16(&in, &count) ||
+        (size_t)(in.end - in.at) < (size_t)count * 8)
         return -ERR_PROTOCOL;
     c.holders = slice_of(in.at, (size_t)count * 8);
     in.at += c.holders.size;
+    if (!tail_get_end(&in, &(struct tail_in){.is_record = true}) || in.level == WIRE_LEVEL_UNKNOWN)
+        return -ERR_PROTOCOL;
     c.body = slice_of(in.at, (size_t)(in.end - in.at));
     *ret = c;
     return 0;
@@ -404,6 +424,8 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     state_mix(&fs->state, &code, sizeof code);
     state_mix(&fs->state, ret->body.data, ret->body.size);
     int status = fs->writer.failure;
+    if (status == 0)
+        status = program_runs_at(&this_program, fs->state.level, NULL);
     if (status)
         fs_abort_batch(fs);
     return status;

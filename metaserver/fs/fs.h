@@ -17,12 +17,12 @@
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/level.h"
 #include "common/ring/shard_table.h"
 #include "common/wire/codec.h"
 #include "metaserver/fs/kv.h"
 
 enum {
-    FS_COMMAND_VERSION = 7,   /* raise it when a log of before would be replayed otherwise */
     FS_HOLDERS_MAX = 65535,   /* sessions in one envelope */
     FS_SESSIONS_MAX = 65536,  /* more: -ERR_LIMIT */
     FS_SESSION_WINDOW = 4096, /* answers kept per session: lowest_unanswered + this is -ERR_LIMIT */
@@ -47,7 +47,8 @@ struct fs;
 
 /* Takes over the store only on success. An empty store becomes an empty state (applied 0) that
  * waits for cluster_init. Rebuilds the mirror of the shard table. -ERR_CORRUPT for rows that are
- * not of this format or an unfinished fs_load, -ERR_VERSION for a newer one. */
+ * not of this format or an unfinished fs_load, -ERR_VERSION for a level that this program cannot
+ * run at. */
 int fs_open(struct kv *take_kv, struct fs **ret_fs);
 void fs_close(struct fs *fs); /* also destroys the store; all views are closed before */
 
@@ -66,6 +67,10 @@ struct fs_status {
     uint64_t store_bytes;
 };
 void fs_get_status(const struct fs *fs, struct fs_status *ret);
+/* The level of the cluster, as of the last applied entry; 0 before cluster_init. */
+uint16_t fs_level(const struct fs *fs);
+/* The level in the committed state of a store that fs_open has refused; 0 = it has none. */
+uint16_t fs_level_in(struct kv *kv);
 
 /* ---- commands ---- */
 
@@ -80,8 +85,8 @@ struct fs_command {
     struct slice holders;  /* little-endian u64 sessions that hold open what loses its last link */
     struct slice body;     /* as received */
 };
-/* Appends the envelope: u8 version, u16 code, i64 time, u64 victim, u64 private_from, u16 count,
- * holders, body. */
+/* Appends the envelope: u16 code, i64 time, u64 victim, u64 private_from, u16 count,
+ * holders, the tail of a record, body. */
 void fs_command_encode(const struct fs_command *c, struct bytes *out);
 int fs_command_decode(struct slice envelope, struct fs_command *ret); /* -ERR_PROTOCOL */
 bool fs_is_command(uint16_t code);                                    /* belongs in the log */
@@ -121,8 +126,10 @@ void fs_abort_batch(struct fs *fs);
 bool fs_is_ample(const struct fs *fs);
 int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
              struct fs_result *ret);
-/* Whether it is a command that can be decoded, with all changes in it. A leader must propose
- * nothing else. Any thread. */
+/* The level that the command needs, with all changes in it: as msg_level. The leader proposes it
+ * only if the cluster has reached that level. -ERR_PROTOCOL when it is no command. Any thread. */
+int fs_command_level(uint16_t code, struct slice body);
+/* Whether this program can apply it. Any thread. */
 bool fs_understands(uint16_t code, struct slice body);
 /* An entry that is not a command: a leader's no-op, a membership change. */
 int fs_skip(struct fs *fs, uint64_t index, uint64_t term);

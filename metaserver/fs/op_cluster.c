@@ -14,6 +14,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
+    s->level = m->level ? m->level : 1;
     s->cluster = m->cluster;
     s->copies = m->copies;
     s->shard_count = m->shard_count;
@@ -47,5 +48,16 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
     for (unsigned i = 0; i < FS_HASHES_KEPT; i++)
         if (s->hashes[i].index == m->index && m->index != 0 && s->hashes[i].hash != m->hash)
             o->result->diverged = true;
+    return reply_done(o);
+}
+
+/* fs_apply stops a program that cannot run at the new level. */
+int op_level_raise(struct op *o, const struct msg_level_raise *m)
+{
+    struct fs_state *s = &o->fs->state;
+    if (s->level == 0 || m->level < s->level)
+        return -ERR_INVALID;
+    if (!o->check_only)
+        s->level = m->level;
     return reply_done(o);
 }

@@ -5,6 +5,8 @@
 
 #include "common/base/banned.h"
 
+enum { STATE_MARK = 0x4d43 }; /* begins row M, so that damage does not pass for a later level */
+
 static void key_add_u64(struct row_key *k, uint64_t v)
 {
     uint64_t big = __builtin_bswap64(v);
@@ -176,17 +178,29 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
 
 int state_unpack(struct slice value, struct fs_state *ret)
 {
-    uint16_t version;
+    uint16_t mark;
     struct fs_state s = {0};
     struct wire_in in = wire_in_of(value);
-    if (!get_u16(&in, &version))
+    if (!get_u16(&in, &mark) || mark != STATE_MARK || !get_u16(&in, &s.level))
         return -ERR_CORRUPT;
-    if (version != FS_FORMAT_VERSION)
+    if (program_runs_at(&this_program, s.level, NULL) != 0)
         return -ERR_VERSION;
     if (!get_state(&in, &s) || s.session_next == 0) /* a page may have lost its end to zeros */
         return -ERR_CORRUPT;
     *ret = s;
     return 0;
+}
+
+uint16_t fs_level_in(struct kv *kv)
+{
+    struct fs_view v = {0};
+    struct slice value;
+    if (kv->ops->read_begin(kv, &v.kv) != 0)
+        return 0;
+    bool has = row_get(&v, key_of_table('M'), &value) == 0 && value.size >= 4;
+    uint16_t level = has ? load_u16(value.data + 2) : 0;
+    v.kv->ops->read_end(v.kv);
+    return level;
 }
 
 int state_read(struct fs_view *v, struct fs_state *ret)
@@ -202,7 +216,8 @@ void state_write(struct fs *fs)
 {
     const struct fs_state *s = &fs->state;
     struct bytes out = {0};
-    put_u16(&out, FS_FORMAT_VERSION);
+    put_u16(&out, STATE_MARK);
+    put_u16(&out, s->level);
     put_u64(&out, s->applied_index);
     put_u64(&out, s->applied_term);
     put_uuid(&out, s->cluster);

@@ -35,7 +35,7 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
 
-enum { FS_MAGIC = 0x46535354, FS_FORMAT_VERSION = 10, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
+enum { FS_MAGIC = 0x46535354, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
 
 struct fs_hash {
     uint64_t index, hash;
@@ -50,6 +50,7 @@ struct copies_state {
 
 /* The row M: read at open, written with each batch. */
 struct fs_state {
+    uint16_t level; /* an operation writes what a later level has brought only from that level on */
     uint64_t applied_index, applied_term;
     struct uuid cluster;
     uint8_t copies; /* 0 = cluster_init was not applied yet */
@@ -447,8 +448,9 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
 
 /* ---- the operations, by ops.tbl ---- */
 
-#define COMMAND(name, caller, full, reply) int op_##name(struct op *o, const struct msg_##name *m);
-#define QUERY(name, reply)                 int query_##name(struct query *q, const struct msg_##name *m);
+#define COMMAND(name, caller, full, reply, since) \
+    int op_##name(struct op *o, const struct msg_##name *m);
+#define QUERY(name, reply) int query_##name(struct query *q, const struct msg_##name *m);
 #include "metaserver/fs/ops.tbl"
 #undef COMMAND
 #undef QUERY

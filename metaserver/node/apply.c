@@ -82,6 +82,7 @@ void meta_apply_init(struct metaserver *m)
 
 static void after_apply(struct metaserver *m, uint64_t index, const struct fs_result *result)
 {
+    m->identity.level = fs_level(m->fs);
     if (result->session_lost)
         m->session_lost_ms = loop_now_ms();
     if (!m->is_leader)
@@ -113,11 +114,11 @@ static int apply_entry(struct metaserver *m, uint64_t index)
         return fs_skip(m->fs, index, entry->term);
     int status = fs_apply(m->fs, index, entry->term, entry->payload, &result);
     if (status == -ERR_VERSION) {
-        log_error(
-            "meta.entry_unknown",
-            "index=%llu term=%llu: this program does not understand that entry of the log, and "
-            "ends. Nothing was skipped. Start the release of Cairn that wrote it",
-            (unsigned long long)index, (unsigned long long)entry->term);
+        log_error("meta.entry_unknown",
+                  "index=%llu term=%llu: Cairn %s cannot apply that entry of the log, and ends. "
+                  "Nothing was "
+                  "skipped. Install the release of the other servers",
+                  (unsigned long long)index, (unsigned long long)entry->term, this_program.release);
         exit(3);
     }
     if (status != 0)

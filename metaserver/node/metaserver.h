@@ -260,6 +260,8 @@ void sessions_orphaned(struct metaserver *m);
  * by the operation itself. */
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request);
 bool sessions_exists(const struct metaserver *m, uint64_t session);
+/* What its client runs; all zero before its first keep-alive. NULL: there is no such session. */
+const struct program_info *sessions_program(const struct metaserver *m, uint64_t session);
 /* What private_inodes.c knows of it; NULL: there is none. */
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* What its client may do, of the session that the request names. False: there is none. */
@@ -343,7 +345,7 @@ void space_on_told(struct metaserver *m, struct rpc_request *take_request);
 int space_refusal(const struct metaserver *m, uint16_t code);
 /* What this leader refuses for lack of free space. */
 enum space_level space_of_cluster(const struct metaserver *m);
-/* The fields about free space; borrowed until the loop goes on. */
+/* The fields about free space and the release; borrowed until the loop goes on. */
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret);
 /* The database has free space beyond doubt. */
 bool space_is_ample(const struct metaserver *m);

@@ -89,6 +89,12 @@ int64_t meta_time_ns(struct metaserver *m)
     return ns;
 }
 
+/* R29: an older metaserver stops at an entry of a later level. */
+static bool is_within_level(const struct metaserver *m, int level)
+{
+    return level > 0 && level <= (fs_level(m->fs) ? fs_level(m->fs) : this_program.level_max);
+}
+
 /* The time of the command is now. */
 static void propose(struct metaserver *m, struct fs_command command, raft_proposal_fn *done,
                     void *arg)
@@ -341,8 +347,14 @@ static void propose_request(struct leasing_change *c)
 
 void meta_propose_request(struct metaserver *m, struct rpc_request *take_request)
 {
-    if (!fs_understands(take_request->code, take_request->body)) { /* it would end all (R29) */
+    int level = fs_command_level(take_request->code, take_request->body);
+    if (level < 0) { /* it would stop all metaservers (R29) */
         rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
+        return;
+    }
+    if (!is_within_level(m, level)) {
+        rpc_reply_error(take_request, -ERR_VERSION,
+                        "this request needs a higher level; see: cairn upgrade", NULL);
         return;
     }
     struct pending *p = xcalloc(1, sizeof *p);
@@ -398,6 +410,7 @@ static void propose_command(struct leasing_change *change)
 void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body,
                           meta_command_fn *done, void *arg)
 {
+    CHECK(is_within_level(m, fs_command_level(code, body)));
     struct command *c = xcalloc(1, sizeof *c);
     *c = (struct command){.m = m, .code = code, .body = body, .done = done, .arg = arg};
     c->change.propose = propose_command;

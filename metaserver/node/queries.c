@@ -328,10 +328,10 @@ void queries_add(struct queries *q, struct rpc_request *take_request, uint64_t t
 
 uint64_t queries_helped(const struct queries *q)
 {
-    struct queries *privates = (struct queries *)(uintptr_t)q;
-    lock(privates);
+    struct queries *own = (struct queries *)(uintptr_t)q;
+    lock(own);
     uint64_t count = q->helped_count;
-    unlock(privates);
+    unlock(own);
     return count;
 }
 

@@ -32,10 +32,11 @@ struct session_state {
     bool reclaimed;                   /* it has said what it has open */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
-    bool may_hold;             /* contents of files, which the last leader granted */
-    uint64_t said;             /* the lease number of its delegations */
-    struct uuid key;           /* mark of the newest one that it has */
-    struct rpc_request *alive; /* its keep-alive, to be answered with the next recall; or NULL */
+    bool may_hold;               /* contents of files, which the last leader granted */
+    uint64_t said;               /* the lease number of its delegations */
+    struct uuid key;             /* mark of the newest one that it has */
+    struct rpc_request *alive;   /* its keep-alive, to be answered with the next recall; or NULL */
+    struct program_info program; /* of its last keep-alive */
     struct private_block privates;
 };
 
@@ -60,6 +61,12 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
         leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
     return s;
+}
+
+const struct program_info *sessions_program(const struct metaserver *m, uint64_t session)
+{
+    const struct session_state *s = find(m, session);
+    return s ? &s->program : NULL;
 }
 
 void sessions_start(struct metaserver *m)
@@ -123,15 +130,15 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
 
 void sessions_client_ended(struct metaserver *m, const struct uuid *client)
 {
-    uint64_t privates[FS_CLIENT_SESSIONS_MAX];
+    uint64_t ended[FS_CLIENT_SESSIONS_MAX];
     unsigned count = 0;
     size_t cursor = 0;
     struct map_entry *e;
     while (count < FS_CLIENT_SESSIONS_MAX && (e = map_next(&m->sessions, &cursor)))
         if (memcmp(&((struct session_state *)e->value)->owner, client, sizeof *client) == 0)
-            privates[count++] = e->key;
+            ended[count++] = e->key;
     while (count > 0)
-        sessions_ended(m, privates[--count], true);
+        sessions_ended(m, ended[--count], true);
 }
 
 void sessions_heard(struct metaserver *m, uint64_t session)
@@ -339,13 +346,14 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
                                     .want_reclaim =
                                         is_behind_with_set(m, s, request->remote->connection),
                                     .time_ns = meta_time_ns(m),
-                                    .is_ample = m->is_data_ample && space_is_for_all(m)};
+                                    .is_ample = m->is_data_ample && space_is_for_all(m),
+                                    .level = fs_level(m->fs)};
     struct bytes out = {0};
     char text[KEYS_TEXT_SIZE] = "";
     s->alive = NULL;
     if (is_behind(m, s) && request->remote->gets_new_key) {
-        const struct keys all = tls_keys(m->tls), privates = keys_of_client(&all, &s->owner);
-        keys_format(&privates, text);
+        const struct keys all = tls_keys(m->tls), own = keys_of_client(&all, &s->owner);
+        keys_format(&own, text);
     }
     r.keys = slice_str(text);
     leases_answer(m->leases, s->id, &r);
@@ -481,6 +489,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     }
     struct session_state *s = find(m, ask.session);
     s->key = ask.key;
+    s->program = take_request->remote->program;
     if (ask.bytes_written != s->bytes_written)
         s->moved_ms = loop_now_ms();
     s->bytes_written = ask.bytes_written;

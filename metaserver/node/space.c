@@ -33,6 +33,7 @@ struct space_peer {
     enum space_level level;
     uint64_t bytes_free;
     char place[PLACE_SIZE];
+    struct program_info program;
     uint64_t heard_ms;
 };
 
@@ -245,6 +246,7 @@ void space_on_told(struct metaserver *m, struct rpc_request *take_request)
         *peer = (struct space_peer){.id = said.node,
                                     .level = (enum space_level)said.level,
                                     .bytes_free = said.bytes_free,
+                                    .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms()};
         size_t size = said.place.size < PLACE_SIZE ? said.place.size : PLACE_SIZE - 1;
         memcpy(peer->place, said.place.data, size);
@@ -296,6 +298,11 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
 {
     const struct space *s = m->space;
     const struct space_peer *peer = find_peer(s, id);
+    const struct program_info *program = id == m->options.id ? &this_program
+                                         : peer              ? &peer->program
+                                                             : NULL;
+    ret->release = slice_str(program ? program->release : "");
+    ret->level_max = program ? program->level_max : 0;
     ret->space_level = SPACE_UNHEARD;
     if (id == m->options.id && s->is_known) {
         ret->space_level = (uint8_t)s->level;

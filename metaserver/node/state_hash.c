@@ -59,16 +59,16 @@ struct verdict {
 static struct verdict judge(const struct metaserver *m, uint64_t index)
 {
     struct verdict v = {0, 0};
-    uint64_t privates;
+    uint64_t own;
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
         const struct hash_heard *h = &m->hashes[i];
         const struct raft_server *server =
             h->node ? raft_config_find(raft_driver_config(m->driver), h->node) : NULL;
         if (!server || !server->voter || h->node == m->options.id || h->index < index ||
-            h->heard_ms + FRESH_MS < loop_now_ms() || !fs_hash_at(m->fs, h->index, &privates))
+            h->heard_ms + FRESH_MS < loop_now_ms() || !fs_hash_at(m->fs, h->index, &own))
             continue;
-        v.agreeing += privates == h->hash;
-        v.differing += privates != h->hash;
+        v.agreeing += own == h->hash;
+        v.differing += own != h->hash;
     }
     return v;
 }

@@ -20,7 +20,7 @@ enum {
     LOG_BODY_SIZE = LOG_BLOCK_SIZE - 2 * LOG_STAMP_SIZE,
     LOG_HEADER_SIZE = 88,
     LOG_ENTRY_HEADER_SIZE = 16,
-    LOG_FORMAT_VERSION = 7, /* of batches, and of the commands in them */
+    LOG_FORMAT_VERSION = 7, /* of the files; the commands in them go by the level */
 };
 
 /* What is found where a stamp should be. */

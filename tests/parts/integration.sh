@@ -21,6 +21,8 @@ for script in $(for number in $longest $few t0; do ls tests/integration/"$number
         [ "$check" = soak ] || job "integration/$name" waits 900 "build/release build/packages build/tree" \
             env "CAIRN_ASAN=$release" "CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}" \
             unshare --mount --propagation slave bash "$script" ;;
+    t0076-*) job "integration/$name" waits 900 "$needs build/next" env "CAIRN_ASAN=$directory" "CAIRN_NEXT=${CAIRN_NEXT:-$out/next}" \
+        tests/lib/own_network.sh bash "$script" ;;
     *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$directory" tests/lib/own_network.sh bash "$script" ;;
     esac
 done

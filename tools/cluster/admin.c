@@ -84,6 +84,14 @@ int admin_drain_of(struct blocking_client *b, const struct msg_status_r *s,
     return status;
 }
 
+int admin_sessions(struct blocking_client *b, struct bytes *out,
+                   struct msg_session_list_r *ret_list, struct err_text *why)
+{
+    struct bytes body = {0};
+    int status = admin_ask(b, MSG_session_list, &body, MSG_session_list_r, out, why);
+    return status ? status : decode_session_list_r(bytes_slice(out), ret_list);
+}
+
 int admin_plan(struct blocking_client *b, const struct target_set *set, struct bytes *out,
                struct msg_job_plan_r *ret_plan, struct err_text *why)
 {

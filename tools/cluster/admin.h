@@ -18,6 +18,8 @@ int admin_do(struct blocking_client *b, uint16_t code, struct bytes *take_body,
 /* `out` holds what the lists point into. */
 int admin_jobs(struct blocking_client *b, struct bytes *out, struct msg_job_list_r *ret_jobs,
                struct err_text *why);
+int admin_sessions(struct blocking_client *b, struct bytes *out,
+                   struct msg_session_list_r *ret_list, struct err_text *why);
 int admin_plan(struct blocking_client *b, const struct target_set *set, struct bytes *out,
                struct msg_job_plan_r *ret_plan, struct err_text *why);
 

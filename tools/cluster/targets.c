@@ -400,6 +400,10 @@ static void add_to_server(struct server_row *row, const struct rec_target_status
     sum->slots_moving += t->slots_moving;
     sum->slots_blocked += t->slots_blocked;
     sum->weight += t->weight;
+    if (sum->level_max == 0) { /* one process serves all its disks */
+        sum->release = t->release;
+        sum->level_max = t->level_max;
+    }
     if (t->heard_ms > sum->heard_ms)
         sum->heard_ms = t->heard_ms;
     if (t->admin_left_ms > sum->admin_left_ms)

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/level.h"
 #include "common/net/loop.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
@@ -22,6 +23,8 @@ struct clients {
     struct blocking_client *client;
     struct bytes bytes; /* what `list` points into */
     struct msg_client_list_r list;
+    struct bytes session_bytes; /* only `ls` fetches these */
+    struct msg_session_list_r sessions;
 };
 
 static int fetch(struct clients *c, struct err_text *why)
@@ -49,6 +52,7 @@ static int begin(const struct arguments *a, struct clients *c)
 static int end(struct clients *c, int code)
 {
     bytes_release(&c->bytes);
+    bytes_release(&c->session_bytes);
     if (c->client)
         (void)blocking_stop(c->client);
     return code;
@@ -261,14 +265,25 @@ const struct command command_client_rm = {
 
 /* ---- ls ---- */
 
+/* Of its oldest session, which is the last one to be upgraded; "" = it has none. */
+static struct program_info program_of_client(const struct clients *c, const struct uuid *client)
+{
+    struct rec_session_info one;
+    for (struct slice at = c->sessions.sessions.raw; rec_session_info_next(&at, &one);)
+        if (memcmp(&one.owner, client, sizeof *client) == 0 && one.release.size != 0)
+            return program_of(one.release, 0, one.level_max);
+    return (struct program_info){0};
+}
+
 static void print_table(const struct clients *c)
 {
-    static const char *const head[] = {"NAME", "MAY USE", "DIRECTORY", "SESSIONS", "SEEN"};
+    static const char *const head[] = {"NAME",     "MAY USE", "DIRECTORY",
+                                       "SESSIONS", "SEEN",    "RELEASE"};
     struct slice cursor = c->list.clients.raw;
     struct rec_client_info one;
     struct text_table table;
     int64_t now_s = (int64_t)time(NULL);
-    text_table_init(&table, 5);
+    text_table_init(&table, 6);
     text_table_row(&table, head);
     while (rec_client_info_next(&cursor, &one)) {
         char name[TABLE_CELL_MAX], path[TABLE_CELL_MAX], sessions[TEXT_SIZE];
@@ -284,8 +299,13 @@ static void print_table(const struct clients *c)
         (void)snprintf(path, sizeof path, "%.*s",
                        (int)(one.path.size < sizeof path ? one.path.size : sizeof path - 1),
                        one.path.size ? (const char *)one.path.data : "/");
-        const char *row[] = {name, rights_text(one.rights, rights), one.path.size ? path : "all",
-                             text_count(one.sessions, sessions), seen};
+        struct program_info runs = program_of_client(c, &one.client);
+        const char *row[] = {name,
+                             rights_text(one.rights, rights),
+                             one.path.size ? path : "all",
+                             text_count(one.sessions, sessions),
+                             seen,
+                             runs.release[0] ? runs.release : "-"};
         text_table_row(&table, row);
     }
     text_table_print(&table);
@@ -299,11 +319,13 @@ static json_t *as_json(const struct clients *c)
     json_t *list = json_array();
     while (rec_client_info_next(&cursor, &one)) {
         char id[UUID_TEXT_SIZE];
+        struct program_info runs = program_of_client(c, &one.client);
         uuid_format(&one.client, id);
         json_array_append_new(
-            list, json_pack("{s:o s:s s:o s:b s:b s:b s:i s:o s:o}", "name",
-                            json_of_slice(one.name), "id", id, "only", json_of_slice(one.path),
-                            "read_only", (one.rights & CLIENT_READ_ONLY) != 0, "admin",
+            list, json_pack("{s:s? s:o s:s s:o s:b s:b s:b s:i s:o s:o}", "release",
+                            runs.release[0] ? runs.release : NULL, "name", json_of_slice(one.name),
+                            "id", id, "only", json_of_slice(one.path), "read_only",
+                            (one.rights & CLIENT_READ_ONLY) != 0, "admin",
                             (one.rights & CLIENT_ADMIN) != 0, "squash_root",
                             (one.rights & CLIENT_SQUASH_ROOT) != 0, "sessions", (int)one.sessions,
                             "added_s", json_of_number((uint64_t)one.added_ns / 1000000000),
@@ -316,7 +338,12 @@ static int run_client_ls(const struct arguments *a)
 {
     struct clients c;
     bool json = a->is_json;
+    struct err_text why = {""};
     int code = begin(a, &c);
+    int status =
+        code == EXIT_GOOD ? admin_sessions(c.client, &c.session_bytes, &c.sessions, &why) : 0;
+    if (status != 0)
+        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
     if (code == EXIT_GOOD && json)
         json_print(as_json(&c));
     else if (code == EXIT_GOOD)

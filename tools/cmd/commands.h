@@ -29,6 +29,7 @@ extern const struct command command_server_maintenance, command_server_activate,
     command_server_remove, command_server_forget, command_target_remove, command_target_forget,
     command_target_accept;
 extern const struct command command_server_ls, command_target_ls, command_status, command_health;
+extern const struct command command_upgrade;
 
 /* ---- options that several commands share ---- */
 

@@ -19,9 +19,11 @@ static json_t *metas_json(const struct msg_status_r *s)
     struct rec_meta_status m;
     while (rec_meta_status_next(&cursor, &m))
         json_array_append_new(
-            list, json_pack("{s:o s:i s:b s:o s:o}", "address", json_of_slice(m.address), "id",
-                            (int)m.node, "up", m.up, "match_index", json_of_number(m.match_index),
-                            "space", json_of_space(m.space_level, m.space_free, m.space_place)));
+            list, json_pack("{s:o s:o s:i s:b s:o s:o}", "release",
+                            m.release.size ? json_of_slice(m.release) : json_null(), "address",
+                            json_of_slice(m.address), "id", (int)m.node, "up", m.up, "match_index",
+                            json_of_number(m.match_index), "space",
+                            json_of_space(m.space_level, m.space_free, m.space_place)));
     return list;
 }
 
@@ -62,10 +64,10 @@ static json_t *status_json(const struct msg_status_r *s, const struct health_rep
                   "resync_chunks", json_of_number(r->figures.resync_chunks), "crc_errors",
                   json_of_number(r->figures.crc_errors), "blocks_repaired",
                   json_of_number(r->figures.blocks_repaired));
-    return json_pack("{s:i s:s s:s s:o s:o s:o s:o s:o s:o s:o s:i}", "version", 1, "cluster", uuid,
-                     "health", health_name(r->health), "problems", problems, "meta", meta,
-                     "metaservers", metas_json(s), "replicas", replicas, "repair", repair,
-                     "servers", servers_json(s), "deletes_pending",
+    return json_pack("{s:i s:i s:s s:s s:o s:o s:o s:o s:o s:o s:o s:i}", "version", 1, "level",
+                     s->level, "cluster", uuid, "health", health_name(r->health), "problems",
+                     problems, "meta", meta, "metaservers", metas_json(s), "replicas", replicas,
+                     "repair", repair, "servers", servers_json(s), "deletes_pending",
                      json_of_number(s->deletes_pending), "clients", (int)s->session_count);
 }
 
@@ -87,6 +89,36 @@ static void checkpoint_text(const struct msg_status_r *s, char ret_text[4 * TEXT
     else
         (void)snprintf(ret_text, 4 * TEXT_SIZE, "%s ago (%s)", age,
                        text_duration(s->checkpoint_ms, took));
+}
+
+struct releases {
+    struct slice first, other; /* of the servers that were heard; `other` is empty if all agree */
+    unsigned level_max;
+};
+
+static void note_release(struct releases *r, struct slice release, unsigned level_max)
+{
+    if (r->first.size == 0)
+        r->first = release;
+    else if (release.size != 0 && !slice_equal(release, r->first))
+        r->other = release;
+    if (level_max > r->level_max)
+        r->level_max = level_max;
+}
+
+static void print_releases(const struct msg_status_r *s)
+{
+    struct releases r = {slice_str(""), slice_str(""), 0};
+    struct rec_meta_status m;
+    struct rec_target_status t;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        note_release(&r, m.release, m.level_max);
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        note_release(&r, t.release, t.level_max);
+    (void)printf("release  %.*s%s%.*s   level %u%s\n", (int)r.first.size,
+                 (const char *)r.first.data, r.other.size ? " and " : "", (int)r.other.size,
+                 (const char *)r.other.data, s->level,
+                 r.level_max > s->level ? "   an upgrade is not finished; see: cairn upgrade" : "");
 }
 
 static void print_status(const struct msg_status_r *s, const struct health_report *r)
@@ -121,6 +153,7 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
                  text_count(f->blocks_repaired, d));
     (void)printf("clients  %u   deletes pending %llu\n", s->session_count,
                  (unsigned long long)s->deletes_pending);
+    print_releases(s);
 }
 
 enum what { WHAT_STATUS, WHAT_SERVERS, WHAT_TARGETS, WHAT_HEALTH };

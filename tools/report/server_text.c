@@ -69,13 +69,13 @@ static void add_cells(struct text_table *table, char (*cells)[CELL_SIZE])
 
 void servers_print(const struct msg_status_r *s)
 {
-    static const char *const head[] = {"ID",    "ADDRESS", "ZONE", "STATE", "DISKS", "CHUNKS",
-                                       "BYTES", "FREE",    "FULL", "RING",  "HEARD"};
+    static const char *const head[] = {"ID",    "ADDRESS", "ZONE", "STATE", "DISKS",   "CHUNKS",
+                                       "BYTES", "FREE",    "FULL", "RING",  "RELEASE", "HEARD"};
     struct text_table table;
     unsigned count;
     struct server_row *rows = servers_of(s, &count);
     text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "RING CHUNKS ZONE DISKS";
+    table.spare = "RING CHUNKS ZONE RELEASE DISKS";
     text_table_row(&table, head);
     for (unsigned i = 0; i < count; i++) {
         const struct rec_target_status *sum = &rows[i].sum;
@@ -90,7 +90,8 @@ void servers_print(const struct msg_status_r *s)
         size_text(sum->figures.bytes_total - sum->figures.bytes_used, cell[7]);
         full_text(sum, cell[8]);
         weight_text(sum->weight, cell[9]);
-        heard_text(sum, cell[10]);
+        slice_text(sum->release.size ? sum->release : slice_str("-"), cell[10]);
+        heard_text(sum, cell[11]);
         add_cells(&table, cell);
     }
     text_table_print(&table);
@@ -169,6 +170,7 @@ static json_t *row_json(const struct server_row *server)
     json_object_set_new(row, "id", json_of_text(server->name));
     json_object_set_new(row, "address", json_of_slice(t->address));
     json_object_set_new(row, "host", json_of_slice(t->host));
+    json_object_set_new(row, "release", t->release.size ? json_of_slice(t->release) : json_null());
     json_object_set_new(row, "zone",
                         server->zone[0] == '-' ? json_null() : json_of_text(server->zone));
     json_object_set_new(row, "state", json_string(target_state_name(t->state)));

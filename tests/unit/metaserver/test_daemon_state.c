@@ -130,7 +130,7 @@ static void path_beside(const char *name, char ret_path[96])
 /* What a bad page can do: from here on its hash is another one. */
 static void change_state(unsigned which)
 {
-    enum { HASH_AT = 131 }; /* in the row M */
+    enum { HASH_AT = 133 }; /* in the row M */
     char name[32], dir[96];
     struct kv *kv;
     struct kv_view *writer;
@@ -188,6 +188,23 @@ static void odd_leader_ends_alone(void)
         CU_ASSERT_EQUAL(daemons_end(i, 1000), -1);
 }
 
-CU_TestInfo daemon_state_tests[] = {{"hashes_are_told_and_compared", hashes_are_told_and_compared},
+/* R29: in the log each of these would end all metaservers. */
+static void later_levels_are_refused(void)
+{
+    struct client_session user = {0};
+    struct bytes body = {0};
+    uint64_t inode;
+    session_begin(&user);
+    ENCODE(meta_mkdir, &body, .caller = caller_of(&user, true), .parent = ROOT_INODE,
+           .name = slice_str("later"));
+    put_u8(&body, 1);
+    CU_ASSERT_EQUAL_FATAL(ask(MSG_meta_mkdir, &body)->status, -ERR_VERSION);
+    ENCODE(level_raise, &body, .level = this_program.level_max + 1);
+    CU_ASSERT_EQUAL_FATAL(ask(MSG_level_raise, &body)->status, -ERR_REFUSED);
+    CU_ASSERT_EQUAL(file_create(&user, "later", &inode), 0);
+}
+
+CU_TestInfo daemon_state_tests[] = {{"later levels are refused", later_levels_are_refused},
+                                    {"hashes_are_told_and_compared", hashes_are_told_and_compared},
                                     {"odd_leader_ends_alone", odd_leader_ends_alone},
                                     CU_TEST_INFO_NULL};

@@ -232,8 +232,12 @@ struct bytes raw_frame(uint16_t code, uint64_t id, struct slice body, uint32_t p
 struct bytes raw_hello(const struct rpc_identity *who)
 {
     struct bytes body = {0};
-    struct msg_hello hello = {
-        .cluster = who->cluster, .role = who->role, .node = who->node, .instance = who->instance};
+    struct msg_hello hello = {.level_min = 1,
+                              .level_max = 1,
+                              .cluster = who->cluster,
+                              .role = who->role,
+                              .node = who->node,
+                              .instance = who->instance};
     encode_hello(&body, &hello);
     struct bytes frame = raw_frame(MSG_hello, 1, bytes_slice(&body), 0);
     bytes_release(&body);

@@ -14,7 +14,9 @@
 
 static int hello_as(uint64_t caller, uint64_t number)
 {
-    struct msg_hello hello = {.cluster = f.client_identity.cluster,
+    struct msg_hello hello = {.level_min = 1,
+                              .level_max = 1,
+                              .cluster = f.client_identity.cluster,
                               .role = ROLE_CLIENT,
                               .caller = caller,
                               .number = number};

@@ -1,0 +1,42 @@
+/* Which release may work at which level. */
+#include "common/base/level.h"
+
+#include "config.h"
+
+#include "common/base/banned.h"
+
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 1, .level_max = 1};
+
+struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max)
+{
+    struct program_info p = {.level_min = level_min, .level_max = level_max};
+    for (size_t i = 0; i < release.size && i < RELEASE_SIZE - 1; i++) {
+        char c = (char)release.data[i];
+        p.release[i] = (char)(c > ' ' && c <= '~' ? c : '?');
+    }
+    return p;
+}
+
+int program_runs_at(const struct program_info *p, unsigned level, struct err_text *why)
+{
+    if (level > p->level_max)
+        return err_set(ERR_VERSION, why,
+                       "Cairn %s is too old for level %u; install the release of the other servers",
+                       p->release, level);
+    if (level != 0 && level < p->level_min)
+        return err_set(
+            ERR_VERSION, why,
+            "Cairn %s is too new for level %u; use an older release until `cairn upgrade "
+            "finish` has reached level %u",
+            p->release, level, p->level_min);
+    return 0;
+}
+
+int program_may_call(const struct program_info *p, const struct program_info *server,
+                     unsigned level, struct err_text *why)
+{
+    if (p->level_max < server->level_min)
+        return err_set(ERR_VERSION, why, "Cairn %s is too old for this server; install Cairn %s",
+                       p->release, server->release);
+    return level < p->level_min ? program_runs_at(p, level, why) : 0;
+}

@@ -1,0 +1,46 @@
+/* Whether the cluster may go to a higher level (docs/internals/upgrades.md). */
+#include <stdio.h>
+
+#include "metaserver/chunkservers/targets.h"
+#include "metaserver/daemon.h"
+
+/* A server that is down may come back with any release. */
+static int judge(const char *name, bool is_heard, struct slice release, unsigned level_max,
+                 unsigned level, struct err_text *why)
+{
+    if (!is_heard || level_max == 0)
+        return err_set(ERR_REFUSED, why,
+                       "%.60s does not answer, so its release is not known; start it or remove it",
+                       name);
+    if (level_max < level)
+        return err_set(ERR_REFUSED, why,
+                       "%.60s runs Cairn %.*s, which does not know level %u; upgrade it first",
+                       name, (int)release.size, (const char *)release.data, level);
+    return 0;
+}
+
+int upgrade_refusal(struct metaserver *m, struct slice body, struct err_text *why)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct rec_meta_status metas[RAFT_MEMBERS_MAX];
+    struct msg_level_raise ask;
+    uint64_t commit;
+    int status = decode_level_raise(body, &ask);
+    if (status != 0 || ask.level <= fs_level(m->fs))
+        return status;
+    unsigned count = status_fill_metas(m, metas, &commit);
+    for (unsigned i = 0; status == 0 && i < count; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "m%u", metas[i].node);
+        status = judge(name, metas[i].up, metas[i].release, metas[i].level_max, ask.level, why);
+    }
+    for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        const struct target_heard *h = targets_heard(m, t->id);
+        bool is_heard =
+            h && h->is_told && h->incarnation == t->incarnation && targets_is_heard(m, t);
+        status = judge(t->name, is_heard, slice_str(h ? h->program.release : ""),
+                       h ? h->program.level_max : 0, ask.level, why);
+    }
+    return status;
+}

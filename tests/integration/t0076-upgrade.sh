@@ -1,0 +1,82 @@
+#!/bin/bash
+# A rolling upgrade under load from an old and a new mount: daemons in random order, forth and back, then `cairn upgrade finish`.
+# Releases that are too old or too new are refused. ROUNDS= of forth and back, SEED= of the order.
+. "$(dirname "$0")/lib.sh"
+begin t0076-upgrade
+stand_ins=${CAIRN_NEXT:-$work/stand-ins}
+[ -d "$stand_ins/later" ] || "$here/../lib/next_release.py" "$stand_ins" > /dev/null || { not_ok "the stand-ins are built"; exit 1; }
+old=$cairn new=$stand_ins/next/tools/cairn later=$stand_ins/later/tools/cairn
+RANDOM=${SEED:=$RANDOM}
+echo "# SEED=$SEED"
+second=$work/second
+mkdir "$second"
+trap 'code=$?; touch "$work/stop"; "$cairn" umount --force "$second" > /dev/null 2>&1; (exit $code); finish' EXIT
+
+pid_of() { "$old" dev status --dir "$D" -o json | python3 -c "
+import json, sys
+print(*[p['pid'] for p in json.load(sys.stdin) if p['name'] == '$1' and p['pid']])"; }
+is_stopped() { [ -z "$(pid_of "$1")" ]; }
+stop() { kill "$(pid_of "$1")" && wait_for 60 is_stopped "$1"; }
+is_whole() { all_copies && "$old" upgrade --cluster "$D" | grep -q 'servers' && ! "$old" upgrade --cluster "$D" | grep -E '\b[mc][0-9] \(does not answer'; }
+restart() { stop "$2" && "$1" dev start --dir "$D" "$2" && wait_for 60 is_whole; } # TOOL NAME
+roll() { # TOOL NAME...
+    local tool=$1 names=("${@:2}") at
+    while [ ${#names[@]} -gt 0 ]; do
+        at=$((RANDOM % ${#names[@]}))
+        restart "$tool" "${names[at]}" || { echo "at ${names[at]}"; return 1; }
+        names=("${names[@]:0:at}" "${names[@]:at+1}")
+    done
+}
+says() { "${@:2}" --cluster "$D" | grep -E "$1"; } # PATTERN COMMAND...
+servers=(m1 m2 m3 c1 c2 c3)
+
+few_shards 64 --chunk 3
+cluster_up
+check "a new mount works with old servers" "$new" mount "$D" "$second"
+python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
+load=$!
+check "nothing is to be finished" says 'level 1 already' "$new" upgrade finish
+refuse "a tool that is too new is refused" 5 'too new for level 1; use an older release' "$later" status --cluster "$D"
+
+for round in $(seq "${ROUNDS:-1}"); do
+    check "round $round: forth" roll "$new" "${servers[@]}"
+    check "round $round: back" roll "$old" "${servers[@]}"
+done
+
+check "all but c3 are upgraded" roll "$new" m1 m2 m3 c1 c2
+check "upgrade names who is behind" says "^Not yet: c3 \([0-9.]+\), .*:$M \([0-9.]+\)$" "$old" upgrade
+check "status shows both releases" says '^release .*\+next.* level 1 .*not finished' "$old" status
+check "so does server ls" says '^c2 .*\+next' "$new" server ls
+refuse "finish needs every server" 7 'Not yet: c3' "$new" upgrade finish --yes --cluster "$D"
+stop c3
+refuse "also one that is down" 7 'c3 does not answer' "$new" upgrade finish --yes --cluster "$D"
+check "a chunkserver that is too new is refused" bash -c "! '$later' dev start --dir '$D' c3 && grep 'too new for level 1' '$D/c3/log'"
+check "c3 is upgraded" "$new" dev start --dir "$D" c3
+wait_for 60 is_whole
+refuse "finish asks first" 7 'yes' "$new" upgrade finish --cluster "$D"
+check "finish" says 'level 2 now' "$new" upgrade finish --yes
+check "the new formats survive restarts" roll "$new" "${servers[@]}"
+
+touch "$work/stop"
+check "no call has failed, on the old mount or the new one" wait $load
+sed 's/^[^#]/# &/' "$work/load.out"
+check "an old tool still works" says 'level 2' "$old" status
+
+for name in m2 c2; do
+    stop $name
+    check "$name: the old release is refused" bash -c "! '$old' dev start --dir '$D' $name && grep 'too old for level 2; install' '$D/$name/log'"
+    check "$name: the new one starts again" "$new" dev start --dir "$D" $name
+done
+stop m3 && rm -r "$D/m3/data"
+"$old" dev start --dir "$D" m3 > /dev/null 2>&1
+check "an old metaserver with an empty directory ends at the new level" wait_for 60 grep -E 'Install the release|too old for level 2' "$D/m3/log"
+wait_for 60 is_stopped m3
+check "the new one goes on from there" "$new" dev start --dir "$D" m3
+check "the cluster is whole" wait_for 60 is_whole
+
+"$cairn" umount "$second"
+cairn=$new
+check "all stops" cluster_down
+cluster_up
+check "nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M" "$work/manifest"
+check "the metadata is sound" "$new" fsck --cluster "$D"

@@ -1,0 +1,227 @@
+/* cairn upgrade: which programs can run at the next level, and the step to it. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/level.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/confirm.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cmd/commands.h"
+
+enum { NAMED_MAX = 20 }; /* programs in one line */
+
+struct running {
+    char name[2 * TABLE_CELL_MAX];
+    bool is_server;
+    struct program_info program; /* all zero: the leader does not hear it */
+};
+
+struct survey {
+    unsigned level, count;
+    struct running *all;
+};
+
+static void add(struct survey *s, const char *name, bool is_server, struct slice release,
+                uint16_t level_max)
+{
+    struct running *r = &s->all[s->count++];
+    (void)snprintf(r->name, sizeof r->name, "%s", name);
+    r->is_server = is_server;
+    r->program = program_of(level_max ? release : slice_str(""), 0, level_max);
+}
+
+static void add_servers(struct survey *s, const struct msg_status_r *status)
+{
+    struct rec_meta_status m;
+    unsigned count;
+    struct server_row *rows = servers_of(status, &count);
+    for (struct slice at = status->metas.raw; rec_meta_status_next(&at, &m);) {
+        char name[TEXT_SIZE];
+        (void)snprintf(name, sizeof name, "m%u", m.node);
+        add(s, name, true, m.release, m.up ? m.level_max : 0);
+    }
+    for (unsigned i = 0; i < count; i++)
+        add(s, rows[i].name, true, rows[i].sum.release,
+            rows[i].targets_up == rows[i].targets ? rows[i].sum.level_max : 0);
+    free(rows);
+}
+
+/* A session's name is "host.pid". Tools have no mount point, and end soon. */
+static void add_mounts(struct survey *s, struct slice sessions)
+{
+    struct rec_session_info one;
+    while (rec_session_info_next(&sessions, &one)) {
+        char name[2 * TABLE_CELL_MAX];
+        int host = (int)one.name.size;
+        while (host > 0 && one.name.data[--host] != '.')
+            ;
+        (void)snprintf(name, sizeof name, "%.*s:%.*s", host ? host : (int)one.name.size,
+                       (const char *)one.name.data, (int)one.mount.size,
+                       (const char *)one.mount.data);
+        for (char *c = name; *c; c++) /* any client may choose these bytes */
+            *c = (char)((unsigned char)*c < ' ' || *c == 0x7f ? '?' : *c);
+        if (one.mount.size != 0)
+            add(s, name, false, one.release, one.level_max);
+    }
+}
+
+static int take_survey(struct blocking_client *client, struct survey *ret, struct err_text *why)
+{
+    struct bytes status_bytes = {0}, session_bytes = {0};
+    struct msg_status_r status;
+    struct msg_session_list_r list;
+    int result = status_fetch(client, &status_bytes, &status, why);
+    if (result == 0)
+        result = admin_sessions(client, &session_bytes, &list, why);
+    if (result == 0) {
+        size_t most = status.metas.count + status.targets.count + list.sessions.count;
+        *ret = (struct survey){.level = status.level, .all = xcalloc(most + 1, sizeof *ret->all)};
+        add_servers(ret, &status);
+        add_mounts(ret, list.sessions.raw);
+    }
+    bytes_release(&status_bytes);
+    bytes_release(&session_bytes);
+    return result;
+}
+
+/* The highest level that some server knows, or with `of_all` that all know that are heard. */
+static unsigned level_of_servers(const struct survey *s, bool of_all)
+{
+    unsigned level = 0;
+    for (unsigned i = 0; i < s->count; i++) {
+        unsigned its = s->all[i].is_server ? s->all[i].program.level_max : 0;
+        if (its != 0 && (level == 0 || (of_all ? its < level : its > level)))
+            level = its;
+    }
+    return level > s->level ? level : s->level;
+}
+
+/* Prints "3 of 4 servers". Returns how many do not know the level. */
+static unsigned print_count(const struct survey *s, bool of_servers, unsigned level)
+{
+    unsigned all = 0, ready = 0;
+    for (unsigned i = 0; i < s->count; i++) {
+        all += s->all[i].is_server == of_servers;
+        ready += s->all[i].is_server == of_servers && s->all[i].program.level_max >= level;
+    }
+    (void)printf("%u of %u %s", ready, all,
+                 of_servers ? text_plural(all, "server", "servers")
+                            : text_plural(all, "mount", "mounts"));
+    return all - ready;
+}
+
+static void print_behind(const struct survey *s, unsigned level)
+{
+    unsigned named = 0;
+    for (unsigned i = 0; i < s->count; i++) {
+        const struct running *r = &s->all[i];
+        if (r->program.level_max < level && named++ < NAMED_MAX)
+            (void)printf("%s %s (%s)", named == 1 ? "Not yet:" : ",", r->name,
+                         r->program.level_max ? r->program.release : "does not answer");
+    }
+    if (named > NAMED_MAX)
+        (void)printf(", and %u more", named - NAMED_MAX);
+    if (named != 0)
+        (void)putchar('\n');
+}
+
+static void print_survey(const struct survey *s)
+{
+    unsigned level = level_of_servers(s, false);
+    (void)printf("The cluster is at level %u. Level %u is known to ", s->level, level);
+    unsigned servers_behind = print_count(s, true, level);
+    (void)printf(" and ");
+    (void)print_count(s, false, level);
+    (void)printf(".\n");
+    print_behind(s, level);
+    if (level == s->level)
+        (void)printf("No server knows a higher level: there is nothing to finish.\n");
+    else if (servers_behind == 0)
+        (void)printf("Older mounts keep working. Next: cairn upgrade finish\n");
+}
+
+static json_t *survey_json(const struct survey *s)
+{
+    json_t *servers = json_array(), *mounts = json_array();
+    for (unsigned i = 0; i < s->count; i++) {
+        const struct program_info *p = &s->all[i].program;
+        json_array_append_new(s->all[i].is_server ? servers : mounts,
+                              json_pack("{s:o s:s? s:o}", "name", json_of_text(s->all[i].name),
+                                        "release", p->level_max ? p->release : NULL, "level_max",
+                                        p->level_max ? json_integer(p->level_max) : json_null()));
+    }
+    return json_pack("{s:i s:i s:o s:o}", "version", 1, "level", (int)s->level, "servers", servers,
+                     "mounts", mounts);
+}
+
+static int finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
+{
+    unsigned level = level_of_servers(s, true);
+    struct bytes body = {0};
+    struct err_text why = {""};
+    char question[160];
+    if (level == s->level && level_of_servers(s, false) > level) {
+        print_behind(s, level + 1);
+        return complain_text(EXIT_REFUSED, "the level is not raised: upgrade all servers first");
+    }
+    if (level == s->level) {
+        (void)printf("The cluster is at level %u already.\n", level);
+        return EXIT_GOOD;
+    }
+    (void)snprintf(question, sizeof question,
+                   "Raise the level from %u to %u? Older releases cannot be servers afterwards.",
+                   s->level, level);
+    int code = confirm_or_refuse(is_confirmed, question);
+    if (code != EXIT_GOOD)
+        return code;
+    encode_level_raise(&body, &(struct msg_level_raise){.level = (uint16_t)level});
+    int status = admin_do(client, MSG_level_raise, &body, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
+                             why.text);
+    (void)printf("The cluster is at level %u now.\n", level);
+    return EXIT_GOOD;
+}
+
+static int run_upgrade(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *client;
+    struct survey s = {0};
+    struct err_text why = {""};
+    if (a->word_count == 1 && strcmp(a->words[0], "finish") != 0)
+        return complain_text(EXIT_USAGE, "unknown word '%.40s'\n  try: cairn upgrade finish",
+                             a->words[0]);
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = take_survey(client, &s, &why);
+    if (status != 0)
+        code = complain(status, "no status from %s (%s)", cluster, why.text);
+    else if (a->word_count == 1)
+        code = finish(client, &s, option_given(a, "yes"));
+    else if (a->is_json)
+        json_print(survey_json(&s));
+    else
+        print_survey(&s);
+    free(s.all);
+    (void)blocking_stop(client);
+    return code;
+}
+
+const struct command command_upgrade = {
+    .name = "upgrade",
+    .run = run_upgrade,
+    .usage = "[finish [--yes]] [-o json]",
+    .summary = "show which programs are upgraded; finish: switch to the new formats for good",
+    .examples = "cairn upgrade\ncairn upgrade finish\n",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+};
