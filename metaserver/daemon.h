@@ -52,6 +52,10 @@ bool member_dispatch(struct metaserver *m, struct rpc_request *take_request);
 void member_on_transfer(struct metaserver *m, struct rpc_request *take_request);
 void member_on_change(struct metaserver *m, struct rpc_request *take_request);
 
+/* ---- maintenance.c ---- */
+/* Leader. Takes the request, a target_admin. */
+void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request);
+
 /* ---- clients.c ---- */
 /* S8: what a key opens that is not a server's. False when the request was refused. */
 bool clients_admit(struct metaserver *m, struct rpc_request *request);

@@ -197,6 +197,8 @@ static void change(struct metaserver *m, struct rpc_request *take_request)
         meta_refuse_change(m, take_request, status, why.text);
     else if (take_request->code == MSG_meta_lock)
         locks_on_lock(m, take_request);
+    else if (take_request->code == MSG_target_admin)
+        maintenance_on_admin(m, take_request);
     else
         meta_propose_request(m, take_request);
 }

@@ -3,6 +3,7 @@
 
 #include "common/base/check.h"
 #include "common/net/tls.h"
+#include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
@@ -26,6 +27,7 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
                                      .voter = server->voter,
                                      .joining = is_self && status.joining,
                                      .match_index = is_self ? status.last_index : 0};
+        ret[i].in_maintenance = maintenance_covers(fs_shard_table(m->fs), ret[i].address);
         space_fill(m, server->id, &ret[i]);
         for (unsigned j = 0; j < status.peer_count; j++) {
             if (status.peers[j].id != server->id || is_self)

@@ -9,6 +9,7 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/drain_plan.c %D%/drain_plan.h \
     %D%/full_disk.c \
     %D%/limits.c \
+    %D%/maintenance.c %D%/maintenance.h \
     %D%/plan.c %D%/plan.h \
     %D%/plan_private.h \
     %D%/replace.c \

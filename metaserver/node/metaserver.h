@@ -220,6 +220,8 @@ void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body
                           meta_command_fn *done, void *arg);
 /* A change that may take the inode's last name is under way. */
 bool meta_removes(const struct metaserver *m, uint64_t inode);
+/* A request with this code is on its way through the log. */
+bool meta_is_proposed(const struct metaserver *m, uint16_t code);
 /* Many changes of this session are in the log, and not applied yet. */
 bool meta_is_told(const struct metaserver *m, uint64_t session);
 /* The results of entries first .. first + META_APPLY_MAX - 1, for their proposals' completion. */

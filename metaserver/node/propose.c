@@ -130,6 +130,14 @@ bool meta_removes(const struct metaserver *m, uint64_t inode)
     return false;
 }
 
+bool meta_is_proposed(const struct metaserver *m, uint16_t code)
+{
+    LIST_EACH(node, &m->proposals)
+    if (CONTAINER_OF(node, struct pending, node)->request->code == code)
+        return true;
+    return false;
+}
+
 bool meta_is_told(const struct metaserver *m, uint64_t session)
 {
     LIST_EACH(node, &m->proposals)

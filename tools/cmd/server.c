@@ -6,6 +6,7 @@
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
 #include "tools/cluster/admin.h"
+#include "tools/cluster/maintenance.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/job_text.h"
 #include "tools/report/server_text.h"
@@ -54,13 +55,11 @@ static int order_begin(const struct arguments *a, bool exact, struct order *ret_
     return code;
 }
 
-static int set_admin(const struct order *o, enum target_admin admin, uint64_t for_ms,
-                     struct err_text *why)
+static int activate(const struct order *o, struct err_text *why)
 {
     struct bytes body = {0};
-    encode_target_admin(&body, &(struct msg_target_admin){.targets = target_refs(&o->set),
-                                                          .admin = (uint8_t)admin,
-                                                          .for_ms = for_ms});
+    encode_target_admin(
+        &body, &(struct msg_target_admin){.targets = target_refs(&o->set), .admin = TARGET_ACTIVE});
     return admin_do(o->client, MSG_target_admin, &body, why);
 }
 
@@ -124,17 +123,21 @@ static struct target_set only_in(const struct order *o, enum target_admin admin)
     return set;
 }
 
-static int end_maintenance(struct order *o)
+/* It waits first: a server that is still away at the end counts as dead. */
+static int end_maintenance(struct order *o, bool waits)
 {
     struct err_text why = {""};
+    int status = waits ? maintenance_await_return(o->client, &o->set, &why) : 0;
+    if (status != 0)
+        return complain(status, "no status of the cluster (%s)", why.text);
     unsigned draining = count_in(o, TARGET_DRAINING);
     o->set = only_in(o, TARGET_MAINTENANCE);
     if (o->set.count == 0)
-        return complain_text(EXIT_NOTHING,
+        return complain_text(waits ? EXIT_GOOD : EXIT_NOTHING,
                              "%s is not in maintenance: nothing to end\n"
                              "  try: cairn server ls",
                              o->set.text);
-    int status = set_admin(o, TARGET_ACTIVE, 0, &why);
+    status = activate(o, &why);
     if (status != 0)
         return admin_refused(o, status, "leave maintenance", &why);
     (void)printf("%s is active again%s\n", o->set.text,
@@ -142,37 +145,29 @@ static int end_maintenance(struct order *o)
     return EXIT_GOOD;
 }
 
-static bool any_is_up(const struct order *o);
-
-/* Nobody shall switch off the last good copy because another server is away already. */
-static int warn_of_last_copies(const struct order *o, const struct arguments *a)
-{
-    char count[TEXT_SIZE];
-    if (o->status.shards_last_copy == 0 || !any_is_up(o))
-        return EXIT_GOOD;
-    (void)fprintf(stderr,
-                  "%s %s one good copy only at present, since other servers are away. If "
-                  "it is on %s, %s files cannot be read or written meanwhile.\n",
-                  text_count(o->status.shards_last_copy, count),
-                  text_plural(o->status.shards_last_copy, "shard has", "shards have"), o->set.text,
-                  text_plural(o->status.shards_last_copy, "its", "their"));
-    return confirm_or_refuse(option_given(a, "yes"), "continue?");
-}
-
-static int begin_maintenance(struct order *o, uint64_t for_ms)
+static int begin_maintenance(struct order *o, const struct arguments *a, uint64_t for_ms)
 {
     struct err_text why = {""};
     char text[TEXT_SIZE];
     if (targets_drop_predecessors(&o->status, &o->set) > 0)
         (void)printf(
             "the dead disk that had the name before is left out: its copies are rebuilt\n");
-    int status = count_in(o, TARGET_DRAINING) ? -ERR_REFUSED
-                                              : set_admin(o, TARGET_MAINTENANCE, for_ms, &why);
+    if (count_in(o, TARGET_DRAINING))
+        return admin_refused(
+            o, -ERR_REFUSED, "go into maintenance",
+            &(struct err_text){"it is drained, and would be filled again; remove or activate it"});
+    struct maintenance_order order = {.set = &o->set,
+                                      .for_ms = for_ms,
+                                      .force = option_given(a, "force"),
+                                      .waits = option_given(a, "wait")};
+    int status = maintenance_begin(o->client, &order, &why);
+    if (status == -ERR_LOCKED || status == -ERR_REFUSED)
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s must stay up: %s\n%s  to accept the outage: --force",
+                             o->set.text, why.text,
+                             status == -ERR_LOCKED ? "  to wait until it is safe: --wait\n" : "");
     if (status != 0)
-        return admin_refused(o, status, "go into maintenance",
-                             why.text[0] ? &why
-                                         : &(struct err_text){"it is drained, and would be filled "
-                                                              "again; remove or activate it"});
+        return admin_refused(o, status, "go into maintenance", &why);
     (void)printf("%s is in maintenance%s%s: its copies are not rebuilt elsewhere meanwhile\n"
                  "end it: cairn server maintenance %s --end\n",
                  o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
@@ -195,10 +190,8 @@ static int run_server_maintenance(const struct arguments *a)
         code = order_begin(a, false, &o);
     if (code != EXIT_GOOD)
         return code;
-    if (!option_given(a, "end") && count_in(&o, TARGET_DRAINING) == 0)
-        code = warn_of_last_copies(&o, a);
-    if (code == EXIT_GOOD)
-        code = option_given(a, "end") ? end_maintenance(&o) : begin_maintenance(&o, for_ms);
+    code = option_given(a, "end") ? end_maintenance(&o, option_given(a, "wait"))
+                                  : begin_maintenance(&o, a, for_ms);
     order_release(&o);
     return code;
 }
@@ -206,16 +199,19 @@ static int run_server_maintenance(const struct arguments *a)
 const struct command command_server_maintenance = {
     .name = "maintenance",
     .run = run_server_maintenance,
-    .usage = "NAME... [--for 30m] [--yes] | --end",
+    .usage = "NAME... [--for 30m] [--wait | --force] | --end [--wait]",
     .summary = "let servers be down for a while without rebuilding their copies",
-    .examples = "cairn server maintenance c4 --for 30m\ncairn server maintenance c4 --end\n",
+    .examples = "cairn server maintenance c4 --for 30m --wait\n"
+                "cairn server maintenance c4 --end --wait\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER,
                 {"for", 0, OPTION_VALUE, "TIME", "duration (default 30m; 0 = until --end)"},
                 {"end", 0, OPTION_SWITCH, NULL, "end the maintenance"},
-                {"yes", 'y', OPTION_SWITCH, NULL,
-                 "do not ask for confirmation when other servers are down"}},
+                {"wait", 0, OPTION_SWITCH, NULL,
+                 "wait until it is safe; with --end: until it is back and in sync"},
+                {"force", 0, OPTION_SWITCH, NULL,
+                 "also if files or the whole cluster become unavailable"}},
 };
 
 static int run_server_activate(const struct arguments *a)
@@ -225,7 +221,7 @@ static int run_server_activate(const struct arguments *a)
     int code = order_begin(a, false, &o);
     if (code != EXIT_GOOD)
         return code;
-    int status = set_admin(&o, TARGET_ACTIVE, 0, &why);
+    int status = activate(&o, &why);
     if (status == 0)
         (void)printf("%s is active: it may hold copies again\n", o.set.text);
     else

@@ -111,7 +111,9 @@ static void judge_metas(const struct msg_status_r *s, struct health_report *r)
     while (rec_meta_status_next(&cursor, &m)) {
         r->metas += m.voter;
         r->metas_up += m.voter && m.up;
-        if (!m.up)
+        if (!m.up && m.in_maintenance)
+            add(r, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
+        else if (!m.up)
             add(r, HEALTH_WARN,
                 "META_DOWN  m%u (%.*s) does not answer; start it: cairn dev start, or its service",
                 m.node, (int)m.address.size, (const char *)m.address.data);

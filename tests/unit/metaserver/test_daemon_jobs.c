@@ -2,6 +2,7 @@
  * real rpc, with chunkservers that only say what real ones would. */
 #include "tests/unit/metaserver/daemon_fixture.h"
 
+#include <signal.h>
 #include <stdio.h>
 
 #include "common/ring/shard_table.h"
@@ -410,6 +411,36 @@ static void maintenance_ends(void)
     CU_ASSERT_TRUE(loop_now_ms() - begun >= 1500);
 }
 
+/* Both servers that are left ask before the leader has applied either request. */
+static void one_maintenance_of_two(void)
+{
+    struct answer answers[2] = {{0}};
+    struct rec_target_ref refs[2];
+    struct bytes body = {0};
+    struct msg_status_r status;
+    unsigned count = 0, leader = daemons_leader();
+    beat_all();
+    for (unsigned i = 1; i < METAS; i++)
+        daemons_signal((leader + i) % METAS, SIGSTOP);
+    for (struct server *s = servers; s < servers + TARGETS; s++) {
+        if (s == drained)
+            continue;
+        refs[count].target = s->id;
+        ENCODE(target_admin, &body, .targets = {.count = 1, .items = &refs[count]},
+               .admin = TARGET_MAINTENANCE);
+        ask_async(MSG_target_admin, &body, &answers[count++]);
+    }
+    (void)status_get(&status); /* behind both on the connection */
+    for (unsigned i = 1; i < METAS; i++)
+        daemons_signal((leader + i) % METAS, SIGCONT);
+    for (unsigned i = 0; i < 2; i++)
+        wait_answer(&answers[i]);
+    CU_ASSERT_TRUE((answers[0].status == 0) != (answers[1].status == 0));
+    bytes_release(&answers[0].body), bytes_release(&answers[1].body);
+    ENCODE(target_admin, &body, .targets = {.count = 2, .items = refs}, .admin = TARGET_ACTIVE);
+    CU_ASSERT_EQUAL(ask(MSG_target_admin, &body)->status, 0);
+}
+
 static int configure(const char *name, const char *value)
 {
     struct bytes body = {0};
@@ -553,6 +584,7 @@ CU_TestInfo daemon_job_tests[] = {{"plan", plan},
                                   {"progress", progress},
                                   {"never_backwards", never_backwards},
                                   {"maintenance_ends", maintenance_ends},
+                                  {"one_maintenance_of_two", one_maintenance_of_two},
                                   {"background_rate", background_rate},
                                   {"limits", limits},
                                   {"ends_when_all_know", ends_when_all_know},

@@ -141,6 +141,8 @@ static void dead_servers_warn(void)
     healthy();
     metas[1].up = 0;
     expect_one(HEALTH_WARN, "META_DOWN  m2");
+    metas[1].in_maintenance = 1;
+    expect_one(HEALTH_OK, "MAINTENANCE  m2");
     healthy();
     targets[0].state = TARGET_DOWN;
     expect_one(HEALTH_WARN, "SERVER_DOWN  c1");

@@ -2,6 +2,10 @@
  * alarmed. */
 #include "tests/unit/metaserver/cluster/cluster_fixture.h"
 
+#include <stdio.h>
+
+#include "metaserver/cluster/maintenance.h"
+
 static struct leader l;
 #define SILENT(...) ((const uint32_t[]){__VA_ARGS__, 0})
 
@@ -105,7 +109,97 @@ static void receives_nothing(void)
     finish();
 }
 
+/* ---- who may go ---- */
+
+static struct rec_meta_status metas[3];
+static struct err_text why;
+
+/* Target n is on machine n; the first three have a metaserver. */
+static void start_machines(unsigned copies)
+{
+    static const char *const addresses[] = {"h1:7001", "h2:7001", "h3:7001"};
+    start(5, copies);
+    for (unsigned i = 0; i < 5; i++)
+        (void)snprintf(l.f.table.targets[i].address, TARGET_TEXT_MAX, "h%u:7101", i + 1);
+    for (unsigned i = 0; i < 3; i++)
+        metas[i] = (struct rec_meta_status){.node = i + 1,
+                                            .address = slice_str(addresses[i]),
+                                            .up = 1,
+                                            .voter = 1,
+                                            .match_index = 10000};
+}
+
+/* One or two; 0 = none. */
+static int may_go(uint32_t a, uint32_t b)
+{
+    struct rec_target_ref refs[] = {{.target = a}, {.target = b}};
+    struct msg_target_admin ask = {.targets = {.count = b ? 2 : 1, .items = refs}};
+    struct bytes body = {0};
+    struct cluster_view view = {.table = &l.f.table,
+                                .targets = l.views,
+                                .target_count = LEADER_TARGETS_MAX,
+                                .now_ms = l.now_ms};
+    encode_target_admin(&body, &ask);
+    CU_ASSERT_EQUAL_FATAL(decode_target_admin(bytes_slice(&body), &ask), 0);
+    struct maintenance_request request = {&view, ask.targets.raw, metas, 3, 10000};
+    int status = maintenance_check(&request, &why);
+    bytes_release(&body);
+    return status;
+}
+
+/* The other copy counts only while it is heard, in sync, and not about to go itself. */
+static void a_copy_stays(void)
+{
+    start_machines(2);
+    struct chain_view chain = shard_table_chain(&l.f.table, 2, 0);
+    uint32_t one = chain.member[0], other = chain.member[1];
+    memset(metas, 0, sizeof metas);
+    CU_ASSERT_EQUAL(may_go(one, 0), 0);
+    CU_ASSERT_EQUAL(may_go(one, other), -ERR_REFUSED);
+    leader_set_admin(&l, other, TARGET_MAINTENANCE);
+    CU_ASSERT_EQUAL(may_go(one, 0), -ERR_LOCKED);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "is in maintenance"));
+    CU_ASSERT_EQUAL(may_go(other, 0), 0); /* for longer */
+    leader_set_admin(&l, other, TARGET_ACTIVE);
+    leader_pass(&l, 2000, SILENT(other));
+    CU_ASSERT_EQUAL(may_go(one, 0), -ERR_LOCKED);
+    leader_heard(&l, other);
+    CU_ASSERT_TRUE(fixture_out_of_sync(&l.f, 2, 0, other, one));
+    CU_ASSERT_EQUAL(may_go(one, 0), -ERR_LOCKED);
+    CU_ASSERT_TRUE(fixture_synced(&l.f, 2, 0, other, one));
+    CU_ASSERT_EQUAL(may_go(one, 0), 0);
+    l.views[other - 1].heard = false;
+    CU_ASSERT_EQUAL(may_go(one, 0), -ERR_BUSY);
+    finish();
+}
+
+/* With three replicas the shards allow two machines to go. The metaservers may not. */
+static void a_majority_stays(void)
+{
+    start_machines(3);
+    CU_ASSERT_EQUAL(may_go(1, 4), 0);
+    CU_ASSERT_EQUAL(may_go(1, 2), -ERR_REFUSED);
+    leader_set_admin(&l, 1, TARGET_MAINTENANCE);
+    CU_ASSERT_TRUE(maintenance_covers(&l.f.table, metas[0].address));
+    CU_ASSERT_FALSE(maintenance_covers(&l.f.table, metas[1].address));
+    CU_ASSERT_EQUAL(may_go(2, 0), -ERR_LOCKED);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "m1 is in maintenance"));
+    CU_ASSERT_EQUAL(may_go(4, 0), 0);
+    leader_set_admin(&l, 1, TARGET_ACTIVE);
+    metas[0].match_index = 1;
+    CU_ASSERT_EQUAL(may_go(2, 0), -ERR_LOCKED);
+    metas[0].match_index = 10000;
+    metas[0].up = 0;
+    CU_ASSERT_EQUAL(may_go(2, 0), -ERR_LOCKED);
+    CU_ASSERT_EQUAL(may_go(1, 0), 0);
+    (void)snprintf(l.f.table.targets[3].address, TARGET_TEXT_MAX, "h2:7102");
+    CU_ASSERT_EQUAL(may_go(2, 0), 0); /* one disk of two: the machine stays */
+    finish();
+}
+
 #define TESTS(T)           \
+    T(a_copy_stays)        \
+    T(a_majority_stays)    \
     T(is_waited_for)       \
     T(last_copy_is_copied) \
     T(failed_disk)         \

@@ -1,0 +1,179 @@
+/* May these disks be switched off now? */
+#include "metaserver/cluster/maintenance.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "metaserver/cluster/plan_private.h"
+#include "common/base/banned.h"
+
+enum {
+    SILENT_MS = 2000, /* four heartbeats: a target may be dead, though its lease still counts */
+    LAG_MAX = 4096,   /* entries: a metaserver that lacks more is catching up */
+};
+
+struct check {
+    const struct maintenance_request *request;
+    const struct shard_table *table;
+    bool *is_named; /* by the table's order of targets */
+};
+
+static size_t index_of(const struct check *c, uint32_t target)
+{
+    return (size_t)(shard_table_target(c->table, target) - c->table->targets);
+}
+
+/* ---- shards ---- */
+
+static bool stays(const struct check *c, size_t at)
+{
+    const struct cluster_view *view = c->request->view;
+    const struct target *t = &c->table->targets[at];
+    const struct target_view *seen = plan_view_of(view, t->id);
+    if (c->is_named[at] || t->admin == TARGET_MAINTENANCE)
+        return false;
+    return t->state == TARGET_UP && seen && view->now_ms < seen->heard_ms + SILENT_MS;
+}
+
+struct stranded {
+    uint32_t shards;
+    uint32_t always;            /* of these: all their slots are on the named targets */
+    const struct target *other; /* one that has a slot of the rest */
+};
+
+static void check_shard(const struct check *c, unsigned copies, uint32_t number,
+                        struct stranded *sum)
+{
+    struct chain_view chain = shard_table_chain(c->table, copies, number);
+    const struct target *other = NULL;
+    bool loses = false;
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        size_t at = index_of(c, chain.member[i]);
+        if (stays(c, at))
+            return;
+        loses = loses || (c->is_named[at] && c->table->targets[at].state == TARGET_UP);
+    }
+    if (!loses)
+        return;
+    for (unsigned i = 0; i < copies; i++) {
+        size_t at = index_of(c, c->table->shards[copies][number].slot[i].target);
+        other = c->is_named[at] ? other : &c->table->targets[at];
+    }
+    sum->shards++;
+    sum->always += other == NULL;
+    sum->other = other ? other : sum->other;
+}
+
+static int check_shards(const struct check *c, struct err_text *why)
+{
+    struct stranded sum = {0};
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
+        bool is_used = c->table->shards[copies] && !(c->request->view->unused & 1u << copies);
+        for (uint32_t n = 0; is_used && n < c->table->shard_count; n++)
+            check_shard(c, copies, n, &sum);
+    }
+    if (sum.always > 0)
+        return err_set(ERR_REFUSED, why,
+                       "no other disk has a copy of %u of its shards; name fewer servers, or give "
+                       "the files more replicas",
+                       sum.always);
+    if (!sum.other)
+        return 0;
+    return err_set(ERR_LOCKED, why, "%u of its shards would have no good copy, because %s is %s",
+                   sum.shards, sum.other->name,
+                   sum.other->admin == TARGET_MAINTENANCE ? "in maintenance"
+                                                          : "away or not in sync yet");
+}
+
+/* ---- metaservers ---- */
+
+static bool is_at(const struct target *t, struct slice address)
+{
+    size_t size = address.size;
+    while (size > 0 && address.data[size - 1] != ':')
+        size--;
+    return size > 0 && strlen(t->address) >= size && memcmp(t->address, address.data, size) == 0;
+}
+
+/* `is_named`: these count as in maintenance, too; may be NULL. */
+static bool covers(const struct shard_table *table, const bool *is_named, struct slice address)
+{
+    bool any = false;
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target *t = &table->targets[i];
+        if (!is_at(t, address))
+            continue;
+        if (t->admin == TARGET_MAINTENANCE || (is_named && is_named[i]))
+            any = true;
+        else if (t->state == TARGET_UP && t->admin == TARGET_ACTIVE)
+            return false;
+    }
+    return any;
+}
+
+bool maintenance_covers(const struct shard_table *table, struct slice address)
+{
+    return covers(table, NULL, address);
+}
+
+static bool names_machine(const struct check *c, struct slice address)
+{
+    for (unsigned i = 0; i < c->table->target_count; i++)
+        if (c->is_named[i] && is_at(&c->table->targets[i], address))
+            return covers(c->table, c->is_named, address);
+    return false;
+}
+
+static int check_metas(const struct check *c, struct err_text *why)
+{
+    const struct maintenance_request *r = c->request;
+    const struct rec_meta_status *missing = NULL;
+    unsigned voters = 0, named = 0, going = 0, staying = 0;
+    for (const struct rec_meta_status *m = r->metas; m < r->metas + r->meta_count; m++) {
+        bool works = m->up && !m->joining && m->match_index + LAG_MAX > r->commit_index;
+        if (!m->voter)
+            continue;
+        voters++;
+        if (names_machine(c, m->address)) {
+            named++;
+            going += m->up;
+        } else if (works && !maintenance_covers(c->table, m->address)) {
+            staying++;
+        } else {
+            missing = m;
+        }
+    }
+    if (going == 0 || 2 * staying > voters)
+        return 0;
+    if (!missing || 2 * (voters - named) <= voters)
+        return err_set(ERR_REFUSED, why,
+                       "%u of %u metaservers would stay, which is no majority; name fewer servers, "
+                       "or add metaservers",
+                       voters - named, voters);
+    return err_set(
+        ERR_LOCKED, why, "the metaservers would have no majority, because m%u is %s", missing->node,
+        maintenance_covers(c->table, missing->address) ? "in maintenance" : "away or catching up");
+}
+
+int maintenance_check(const struct maintenance_request *request, struct err_text *why)
+{
+    struct check c = {.request = request, .table = request->view->table};
+    struct slice cursor = request->targets;
+    struct rec_target_ref ref;
+    for (unsigned i = 0; i < c.table->target_count; i++) {
+        const struct target *t = &c.table->targets[i];
+        const struct target_view *seen = plan_view_of(request->view, t->id);
+        if (t->state == TARGET_UP && !(seen && seen->heard))
+            return err_set(ERR_BUSY, why, "a new leader has not heard of %s yet", t->name);
+    }
+    c.is_named = xcalloc(c.table->target_count + 1, sizeof *c.is_named);
+    while (rec_target_ref_next(&cursor, &ref))
+        if (shard_table_target(c.table, ref.target))
+            c.is_named[index_of(&c, ref.target)] = true;
+    int status = check_shards(&c, why);
+    if (status == 0)
+        status = check_metas(&c, why);
+    free(c.is_named);
+    return status;
+}

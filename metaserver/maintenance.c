@@ -1,0 +1,33 @@
+/* The leader grants a maintenance, or says why not. */
+#include "metaserver/cluster/maintenance.h"
+#include "metaserver/chunkservers/targets.h"
+#include "metaserver/daemon.h"
+
+static int check(struct metaserver *m, const struct msg_target_admin *ask, struct err_text *why)
+{
+    struct rec_meta_status metas[RAFT_MEMBERS_MAX];
+    struct leader_view look;
+    /* Two requests that come together must not each count on the other's server. */
+    if (meta_is_proposed(m, MSG_target_admin))
+        return err_set(ERR_BUSY, why, "the leader is deciding another request");
+    targets_look(m, &look);
+    struct maintenance_request request = {
+        .view = &look.view, .targets = ask->targets.raw, .metas = metas};
+    request.meta_count = status_fill_metas(m, metas, &request.commit_index);
+    int status = maintenance_check(&request, why);
+    targets_look_end(&look);
+    return status;
+}
+
+void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_target_admin ask;
+    struct err_text why = {""};
+    int status = decode_target_admin(take_request->body, &ask);
+    if (status == 0 && ask.admin == TARGET_MAINTENANCE && !ask.force)
+        status = check(m, &ask, &why);
+    if (status != 0)
+        rpc_reply_error(take_request, status, why.text, NULL);
+    else
+        meta_propose_request(m, take_request);
+}

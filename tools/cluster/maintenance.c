@@ -1,0 +1,86 @@
+/* Asking for a maintenance, and waiting for it. */
+#include "tools/cluster/maintenance.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/banned.h"
+
+enum {
+    AGAIN_MS = 500,
+    TELL_EVERY = 20,  /* tries: ten seconds */
+    SILENT_MS = 2000, /* four heartbeats: it may be dead, though its lease still counts */
+};
+
+static void pause_for(const struct err_text *why, unsigned try)
+{
+    if (try % TELL_EVERY == 0)
+        (void)fprintf(stderr, "waiting: %s\n", why->text);
+    (void)poll(NULL, 0, AGAIN_MS);
+}
+
+int maintenance_begin(struct blocking_client *b, const struct maintenance_order *order,
+                      struct err_text *why)
+{
+    struct msg_target_admin ask = {.targets = target_refs(order->set),
+                                   .admin = TARGET_MAINTENANCE,
+                                   .for_ms = order->for_ms,
+                                   .force = order->force};
+    for (unsigned try = 0;; try++) {
+        struct bytes body = {0};
+        encode_target_admin(&body, &ask);
+        int status = admin_do(b, MSG_target_admin, &body, why);
+        if (!order->waits || (status != -ERR_LOCKED && !may_come_back(status)))
+            return status;
+        pause_for(why, try);
+    }
+}
+
+/* By "host:port". */
+static bool is_same_machine(struct slice a, struct slice b)
+{
+    size_t size = a.size;
+    while (size > 0 && a.data[size - 1] != ':')
+        size--;
+    return size > 0 && b.size >= size && memcmp(a.data, b.data, size) == 0;
+}
+
+/* -ERR_BUSY: not yet. */
+static int check_back(const struct msg_status_r *s, const struct rec_target_status *t,
+                      struct err_text *why)
+{
+    struct slice cursor = s->metas.raw;
+    struct rec_meta_status m;
+    char name[TARGET_NAME_MAX];
+    if (t->state == TARGET_FAILED || t->state == TARGET_OUT || t->slots == 0)
+        return 0;
+    (void)target_name(s, t->target, name);
+    if (t->state != TARGET_UP || t->heard_ms >= SILENT_MS)
+        return err_set(ERR_BUSY, why, "%s is away", name);
+    if (t->slots_in_sync < t->slots)
+        return err_set(ERR_BUSY, why, "%s has %u of %u shards in sync", name, t->slots_in_sync,
+                       t->slots);
+    while (rec_meta_status_next(&cursor, &m))
+        if (m.in_maintenance && (!m.up || m.joining) && is_same_machine(m.address, t->address))
+            return err_set(ERR_BUSY, why, "metaserver m%u does not take part yet", m.node);
+    return 0;
+}
+
+int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
+                             struct err_text *why)
+{
+    for (unsigned try = 0;; try++) {
+        struct bytes bytes = {0};
+        struct msg_status_r s;
+        struct rec_target_status t;
+        int status = status_fetch(b, &bytes, &s, why);
+        for (unsigned i = 0; status == 0 && i < set->count; i++)
+            if (target_find(&s, set->refs[i].target, &t))
+                status = check_back(&s, &t, why);
+        bytes_release(&bytes);
+        if (!may_come_back(status))
+            return status;
+        pause_for(why, try);
+    }
+}

@@ -1,0 +1,23 @@
+/* Asking for a maintenance, and waiting for it. One thread. While they wait, both functions say on
+ * standard error for what. They wait without a limit, also through a change of the leader. */
+#ifndef CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
+#define CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
+
+#include "tools/cluster/admin.h"
+
+struct maintenance_order {
+    const struct target_set *set;
+    uint64_t for_ms; /* 0 = no end */
+    bool force, waits;
+};
+
+/* -ERR_LOCKED: other servers are away, and the order does not wait. -ERR_REFUSED: it is never safe.
+ * `why` has the leader's reason. */
+int maintenance_begin(struct blocking_client *b, const struct maintenance_order *order,
+                      struct err_text *why);
+/* Until these targets are up and in sync, and the metaservers of their machines take part. Targets
+ * that have failed, or hold nothing any more, are left out. */
+int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
+                             struct err_text *why);
+
+#endif
