@@ -6,6 +6,7 @@
 #include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/chunkservers/jobs.h"
+#include "metaserver/chunkservers/slow.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 #include "metaserver/chunkservers/targets.h"
@@ -77,6 +78,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->release = slice_str(h->program.release);
     ret->level_max = h->program.level_max;
     ret->relays = slice_str(h->relays);
+    ret->hang_ms = h->silent_ms >= SLOW_HANG_MS ? h->silent_ms : 0;
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;
     if (h->heard_ms != 0)
         ret->heard_ms = (uint32_t)(loop_now_ms() - h->heard_ms);

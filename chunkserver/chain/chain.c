@@ -166,6 +166,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
     }
     switch (a->kind) {
     case ACTION_STORE_OP:
+    case ACTION_STORE_SYNC:
         chunk_store_done(c, a, done);
         break;
     case ACTION_EXCLUSIVE:

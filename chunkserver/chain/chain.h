@@ -390,6 +390,8 @@ size_t chain_busy_count(const struct chain *c);
 
 /* For how long the store has had work of clients and ended none of it; 0 = it has none. */
 int64_t chain_store_silent_ms(const struct chain *c);
+/* The same, or longer if it has ended only other kinds of work than the changes or the syncs. */
+int64_t chain_store_stalled_ms(const struct chain *c);
 
 /* Walks all invariants; NULL or a text that names the broken one. For tests; O(state). */
 const char *chain_check(const struct chain *c);

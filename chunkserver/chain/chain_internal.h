@@ -135,7 +135,8 @@ struct shard {
 };
 
 enum action_kind {
-    ACTION_STORE_OP = 1, /* content op or sync */
+    ACTION_STORE_OP = 1, /* content op */
+    ACTION_STORE_SYNC,
     ACTION_EXCLUSIVE,
     ACTION_LOAD,
     ACTION_ADOPT,
@@ -191,9 +192,10 @@ struct chain {
     uint32_t magic;
     struct chain_options options;
     int64_t now_ms, lease_expires_ms;
-    int64_t client_ms;         /* when a client asked last */
-    int64_t tick_ms, awake_ms; /* the last tick; since when they have come as they should */
-    struct store_watch watch;  /* over all shards */
+    int64_t client_ms;                 /* when a client asked last */
+    int64_t tick_ms, awake_ms;         /* the last tick; since when they have come as they should */
+    struct store_watch watch;          /* over all shards */
+    struct store_watch changes, syncs; /* parts of `watch` */
     uint64_t next_id;
     struct map shards, chunks, actions, tombstones;
     struct list idle;      /* chunk_state.lru_node, oldest first */

@@ -253,7 +253,8 @@ static void store_emit(struct chain *c, struct chunk_state *k, struct op *op)
                                                  [CHAIN_SYNC] = CHAIN_WORK_STORE_SYNC,
                                                  [CHAIN_DELETE] = CHAIN_WORK_STORE_DELETE};
     op->storing = true;
-    struct chain_action *a = action_create(c, ACTION_STORE_OP, k->shard, k);
+    struct chain_action *a =
+        action_create(c, op->kind == CHAIN_SYNC ? ACTION_STORE_SYNC : ACTION_STORE_OP, k->shard, k);
     a->serial = op->serial;
     a->step = op->kind;
     work_set_op(work_action(c, kinds[op->kind], k->shard, a), op);

@@ -9,21 +9,28 @@ enum { ASLEEP_MS = 1000 };
 /* What a client's change waits for here. */
 static bool is_watched(const struct chain_action *a)
 {
-    return a->kind == ACTION_STORE_OP || a->kind == ACTION_LOAD;
+    return a->kind == ACTION_STORE_OP || a->kind == ACTION_STORE_SYNC || a->kind == ACTION_LOAD;
+}
+
+/* Loads end in the cache of a disk that hangs, and so may writes. Neither shall hide that syncs do
+ * not end. NULL: a load. */
+static struct store_watch *kind_of(struct chain *c, const struct chain_action *a)
+{
+    return a->kind == ACTION_LOAD ? NULL : a->kind == ACTION_STORE_SYNC ? &c->syncs : &c->changes;
 }
 
 void own_store_begin(struct chain *c, const struct chain_action *a)
 {
-    struct store_watch *watches[] = {&c->watch, &a->shard->watch};
-    for (unsigned i = 0; is_watched(a) && i < 2; i++)
+    struct store_watch *watches[] = {&c->watch, &a->shard->watch, kind_of(c, a)};
+    for (unsigned i = 0; is_watched(a) && i < 3 && watches[i]; i++)
         if (watches[i]->count++ == 0)
             watches[i]->moved_ms = c->now_ms;
 }
 
 void own_store_end(struct chain *c, const struct chain_action *a)
 {
-    struct store_watch *watches[] = {&c->watch, &a->shard->watch};
-    for (unsigned i = 0; is_watched(a) && i < 2; i++) {
+    struct store_watch *watches[] = {&c->watch, &a->shard->watch, kind_of(c, a)};
+    for (unsigned i = 0; is_watched(a) && i < 3 && watches[i]; i++) {
         CHECK(watches[i]->count > 0);
         watches[i]->count--;
         watches[i]->moved_ms = c->now_ms;
@@ -54,6 +61,14 @@ bool own_store_hangs(const struct chain *c, const struct store_watch *watch, uns
 int64_t chain_store_silent_ms(const struct chain *c)
 {
     return silent_ms(c, &c->watch);
+}
+
+int64_t chain_store_stalled_ms(const struct chain *c)
+{
+    int64_t all_ms = silent_ms(c, &c->watch), changes_ms = silent_ms(c, &c->changes),
+            syncs_ms = silent_ms(c, &c->syncs);
+    int64_t part_ms = changes_ms > syncs_ms ? changes_ms : syncs_ms;
+    return part_ms > all_ms ? part_ms : all_ms;
 }
 
 /* Once nothing at all ends, no shard gets a turn at the disk any more: all are given up, not one

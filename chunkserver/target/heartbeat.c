@@ -288,6 +288,13 @@ static void on_heartbeat(void *arg, struct rpc_reply *reply)
     free(b);
 }
 
+static uint32_t disk_silent_ms(const struct chunkserver *cs)
+{
+    uint64_t chain_ms = (uint64_t)chain_store_stalled_ms(cs->driver.chain);
+    uint64_t other_ms = housekeeping_silent_ms(cs), ms = chain_ms > other_ms ? chain_ms : other_ms;
+    return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
+}
+
 static void beat_send(struct chunkserver *cs, bool failed)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -323,6 +330,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
                               .disk_ms = housekeeping_work_ms(cs),
+                              .silent_ms = disk_silent_ms(cs),
                               .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};

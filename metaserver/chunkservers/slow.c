@@ -2,6 +2,7 @@
 #include "metaserver/chunkservers/slow.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -19,8 +20,11 @@ enum {
     FRESH_MS = 3000,      /* of a result; who accuses has waited for 4 s */
     AGAIN_MIN_MS = 60000, /* B5 */
     AGAIN_MAX_MS = 3600000,
-    DISK_MS = 100,        /* a disk that needs more, and ten times what others need, */
-    DISK_SLOW_MS = 10000, /* for so long, is slow */
+    DISK_MS = 100,               /* a disk that needs more, and ten times what others need, */
+    DISK_SLOW_MS = 10000,        /* for so long, is slow */
+    STALL_MS = SLOW_HANG_MS / 2, /* heartbeats are not in step: this disk may be the next to hang */
+    HANG_AGAIN_MS = 5000,        /* a disk that has stalled once is soon tried again */
+    HURRY_MS = 2000,
     NOT_BACK = UINT32_MAX,
 };
 
@@ -91,7 +95,8 @@ static void start_leg(struct tried *tried, const struct target *target, const ch
 /* ---- what it says ---- */
 
 /* One that is taken back and slow again waits for longer the next time. */
-static void note_slow(struct metaserver *m, struct target_heard *h, const struct target *t)
+static void note_slow(struct metaserver *m, struct target_heard *h, const struct target *t,
+                      uint64_t first_pause_ms)
 {
     uint64_t now_ms = loop_now_ms();
     bool is_new = h->pace != PACE_SLOW;
@@ -99,7 +104,8 @@ static void note_slow(struct metaserver *m, struct target_heard *h, const struct
         log_warn("target.slow", "target=%u name=%s address=%s: it is much slower than the others",
                  t->id, t->name, t->address);
         bool was_long_good = h->pause_ms == 0 || now_ms > h->again_ms + AGAIN_MAX_MS;
-        h->pause_ms = was_long_good ? AGAIN_MIN_MS : h->pause_ms * 2;
+        h->pause_ms =
+            was_long_good || h->pause_ms * 2 < first_pause_ms ? first_pause_ms : h->pause_ms * 2;
         if (h->pause_ms > AGAIN_MAX_MS)
             h->pause_ms = AGAIN_MAX_MS;
     }
@@ -123,7 +129,7 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
             h->quick_ms = loop_now_ms();
         /* Who is silent is not slow, but dead: its lease will tell. */
         if (is_slow && h->heard_ms > trial->began_ms)
-            note_slow(m, h, &t->targets[k]);
+            note_slow(m, h, &t->targets[k], AGAIN_MIN_MS);
         else if (!is_slow && h->pace == PACE_SLOW && !h->disk_slow_ms &&
                  loop_now_ms() >= h->again_ms)
             h->pace = PACE_QUICK;
@@ -295,12 +301,46 @@ static void judge_disk(struct metaserver *m, struct target_heard *h, const struc
     else if (!h->disk_slow_ms)
         h->disk_slow_ms = now_ms;
     else if (now_ms >= h->disk_slow_ms + DISK_SLOW_MS && h->pace != PACE_SLOW)
-        note_slow(m, h, t);
+        note_slow(m, h, t, AGAIN_MIN_MS);
+}
+
+/* B3: when disks of several servers stall together, the cause is one that they share. */
+static bool do_several_stall(const struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    const char *host = NULL;
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        if (!h || h->silent_ms < STALL_MS || t->targets[i].state != TARGET_UP)
+            continue;
+        if (host && strcmp(host, t->targets[i].host) != 0)
+            return true;
+        host = t->targets[i].host;
+    }
+    return false;
+}
+
+/* D22: a disk that hangs is slow, and is not tried again before it has worked for a while. */
+static void judge_silence(struct metaserver *m, struct target_heard *h, const struct target *t,
+                          bool is_alone)
+{
+    uint64_t now_ms = loop_now_ms();
+    if (h->silent_ms < STALL_MS || t->state != TARGET_UP)
+        return;
+    if (h->pace != PACE_SLOW && is_alone) {
+        m->moving_until_ms = now_ms + HURRY_MS; /* clients wait: all shall hear soon */
+        if (h->silent_ms >= SLOW_HANG_MS)
+            note_slow(m, h, t, HANG_AGAIN_MS);
+    }
+    uint64_t again_ms = now_ms + (h->pause_ms ? h->pause_ms : HANG_AGAIN_MS);
+    if (h->pace == PACE_SLOW && h->again_ms < again_ms)
+        h->again_ms = again_ms;
 }
 
 void slow_tick(struct metaserver *m)
 {
     uint32_t typical_ms = typical_disk_ms(m);
+    bool is_alone = !do_several_stall(m);
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t now_ms = loop_now_ms();
     for (unsigned i = 0; i < t->target_count; i++) {
@@ -308,6 +348,7 @@ void slow_tick(struct metaserver *m)
         if (!h)
             continue;
         bool is_aside = t->targets[i].aside;
+        judge_silence(m, h, &t->targets[i], is_alone);
         judge_disk(m, h, &t->targets[i], typical_ms);
         if (is_aside != (h->aside_ms != 0))
             h->aside_ms = is_aside ? now_ms : 0;

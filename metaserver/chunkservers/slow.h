@@ -8,6 +8,10 @@
 
 #include "metaserver/node/metaserver.h"
 
+/* A disk that has completed nothing for so long hangs. Its chains then wait for its lease (3.5 s),
+ * and no call shall take 8 s. */
+enum { SLOW_HANG_MS = 3000 };
+
 void slow_on_late(struct metaserver *m, struct rpc_request *take_request);
 /* One accuses the other of acknowledging nothing (B13). True when both were quick a moment ago;
  * else it is looked at, and the accusation comes again. */

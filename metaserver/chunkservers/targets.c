@@ -54,6 +54,7 @@ static void on_registered(struct metaserver *m, uint32_t target,
     h->figures.bytes_reserve = ask->bytes_reserve;
     h->failed = h->has_waited = false;
     h->flushed_index = 0;
+    h->silent_ms = 0;
     /* A machine that lost power may lack what it had not flushed. */
     h->kept_index = ask->memory_since == ask->incarnation ? ask->flushed_index : UINT64_MAX;
     h->deleted_batch = 0;
@@ -162,6 +163,7 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->figures = ask->figures;
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
+    h->silent_ms = ask->silent_ms;
     /* A higher one is from before the metadata was put back. The next checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
     (void)snprintf(h->relays, sizeof h->relays, "%.*s", (int)ask->relays.size,

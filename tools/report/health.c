@@ -229,6 +229,20 @@ static bool is_homeless(const struct msg_status_r *s)
     return false;
 }
 
+static void judge_hang(const struct msg_status_r *s, const struct rec_target_status *t,
+                       struct health_report *r)
+{
+    char name[TARGET_NAME_MAX], time[TEXT_SIZE];
+    if (t->hang_ms == 0 || (t->state != TARGET_UP && t->state != TARGET_DOWN))
+        return;
+    add_single(r, HEALTH_WARN,
+               "DISK_HANGS  %s (%.*s) has completed nothing for %s%s; look at the disk and at the "
+               "kernel's log",
+               target_name(s, t->target, name), (int)t->address.size, (const char *)t->address.data,
+               text_duration(t->hang_ms + (uint64_t)t->heard_ms, time),
+               t->pace == PACE_ASIDE ? ", so others do its work" : "");
+}
+
 /* One line for a server, however many disks it has. */
 static void judge_pace(const struct msg_status_r *s, const struct rec_target_status *t,
                        struct health_report *r)
@@ -236,7 +250,7 @@ static void judge_pace(const struct msg_status_r *s, const struct rec_target_sta
     struct slice cursor = s->targets.raw;
     struct rec_target_status other;
     char name[TARGET_NAME_MAX];
-    if (t->state != TARGET_UP || t->pace < PACE_SLOW)
+    if (t->state != TARGET_UP || t->pace < PACE_SLOW || t->hang_ms)
         return;
     while (rec_target_status_next(&cursor, &other) && other.target != t->target)
         if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
@@ -313,6 +327,7 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         if (t.state == TARGET_DOWN)
             judge_absent(s, &t, r);
         judge_faults(s, &t, r);
+        judge_hang(s, &t, r);
         judge_pace(s, &t, r);
         judge_routes(s, &t, r);
         if (t.state == TARGET_FAILED)
