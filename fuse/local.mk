@@ -14,7 +14,8 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/raw.c %D%/raw.h \
     %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
-    %D%/unmount.c %D%/unmount.h
+    %D%/unmount.c %D%/unmount.h \
+    %D%/watcher.c %D%/watcher.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 
 dist_sbin_SCRIPTS = %D%/mount.cairn %D%/umount.fuse.cairn

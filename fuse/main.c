@@ -17,6 +17,7 @@
 #include "fuse/options.h"
 #include "fuse/remount.h"
 #include "fuse/unmount.h"
+#include "fuse/watcher.h"
 
 #include "common/base/banned.h"
 
@@ -38,7 +39,9 @@ struct program {
     int exit_code;
     bool again; /* mount again when this mount has ended */
     struct loop_timer pause;
-    bool was_mounted, signalled;
+    struct watched *kept; /* for mounting again, in this process or in the next */
+    bool follows_crash;   /* the dead mount is still in place */
+    bool signalled;
     bool stopping;
     pthread_t unmounter;
     bool unmounter_started;
@@ -50,7 +53,7 @@ static void report(struct program *p, int code, const char *text)
 {
     char message[REPORT_SIZE];
     if (p->report_fd < 0) {
-        if (code != 0 && p->was_mounted)
+        if (code != 0 && p->kept->was_mounted)
             log_error("mount.failed", "path=%s: %s", p->mount_point, text);
         else if (code != 0)
             fprintf(stderr, "cairn-mount: %s\n", text);
@@ -176,7 +179,7 @@ static void on_signal(void *arg, int number)
         return;
     log_info("mount.signal", "signal=%d", number);
     if (!p->mount)
-        _exit(p->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
+        _exit(p->kept->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
     p->signalled = true;
     unmount(p);
 }
@@ -257,8 +260,14 @@ static void on_mounted(void *arg)
     log_info("mount.ready", "cluster=%s path=%s", p->options.cluster, p->mount_point);
     if (!p->options.foreground)
         leave_terminal();
+    p->kept->was_mounted = true;
     report(p, 0, "");
-    p->was_mounted = true;
+}
+
+static void on_remount(void *arg)
+{
+    struct program *p = arg;
+    p->kept->flags = p->mount->flags;
 }
 
 static void on_pause(void *arg)
@@ -266,15 +275,36 @@ static void on_pause(void *arg)
     loop_stop(((struct program *)arg)->loop);
 }
 
+/* The dead mount stays until the cluster answers: else programs would write into the directory
+ * below it. False: somebody has unmounted it, and it shall stay so. */
+static bool replace_dead(struct program *p, bool is_connected)
+{
+    if (!unmount_is_dead(p->mount_point)) {
+        log_warn("mount.end", "path=%s: the crashed mount is no longer there", p->mount_point);
+        return false;
+    }
+    if (is_connected)
+        (void)unmount_path(p->mount_point);
+    p->follows_crash = !is_connected;
+    return true;
+}
+
 static void on_client(void *arg, int status, struct client *client, const char *why)
 {
     struct program *p = arg;
     char flags[OPTIONS_FLAGS_SIZE];
     struct err_text text = {""};
+    if (p->follows_crash && !replace_dead(p, status == 0)) {
+        if (status == 0)
+            client_close(client, on_close_after_failure, p);
+        else
+            loop_stop(p->loop);
+        return;
+    }
     if (status != 0) {
         char message[REPORT_SIZE];
         snprintf(message, sizeof message, "cannot mount %s: %s", p->options.cluster, why);
-        if (p->was_mounted) { /* it was there a moment ago */
+        if (p->kept->was_mounted) { /* it was there a moment ago */
             p->again = true;
             report(p, EXIT_NO_CLUSTER, message);
             loop_timer_start_ms(&p->pause, AGAIN_MS);
@@ -294,6 +324,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
                                                       .mount_flags = flags,
                                                       .flags = p->options.flags,
                                                       .on_ready = on_mounted,
+                                                      .on_remount = on_remount,
                                                       .on_end = on_unmounted,
                                                       .arg = p},
                               &p->mount, &text);
@@ -309,6 +340,7 @@ static void run(struct program *p)
 {
     struct options *o = &p->options;
     p->mount = NULL;
+    o->flags = p->kept->flags;
     p->again = p->stopping = p->unmounter_started = false;
     p->loop = loop_create();
     loop_watch_signals(p->loop, on_signal, p);
@@ -327,12 +359,18 @@ static void run(struct program *p)
     loop_run(p->loop);
     if (p->unmounter_started)
         pthread_join(p->unmounter, NULL);
-    if (p->mount) {
-        o->flags = p->mount->flags; /* of the last remount, for mounting again */
+    if (p->mount)
         mount_destroy(p->mount);
-    }
     loop_watch_signals(p->loop, NULL, NULL);
     loop_destroy(p->loop);
+}
+
+static void detach_watcher(void *arg)
+{
+    struct program *p = arg;
+    close(p->report_fd);
+    p->report_fd = -1;
+    leave_terminal();
 }
 
 int main(int argc, char **argv)
@@ -357,6 +395,8 @@ int main(int argc, char **argv)
     if (status != 0 || remounts)
         return status != 0;
     options_resolve_cluster(&p.options, p.cluster_dir);
+    p.kept = watched_create();
+    p.kept->flags = p.options.flags;
     if (!p.options.foreground)
         daemonise(&p);
     status = log_open(p.options.log_file, p.options.log_level);
@@ -364,6 +404,13 @@ int main(int argc, char **argv)
         report(&p, 1, "cannot open the log file");
         return 1;
     }
+    if (!p.options.foreground)
+        watcher_run(p.kept, &(struct watcher_options){.mount_point = p.mount_point,
+                                                      .argc = argc,
+                                                      .argv = argv,
+                                                      .detach = detach_watcher,
+                                                      .arg = &p});
+    p.follows_crash = p.kept->was_mounted;
     do {
         p.exit_code = 0;
         run(&p);

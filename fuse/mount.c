@@ -279,6 +279,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->loop = client_loop(client);
     m->flags = options->flags;
     m->on_ready = options->on_ready;
+    m->on_remount = options->on_remount;
     m->on_end = options->on_end;
     m->arg = options->arg;
     m->session = make_session(m, options);

@@ -53,8 +53,8 @@ struct mount {
     struct list directories; /* struct directory: those that are open */
     struct list invals;      /* invalidations that a notify thread is working on */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
-    loop_fn *on_ready, *on_end;
-    void *arg; /* of both */
+    loop_fn *on_ready, *on_remount, *on_end;
+    void *arg; /* of these */
 };
 
 struct mount_options {
@@ -63,7 +63,8 @@ struct mount_options {
     unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
     loop_fn *on_ready;       /* the kernel has taken the reply to INIT; may be NULL */
     loop_fn *on_end;         /* once: the kernel let go of the mount */
-    void *arg;               /* of both */
+    loop_fn *on_remount;     /* mount->flags have changed; may be NULL */
+    void *arg;               /* of these */
 };
 
 /* Mounts. The client is borrowed and must outlive the mount. -ERR_IO with the reason. */

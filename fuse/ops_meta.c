@@ -458,6 +458,9 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;
     }
-    request_mount(req)->flags = (uintptr_t)argument;
+    struct mount *m = request_mount(req);
+    m->flags = (uintptr_t)argument;
+    if (m->on_remount)
+        m->on_remount(m->arg);
     fuse_reply_ioctl(req, 0, NULL, 0);
 }

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 
 #include "common/base/bytes.h"
 #include "common/base/conf.h"
@@ -270,22 +269,14 @@ int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SI
     return 0;
 }
 
-/* True for a Cairn mount whose client has died. The kernel may serve stat from its cache, but not
- * this call. */
-static bool is_dead(const char *path)
-{
-    return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&
-           (errno == ENOTCONN || errno == ECONNABORTED) && dir_has_cairn(path);
-}
-
 int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PATH_SIZE],
                               struct err_text *why)
 {
     struct stat st;
     const char *path = o->mount_point;
-    if (is_dead(path)) {
+    if (unmount_is_dead(path)) {
         (void)unmount_path(path);
-        if (is_dead(path))
+        if (unmount_is_dead(path))
             return err_set(ERR_BUSY, why,
                            "%s holds a mount whose client died; clear it with: fusermount3 -uz %s",
                            path, path);

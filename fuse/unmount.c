@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include "common/base/dir.h"
 #include "common/base/banned.h"
 
 static bool run_fusermount(const char *path, const char *option)
@@ -33,4 +35,11 @@ bool unmount_path(const char *path)
         return false;
     (void)umount2(path, UMOUNT_NOFOLLOW | MNT_DETACH);
     return true;
+}
+
+/* The kernel may serve stat from its cache, but not this call. */
+bool unmount_is_dead(const char *path)
+{
+    return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&
+           (errno == ENOTCONN || errno == ECONNABORTED) && dir_has_cairn(path);
 }

@@ -7,5 +7,7 @@
 /* True when it was busy and had to be detached: files still open there will fail. As root directly,
  * otherwise through fusermount3. Blocks. */
 bool unmount_path(const char *path);
+/* True for a Cairn mount whose process has died. */
+bool unmount_is_dead(const char *path);
 
 #endif
