@@ -247,6 +247,18 @@ static void ask(struct route *route)
     (void)peer_send_frame(route->peer, UINT64_MAX, MSG_ping, slice_of(NULL, 0), NULL, 0);
 }
 
+/* An idle connection tries the direct route, too. Else its relay would go on reporting a broken
+ * path long after the repair. */
+static void look_idle(struct route *route, uint64_t now_ms)
+{
+    route->since_ms = 0;
+    if (route->via[0] == '\0' || route->peer->state == PEER_IDLE)
+        return;
+    if (!route->race && now_ms >= route->direct_at_ms)
+        race_begin(route, true);
+    loop_timer_start_at_ms(&route->look, route->race ? now_ms + RACE_MS : route->direct_at_ms);
+}
+
 static void on_look(void *arg)
 {
     struct route *route = arg;
@@ -254,7 +266,7 @@ static void on_look(void *arg)
     uint64_t now_ms = loop_now_ms();
     bool is_trying = peer->state == PEER_CONNECTING || peer->state == PEER_HELLO;
     if (!is_waiting(peer)) {
-        route->since_ms = 0;
+        look_idle(route, now_ms);
         return;
     }
     loop_timer_start_ms(&route->look, LOOK_MS);

@@ -9,7 +9,7 @@
  *     unless a relay is three times as fast.
  *   - Each pair runs at most one race in 5 s (B9). If no route is fast, the server is the cause,
  *     and the route stays.
- *   - A relayed connection retries the direct route after 10 s, 20 s, ... 10 min.
+ *   - A relayed connection retries the direct route after 10 s, 20 s, ... 10 min, also when idle.
  *
  * Internal to rpc_client; runs on its loop. */
 #ifndef CAIRN_NET_ROUTE_H
@@ -23,7 +23,7 @@ struct race;
 
 struct route {
     struct rpc_peer *peer;
-    struct loop_timer look;   /* runs while a call is pending */
+    struct loop_timer look;   /* runs while a call is pending, or the route is relayed */
     uint64_t since_ms;        /* since when calls are pending */
     uint64_t tried_ms;        /* start of this attempt to connect */
     uint64_t taken;           /* bytes that the peer's kernel has acknowledged */
