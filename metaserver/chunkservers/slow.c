@@ -37,6 +37,7 @@ struct leg {
 struct tried {
     struct trial *trial;
     uint32_t target, took_ms;
+    uint64_t incarnation;                   /* when the trial began */
     struct leg legs[1 + ROUTE_HELPERS_MAX]; /* the first one goes directly */
     unsigned leg_count;
 };
@@ -121,6 +122,8 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
     struct metaserver *m = trial->m;
     const struct shard_table *t = fs_shard_table(m->fs);
     const struct target *tried = target_of(trial, i);
+    if (tried && tried->incarnation != trial->tried[i].incarnation)
+        return; /* it has restarted meanwhile, and that is why it did not answer */
     for (unsigned k = 0; tried && k < t->target_count; k++) {
         struct target_heard *h = map_get(&m->heard, t->targets[k].id);
         if (!h || !target_is_same_place(tried, &t->targets[k]))
@@ -211,8 +214,8 @@ static void add(struct trial *trial, const struct target *t)
     for (unsigned i = 0; i < trial->count; i++)
         if (target_is_same_place(target_of(trial, i), t))
             return;
-    trial->tried[trial->count++] =
-        (struct tried){.trial = trial, .target = t->id, .took_ms = NOT_BACK};
+    trial->tried[trial->count++] = (struct tried){
+        .trial = trial, .target = t->id, .took_ms = NOT_BACK, .incarnation = t->incarnation};
 }
 
 /* With others to compare them with: not the same ones each time. */
