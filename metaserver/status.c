@@ -107,6 +107,14 @@ static uint8_t copies_unformed(const struct metaserver *m)
     return 0;
 }
 
+static struct wire_list list_notes(struct metaserver *m, struct rec_note ret[NOTE_KINDS_END])
+{
+    uint32_t count = 0;
+    for (enum note_kind kind = NOTE_FOUNDED; kind < NOTE_KINDS_END; kind++)
+        count += fs_get_note(meta_view(m), kind, &ret[count]) == 0;
+    return (struct wire_list){.count = count, .items = ret};
+}
+
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -114,6 +122,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     struct rec_target_status *targets = calloc(t->target_count + 1, sizeof *targets);
     struct cluster_summary summary = cluster_summarize(t, fs_copies_unused(m->fs));
     struct slot_counts *slots = cluster_count_slots(t, fs_copies_unused(m->fs));
+    struct rec_note notes[NOTE_KINDS_END];
     struct checkpoint_figures checkpoint;
     struct fs_status counts;
     struct bytes out = {0};
@@ -148,6 +157,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .key_changes = tls_has_two(m->tls),
         .clients_behind = sessions_behind(m),
         .vanished = m->plan->storm ? m->plan->vanished : 0,
+        .notes = list_notes(m, notes),
+        .time_ns = meta_time_ns(m),
     };
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};

@@ -261,6 +261,9 @@ enum shard_report_kind {
 /* What a disk was caught at. WENT_BACK: it registered with an older label than it has had. LACKED:
  * chunks that it had flushed were missing or unusable. */
 enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2 };
+/* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
+ * files are damaged. BACKUP: the metadata was saved, up to the log index `count`. */
+enum note_kind { NOTE_FOUNDED = 1, NOTE_FILES_CHECKED, NOTE_BACKUP, NOTE_KINDS_END };
 
 /* RESERVE: of a write without bytes, which has a struct block_map in the place of CRCs: these
  * blocks get their place on the disks. Without a map the places are given back that nothing was

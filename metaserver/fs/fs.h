@@ -236,6 +236,9 @@ int fs_chunk_is_dead(struct fs_view *view, const struct chunk_id *id, uint64_t s
  * chunk now. */
 int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index);
 
+/* -ERR_NO_ENTRY: none of this kind was written yet. */
+int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret);
+
 /* The shard table as of the last applied entry; valid until the next batch. */
 const struct shard_table *fs_shard_table(const struct fs *fs);
 

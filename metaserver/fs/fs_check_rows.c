@@ -183,6 +183,17 @@ static int see_removed(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+static int see_note(struct walk *w, struct slice key, struct slice value)
+{
+    struct rec_note note;
+    uint64_t kind = key_u64(key, 1);
+    (void)value;
+    if (key.size != 9 || kind >= NOTE_KINDS_END ||
+        fs_get_note(w->view, (enum note_kind)kind, &note) != 0)
+        return WRONG(w, "note %llu: unreadable", (unsigned long long)kind);
+    return 0;
+}
+
 int walk_jobs(struct walk *w)
 {
     struct config_values config;
@@ -198,5 +209,7 @@ int walk_jobs(struct walk *w)
     status = config_load(&config, w->view);
     if (status == -ERR_CORRUPT)
         status = WRONG(w, "policy: a row is unreadable");
+    if (status == 0)
+        status = walk_rows(w, key_of_table('Y'), UINT64_MAX, see_note);
     return status ? status : walk_rows(w, key_of_table('X'), UINT64_MAX, see_removed);
 }

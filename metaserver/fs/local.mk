@@ -15,6 +15,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/job.c %D%/job.h \
     %D%/kv.h %D%/kv_lmdb.c %D%/kv_mem.c \
     %D%/mode.h \
+    %D%/note.c \
     %D%/op_chunk.c \
     %D%/op_client.c \
     %D%/op_cluster.c \

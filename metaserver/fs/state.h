@@ -24,6 +24,7 @@
  *   U uuid                 u64 session
  *   W session              struct window: u64 lowest, u64 number, u32 generation
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
+ *   Y kind                 a record note
  *   i inode                struct inode; the last table, so that the newest inodes are appended to
  * the tree and its pages are full (94 bytes per file less). Where several clients have numbers in
  * advance, that is true of the newest block only: of the others the pages are half full. */
@@ -438,6 +439,10 @@ void jobs_count_left(struct fs *fs, const struct shard *s);
 
 int config_load(struct config_values *config, struct fs_view *v);
 int config_unpack(struct slice key, struct slice value, struct config_values *ret);
+
+/* ---- notes (note.c) ---- */
+
+void note_put(struct fs *fs, const struct rec_note *note);
 
 /* ---- replies ---- */
 

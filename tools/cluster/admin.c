@@ -110,6 +110,15 @@ int targets_remove(struct blocking_client *client, const struct target_set *set,
     return admin_do(client, MSG_target_remove, &body, why);
 }
 
+int admin_note(struct blocking_client *b, enum note_kind kind, uint64_t count,
+               uint64_t table_version, struct err_text *why)
+{
+    struct bytes body = {0};
+    struct msg_note_set m = {.kind = (uint8_t)kind, .count = count, .table_version = table_version};
+    encode_note_set(&body, &m);
+    return admin_do(b, MSG_note_set, &body, why);
+}
+
 int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why)
 {
     char number[32];

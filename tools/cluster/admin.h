@@ -41,6 +41,11 @@ int admin_drain_of(struct blocking_client *b, const struct msg_status_r *s,
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why);
 
+/* Tells the cluster that a periodic duty is done now; the arguments are those of `note` in
+ * messages.tbl. Health reads it with health_note. */
+int admin_note(struct blocking_client *b, enum note_kind kind, uint64_t count,
+               uint64_t table_version, struct err_text *why);
+
 /* "150M", "150MiB/s", "0" -> bytes a second; -ERR_CONFIG. */
 int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why);
 /* Who runs this, for the list of jobs: the name behind sudo, else the user's. */

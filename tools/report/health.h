@@ -36,4 +36,11 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
                          struct health_report *report);
 const char *health_name(enum health health);
 
+struct health_note {
+    bool is_written;
+    uint64_t age_ms; /* of one that was never written: the age of the cluster */
+    uint64_t count, table_version;
+};
+struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
+
 #endif

@@ -460,6 +460,21 @@ static void policy_is_kept_and_bounded(void)
     stop();
 }
 
+static void a_note_replaces_the_last_of_its_kind(void)
+{
+    struct rec_note note = {0};
+    start(0);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_FOUNDED, &note), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, note_set, NOTE_FOUNDED), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, note_set, NOTE_KINDS_END), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, note_set, NOTE_FILES_CHECKED, 5, 7), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, note_set, NOTE_FILES_CHECKED, 0, 9), 0);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_BACKUP, &note), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(fs_get_note(m.view, NOTE_FILES_CHECKED, &note), 0);
+    CU_ASSERT_TRUE(note.count == 0 && note.table_version == 9 && note.time_ns > 0);
+    stop();
+}
+
 #define TESTS(T)                               \
     T(an_empty_target_is_removed)              \
     T(a_removed_number_stays_taken)            \
@@ -477,6 +492,7 @@ static void policy_is_kept_and_bounded(void)
     T(maintenance)                             \
     T(a_restart_keeps_everything)              \
     T(jobs_are_bounded)                        \
+    T(a_note_replaces_the_last_of_its_kind)    \
     T(policy_is_kept_and_bounded)
 
 CU_TestInfo job_tests[] = {

@@ -1,0 +1,38 @@
+/* Notes: when a periodic duty was last done, and with what result. One row Y for each kind. */
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+void note_put(struct fs *fs, const struct rec_note *note)
+{
+    struct bytes row = {0};
+    put_rec_note(&row, note);
+    row_put(fs, key_of_u64('Y', note->kind), bytes_slice(&row));
+    bytes_release(&row);
+}
+
+int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
+{
+    struct slice row;
+    struct rec_note note;
+    int status = row_get(view, key_of_u64('Y', kind), &row);
+    if (status)
+        return status;
+    if (!rec_note_next(&row, &note) || row.size != 0 || note.kind != kind)
+        return -ERR_CORRUPT;
+    *ret = note;
+    return 0;
+}
+
+int op_note_set(struct op *o, const struct msg_note_set *m)
+{
+    if (m->kind <= NOTE_FOUNDED || m->kind >= NOTE_KINDS_END)
+        return -ERR_INVALID;
+    if (o->check_only)
+        return 0;
+    note_put(o->fs, &(struct rec_note){.kind = m->kind,
+                                       .time_ns = o->now_ns,
+                                       .count = m->count,
+                                       .table_version = m->table_version});
+    return reply_done(o);
+}
