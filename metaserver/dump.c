@@ -16,6 +16,7 @@ struct dumper {
     struct {
         uint64_t id; /* 0 = not in use */
         uint64_t used_ms;
+        bool has_ended; /* it stays for a repeat of its last request, while there is room */
         struct fs_view *view;
         struct fs_dump_head head;
     } dumps[DUMPS_MAX];
@@ -94,6 +95,7 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
     rpc_reply(take_request, MSG_meta_dump_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);
     d->dumps[i].used_ms = loop_now_ms();
+    d->dumps[i].has_ended = end;
 }
 
 struct waiting_dump {
@@ -120,14 +122,17 @@ static int open_one(struct metaserver *m, unsigned i)
 static void begin(struct metaserver *m, struct rpc_request *take_request)
 {
     struct dumper *d = m->dumper;
-    unsigned i = 0;
-    while (i < DUMPS_MAX && d->dumps[i].id)
-        i++;
+    unsigned i = DUMPS_MAX;
+    for (unsigned k = 0; k < DUMPS_MAX && (i == DUMPS_MAX || d->dumps[i].id); k++)
+        if (!d->dumps[k].id || (d->dumps[k].has_ended &&
+                                (i == DUMPS_MAX || d->dumps[k].used_ms < d->dumps[i].used_ms)))
+            i = k;
     if (i == DUMPS_MAX) {
         rpc_reply_error(take_request, -ERR_BUSY, "other dumps are running: wait until they finish",
                         NULL);
         return;
     }
+    close_one(d, i);
     int status = open_one(m, i);
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
