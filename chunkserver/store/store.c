@@ -368,6 +368,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .incarnation = s->label.incarnation,
                                         .memory_since = s->label.memory_since,
                                         .number = s->label.number,
+                                        .scrub = s->label.scrub,
                                         .start = how};
     *ret_store = s;
     return 0;

@@ -61,6 +61,23 @@ enum store_start {
     STORE_START_SCANNED /* power cut, or no usable index: rebuilt from the headers of all files */
 };
 
+/* Where a listing goes on. Zeroed = from the start. Chunks that come or go during a listing may or
+ * may not be seen; all others are seen once. */
+struct store_cursor {
+    struct chunk_id last;
+    uint32_t shard;
+    uint8_t copies;
+    bool started;
+};
+
+/* How far the scrub has come. The store only keeps it, in the label. */
+struct store_scrub {
+    struct store_cursor cursor;
+    uint64_t bytes;            /* read in this round */
+    uint64_t began_s, ended_s; /* this round, and the last; by the wall clock, 0 = never */
+    bool is_hurried;
+};
+
 struct store_info {
     struct uuid cluster, target;
     uint64_t incarnation;  /* unique per open: a restarted target is a different member */
@@ -68,6 +85,7 @@ struct store_info {
                               orderly stop: none since has lost what was only in the page cache */
     uint32_t number;       /* in the cluster, as store_set_number left it; 0 = none yet */
     enum store_start start;
+    struct store_scrub scrub; /* as store_set_scrub left it */
 };
 
 /* Opens `path`. The directory is locked against other processes until store_close.
@@ -122,6 +140,8 @@ int store_set_number(struct store *s, uint32_t number);
  * release that does not know the level refuses the directory. So call it before anything of that
  * level is stored. Blocks; -ERR_IO. */
 int store_raise_level(struct store *s, uint16_t level);
+/* Makes the place of the scrub durable in the label. */
+int store_set_scrub(struct store *s, const struct store_scrub *scrub);
 
 /* How far the label has come, for finding a disk that went back (docs/internals/authority.md). The
  * caller tells the newest log index that it has heard of. The next checkpoint flushes all that was
@@ -270,14 +290,9 @@ struct store_entry {
 /* -ERR_LOST_CHUNK when absent. A damaged chunk is found, with its flag. */
 int store_stat(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry);
 
-/* Where a listing goes on. Zeroed = from the start. Chunks that come or go during a listing may or
- * may not be seen; all others are seen once. */
-struct store_cursor {
-    struct chunk_id last;
-    uint32_t shard;
-    uint8_t copies;
-    bool started;
-};
+/* The next read of this chunk asks the disk: its header and its pages leave memory. A chunk that is
+ * in use or not flushed keeps its header there. Nothing on the disk changes. */
+void store_forget(struct store *s, const struct store_entry *entry);
 
 /* Up to `capacity` chunks of one shard, in the order of their ids; a count of 0 means the end. */
 int store_list(struct store *s, uint8_t copies, uint32_t shard, struct store_cursor *cursor,

@@ -1,6 +1,7 @@
 /* Chunks in memory: their locks, headers and open files, the least recently used let go first. What
  * is not flushed yet stays. */
 #define _GNU_SOURCE
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -105,6 +106,27 @@ static struct chunk *evict(struct store *s)
     list_remove(&victim->node);
     (void)map_remove_bytes(&s->cache.chunks, key_of(&victim->id));
     return victim;
+}
+
+void store_forget(struct store *s, const struct store_entry *entry)
+{
+    char name[FILE_NAME_SIZE];
+    int fd;
+    lock_mutex(&s->cache.lock);
+    struct chunk *c = map_get_bytes(&s->cache.chunks, key_of(&entry->id));
+    bool is_idle = c && c->references == 0 && c->write_count == c->synced_count;
+    if (is_idle) {
+        list_remove(&c->node);
+        (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
+    }
+    unlock_mutex(&s->cache.lock);
+    if (is_idle)
+        chunk_destroy(c);
+    store_file_name(entry, name);
+    if (names_open(s, name, O_RDONLY, &fd) != 0)
+        return;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    (void)close(fd);
 }
 
 /* Everything is in use or unflushed: the operation that needs a place pays for a flush

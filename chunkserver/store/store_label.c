@@ -20,6 +20,7 @@ enum {
     SLOT_SPACING = 4096, /* a page each: a torn one never takes the other with it */
     SLOT_SIZE = 512,
     SLOT_CRC_AT = SLOT_SIZE - 4,
+    SCRUB_AT = 128,
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4, /* 2 had no CRCs; a program that knows only 2 rebuilds it, too */
     FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
@@ -34,6 +35,31 @@ static int write_page(int fd, const void *data, size_t size, uint64_t at)
     uint8_t page[SLOT_SPACING] = {0};
     memcpy(page, data, size);
     return io_write(fd, page, sizeof page, at);
+}
+
+static void pack_scrub(const struct store_scrub *scrub, uint8_t *at)
+{
+    put_u64(at, scrub->cursor.last.inode);
+    put_u32(at + 8, scrub->cursor.last.index);
+    put_u32(at + 12, scrub->cursor.last.generation);
+    put_u32(at + 16, scrub->cursor.shard);
+    at[20] = scrub->cursor.copies;
+    at[21] = scrub->is_hurried;
+    put_u64(at + 24, scrub->bytes);
+    put_u64(at + 32, scrub->began_s);
+    put_u64(at + 40, scrub->ended_s);
+}
+
+static struct store_scrub unpack_scrub(const uint8_t *at)
+{
+    return (struct store_scrub){.cursor = {.last = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
+                                           .shard = get_u32(at + 16),
+                                           .copies = at[20],
+                                           .started = at[20] != 0},
+                                .is_hurried = at[21] != 0,
+                                .bytes = get_u64(at + 24),
+                                .began_s = get_u64(at + 32),
+                                .ended_s = get_u64(at + 40)};
 }
 
 static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
@@ -54,6 +80,7 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u64(slot + 112, l->flushed_index);
     put_u32(slot + 120, l->number);
     put_u32(slot + 124, l->level);
+    pack_scrub(&l->scrub, slot + SCRUB_AT);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -73,6 +100,7 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .flushed_index = get_u64(slot + 112),
         .number = get_u32(slot + 120),
         .level = (uint16_t)get_u32(slot + 124),
+        .scrub = unpack_scrub(slot + SCRUB_AT),
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
     };
@@ -185,6 +213,16 @@ int label_read(int fd, struct label *ret_label, struct err_text *why)
         return err_set(ERR_CORRUPT, why, "both copies of the label are damaged");
     *ret_label = best;
     return 0;
+}
+
+int store_set_scrub(struct store *s, const struct store_scrub *scrub)
+{
+    lock_mutex(&s->label_lock);
+    s->label.scrub = *scrub;
+    int status = store_failed(s, NULL);
+    int error = status == 0 ? label_write(s->label_fd, &s->label) : 0;
+    unlock_mutex(&s->label_lock);
+    return error == 0 ? status : store_fail(s, "write of the label", error);
 }
 
 bool store_disk_answers(struct store *s)

@@ -40,7 +40,8 @@ struct label {
     struct store_position position;
     uint64_t flushed_index; /* see store_hear_index */
     uint32_t number;
-    uint16_t level;                  /* see store_raise_level; 0 = none was heard */
+    uint16_t level; /* see store_raise_level; 0 = none was heard */
+    struct store_scrub scrub;
     uint64_t generation_clean;       /* intents up to this generation need no look */
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */
     bool clean;                      /* closed in order */

@@ -186,6 +186,7 @@ static void on_tick(void *arg)
     housekeeping_tick(cs);
     stray_tick(cs);
     dead_chunks_tick(cs);
+    scrub_tick(cs);
     copy_tasks_tick(cs);
     if (cs->life == LIFE_DRAINING)
         drain_tick(cs);
@@ -317,6 +318,7 @@ static int release(struct chunkserver *cs, bool abandon)
         work_pool_destroy(cs->pool);
     stray_release(cs);
     dead_chunks_release(cs);
+    free(cs->scrub);
     copy_tasks_release(cs);
     driver_release(cs);
     strangers_drop(cs);
@@ -361,6 +363,7 @@ static int serve(struct chunkserver *cs, struct err_text *why)
         return status;
     log_info("start", "name=%s address=%s host=%s data=%s", cs->config.name,
              rpc_server_address(cs->server), cs->config.host, cs->config.data);
+    scrub_start(cs);
     heartbeat_start(cs);
     dead_chunks_start(cs);
     loop_timer_start_ms(&cs->tick, TICK_MS);

@@ -15,7 +15,7 @@ enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, RELAYS_MAX = 25
 struct beat {
     struct chunkserver *cs;
     int64_t sent_ms;
-    uint64_t lacking_end;
+    uint64_t lacking_end, rot_found;
     bool failed, has_strangers; /* who wait for what it brings */
 };
 
@@ -242,6 +242,8 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     }
     h->lease_ms = m->lease_ms;
     lacking_told(cs, b->lacking_end);
+    cs->rot.told = b->rot_found;
+    scrub_set_every(cs, m->scrub_every_ms);
     /* Counted from the moment of sending: the leader counts from the later one of receiving. */
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
@@ -333,13 +335,16 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .silent_ms = disk_silent_ms(cs),
                               .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
+                              .rotted = cs->rot.found > cs->rot.told,
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
+    scrub_tell(cs, &m.figures);
     bytes_clear(&cs->body);
     encode_heartbeat(&cs->body, &m);
     *b = (struct beat){.cs = cs,
                        .sent_ms = clock_now_ms(),
                        .lacking_end = cs->lacking.first + cs->lacking.count,
+                       .rot_found = cs->rot.found,
                        .failed = failed,
                        .has_strangers = cs->strangers != NULL};
     h->beat_ms = loop_now_ms();

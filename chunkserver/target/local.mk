@@ -13,9 +13,11 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/peers.c \
     %D%/private.h \
     %D%/repair.c \
+    %D%/scrub.c \
     %D%/server.c \
     %D%/store_actions.c \
     %D%/strangers.c \
     %D%/stray.c \
+    %D%/survey.c \
     %D%/table.c \
     %D%/write_crcs.c

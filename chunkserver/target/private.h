@@ -174,6 +174,11 @@ struct lacking {
     uint64_t first; /* how many were told before rows[0] */
 };
 
+/* Blocks and headers that went bad on this disk, and how many of them the leader has heard of. */
+struct rot {
+    uint64_t found, told;
+};
+
 /* What the disk holds of shards that have left (stray.c). */
 struct stray {
     struct map shards; /* copies, shard -> struct stray_shard */
@@ -280,6 +285,8 @@ struct chunkserver {
     struct copy_tasks copy_tasks;
     struct table_fetch table_fetch;
     struct lacking lacking;
+    struct rot rot;
+    struct scrub *scrub;
     struct stray stray;
     struct dead_chunks dead_chunks;
     struct housekeeping housekeeping;
@@ -306,6 +313,10 @@ struct pending *pending_create(struct chunkserver *cs, struct rpc_request *take_
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
                    const struct store_action *result);
 void pending_drop(struct pending *take_pending);
+/* Reads the first CRC of a chunk through the core, as a client would. `done` may be called at once,
+ * and is not called for a request that is under way when the server closes. */
+void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, pending_fn *done, void *arg);
 
 /* ---- strangers.c ---- */
 
@@ -441,6 +452,28 @@ void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request);
 /* So did we, when we read it ourselves. */
 void repair_block(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block);
+
+/* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
+ * `lost` > 0: no copy has so many, and the others are good now. */
+typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
+void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
+                  repair_fn *done, void *arg);
+
+/* ---- scrub.c ---- */
+
+void scrub_start(struct chunkserver *cs); /* cs->scrub is freed after the workers have ended */
+void scrub_tick(struct chunkserver *cs);
+void scrub_set_every(struct chunkserver *cs, uint64_t every_ms);
+/* Adds its own to the figures of a heartbeat, and learns from them how much the disk holds. */
+void scrub_tell(struct chunkserver *cs, struct wire_figures *figures);
+/* Carries out the message `scrub`, and appends its answer. */
+int scrub_answer(struct chunkserver *cs, struct slice body, struct bytes *out);
+
+/* ---- survey.c ---- */
+
+/* False: it is no request of a tool, and still the caller's. */
+bool survey_dispatch(struct chunkserver *cs, struct rpc_request *q);
 
 /* ---- housekeeping.c ---- */
 

@@ -22,6 +22,8 @@ struct repair {
     struct driver_action action; /* RESOLVE, RANGE */
     struct rpc_request *rpc;     /* SUSPECT; NULL: nobody waits for it */
     struct chunkserver *cs;
+    repair_fn *done; /* SUSPECT, of the scrub */
+    void *arg;
     enum repair_kind kind;
     struct chunk_id id;
     struct wire_shardref shard;
@@ -106,6 +108,8 @@ static void repair_end(struct repair *r, int status)
     }
     if (r->rpc)
         answer(r, status);
+    if (r->done)
+        r->done(r->arg, status, r->repaired, r->lost);
     repair_free(&r->action);
 }
 
@@ -390,6 +394,7 @@ static void scan_done(struct work *work)
     chunk_id_format(&r->id, chunk);
     if (!r->known)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
+    r->cs->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
     r->target_next = 0;
     ask(r);
 }
@@ -476,4 +481,17 @@ void repair_block(struct chunkserver *cs, const struct chunk_id *id,
 {
     if (cs->repair_count < SUSPECTS_MAX)
         suspect(cs, id, shard, block, NULL);
+}
+
+void repair_range(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, uint32_t offset, uint32_t size,
+                  repair_fn *done, void *arg)
+{
+    struct repair *r = repair_create(cs, REPAIR_SUSPECT, id, shard);
+    cs->repair_count++;
+    r->done = done;
+    r->arg = arg;
+    r->at = offset;
+    r->end = offset + size;
+    submit(r, scan_run, scan_done);
 }

@@ -254,6 +254,17 @@ static void submit(struct pending *p, struct chain_event *e)
     driver_event(cs, e);
 }
 
+void pending_look(struct chunkserver *cs, const struct chunk_id *id,
+                  const struct wire_shardref *shard, pending_fn *done, void *arg)
+{
+    struct msg_chunk_read read = {
+        .id = *id, .shard = *shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
+    struct pending *own = pending_create(cs, NULL);
+    own->done = done;
+    own->arg = arg;
+    submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
+}
+
 /* D8: the copy has lost its end, and the write would turn that into a hole. */
 static bool hides_loss(const struct msg_chunk_write *m, uint32_t length)
 {
@@ -355,12 +366,7 @@ static void ask_length(struct pending *p)
 {
     struct msg_chunk_write m;
     CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
-    struct msg_chunk_read read = {
-        .id = m.id, .shard = m.shard, .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS};
-    struct pending *own = pending_create(p->cs, NULL);
-    own->done = on_length;
-    own->arg = p;
-    submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = &read});
+    pending_look(p->cs, &m.id, &m.shard, on_length, p);
 }
 
 static void check_run(struct work *work)
@@ -412,7 +418,7 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return;
     }
-    if (!strangers_admit(cs, q))
+    if (!strangers_admit(cs, q) || survey_dispatch(cs, q))
         return;
     if (q->code == MSG_chunk_suspect) {
         repair_suspect(cs, q);

@@ -260,5 +260,7 @@ bool shard_table_note_disk(struct shard_table *t, const struct rec_disk_news *ne
         target->flushed_index = news->flushed_index;
     if (news->lacked)
         target->faults |= DISK_LACKED;
+    if (news->rotted)
+        target->faults |= DISK_ROTTED;
     return true;
 }

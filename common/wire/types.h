@@ -96,6 +96,8 @@ typedef struct wire_shardref wire_shardref;
  *                                            on the disk, with headers and without holes
  *   lost_chunks                              with bytes that nobody has, of those it is the head of
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
+ *   scrub_bytes, scrub_ended_s               of those bytes, how many this round of its scrub has
+ *                                            read; when the last one ended, by its clock, or 0
  * The others only grow, and restart with each process. */
 #define TARGET_FIGURES(X) \
     X(bytes_total, 1)     \
@@ -113,7 +115,9 @@ typedef struct wire_shardref wire_shardref;
     X(resync_bytes, 1)    \
     X(resync_chunks, 1)   \
     X(crc_errors, 1)      \
-    X(blocks_repaired, 1)
+    X(blocks_repaired, 1) \
+    X(scrub_bytes, 1)     \
+    X(scrub_ended_s, 1)
 struct wire_figures {
 #define X(name, since) uint64_t name;
     TARGET_FIGURES(X)
@@ -259,11 +263,17 @@ enum shard_report_kind {
     REPORT_COMPARED
 };
 /* What a disk was caught at. WENT_BACK: it registered with an older label than it has had. LACKED:
- * chunks that it had flushed were missing or unusable. */
-enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2 };
+ * chunks that it had flushed were missing or unusable. ROTTED: blocks or headers went bad. */
+enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2, DISK_ROTTED = 4 };
+/* START: a new round, at full speed. SLOW: the present one goes on at the usual pace. */
+enum scrub_action { SCRUB_ASK, SCRUB_START, SCRUB_SLOW };
+/* UNUSABLE: the index has it, but its file or header is gone. */
+enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
 /* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
- * files are damaged. BACKUP: the metadata was saved, up to the log index `count`. */
-enum note_kind { NOTE_FOUNDED = 1, NOTE_FILES_CHECKED, NOTE_BACKUP, NOTE_KINDS_END };
+ * files are damaged; with table_version 0 not all were checked. BACKUP: the metadata was saved, up
+ * to the log index `count`. FORGOT: a shard may have lost writes. Only the state machine writes the
+ * first and this one. */
+enum note_kind { NOTE_FOUNDED = 1, NOTE_FILES_CHECKED, NOTE_BACKUP, NOTE_FORGOT, NOTE_KINDS_END };
 
 /* RESERVE: of a write without bytes, which has a struct block_map in the place of CRCs: these
  * blocks get their place on the disks. Without a map the places are given back that nothing was

@@ -15,10 +15,23 @@ enum {
     NEWS_EVERY_MS = 5000,
 };
 
+static void hear_rot(struct metaserver *m, uint32_t target)
+{
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
+    struct target_heard *h = map_get(&m->heard, target);
+    if (!t || !h || h->rotted || (t->faults & DISK_ROTTED))
+        return;
+    log_warn("target.rotted", "target=%u name=%s: data went bad on its disk", t->id, t->name);
+    h->rotted = true;
+    m->returns.news_at_ms = m->returns.look_at_ms = 0;
+}
+
 void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask)
 {
     struct slice cursor = ask->lacking.raw;
     struct rec_chunk_lacking row;
+    if (ask->rotted)
+        hear_rot(m, ask->target);
     while (rec_chunk_lacking_next(&cursor, &row)) {
         const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
         struct target_heard *h = map_get(&m->heard, row.target);
@@ -45,6 +58,8 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
         struct target_heard *h = map_get(&m->heard, table->targets[i].id);
         if (h && (table->targets[i].faults & DISK_LACKED))
             h->lacked = false; /* the table has it now */
+        if (h && (table->targets[i].faults & DISK_ROTTED))
+            h->rotted = false;
     }
     CHECK(m->returns.under_way > 0);
     m->returns.under_way--;
@@ -69,11 +84,12 @@ static void log_news(struct metaserver *m)
         struct target_heard *h = map_get(&m->heard, t->id);
         if (!h || t->state != TARGET_UP || h->incarnation != t->incarnation)
             continue;
-        if (h->lacked || h->flushed_index > t->flushed_index)
+        if (h->lacked || h->rotted || h->flushed_index > t->flushed_index)
             news[disks.disks.count++] = (struct rec_disk_news){.target = t->id,
                                                                .incarnation = t->incarnation,
                                                                .flushed_index = h->flushed_index,
-                                                               .lacked = h->lacked};
+                                                               .lacked = h->lacked,
+                                                               .rotted = h->rotted};
     }
     if (disks.disks.count > 0) {
         m->returns.news_at_ms = loop_now_ms() + NEWS_EVERY_MS;

@@ -229,6 +229,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             copies_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);
             r.beat_ms = next_beat(m);
+            r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }
         if (ask.failed && !h->failed) {
             h->failed = true;

@@ -35,6 +35,7 @@ struct target_heard {
     uint64_t
         kept_index;  /* it came back with all that was written before this entry; 0 = not known */
     bool lacked;     /* DISK_LACKED is to be logged */
+    bool rotted;     /* the same for DISK_ROTTED */
     bool has_waited; /* none of its slots has SLOT_EARLY */
     bool is_told;    /* this process sent a heartbeat: the figures are its own */
     bool failed;

@@ -92,6 +92,22 @@ static void put_shard(struct fs *fs, unsigned copies, uint32_t number, const str
     row_put(fs, key_of_shard(copies, number), slice_of(row, size));
 }
 
+/* Call it before the shard's row is replaced. Health then asks for a check of all files. */
+static void note_forgetting(struct op *o, unsigned copies, uint32_t number, const struct shard *s)
+{
+    struct slice row;
+    struct shard was;
+    if (s->forgot_epoch == 0)
+        return;
+    if (row_get(o->view, key_of_shard(copies, number), &row) == 0 && row.size >= SHARD_FIXED_SIZE &&
+        shard_unpack_row(slice_of(row.data + SHARD_FIXED_SIZE, row.size - SHARD_FIXED_SIZE), copies,
+                         &was) == 0 &&
+        was.forgot_epoch == s->forgot_epoch)
+        return;
+    note_put(o->fs, &(struct rec_note){
+                        .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
+}
+
 void table_save(struct op *o)
 {
     const struct shard_table *t = &o->fs->table;
@@ -101,6 +117,7 @@ void table_save(struct op *o)
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
             if (t->shards[copies][n].changed_version == o->index) {
+                note_forgetting(o, copies, n, &t->shards[copies][n]);
                 put_shard(o->fs, copies, n, &t->shards[copies][n]);
                 jobs_count_left(o->fs, &t->shards[copies][n]);
             }
