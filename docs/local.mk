@@ -16,7 +16,7 @@ nobase_dist_doc_DATA = \
     %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
-    %D%/internals/testing.md %D%/internals/upgrades.md
+    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/upgrades.md
 
 protocol:
 	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md

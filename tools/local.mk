@@ -1,6 +1,10 @@
 # tools: the cairn command. A library of its own for the tests.
 noinst_LIBRARIES += %D%/libtools.a
 %C%_libtools_a_SOURCES = \
+    %D%/check/damage.c %D%/check/damage.h \
+    %D%/check/disks.c %D%/check/disks.h \
+    %D%/check/examine.c %D%/check/examine.h \
+    %D%/check/spool.c %D%/check/spool.h \
     %D%/cli/command.c %D%/cli/command.h \
     %D%/cli/confirm.c %D%/cli/confirm.h \
     %D%/cli/json.c %D%/cli/json.h \
@@ -19,6 +23,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/commands.h \
     %D%/cmd/config.c \
     %D%/cmd/copy.c \
+    %D%/cmd/damage.c \
     %D%/cmd/dev.c \
     %D%/cmd/dev_chunk.c \
     %D%/cmd/dev_meta.c \
@@ -28,12 +33,14 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/fsck.c \
     %D%/cmd/job.c \
     %D%/cmd/key.c \
+    %D%/cmd/locate.c \
     %D%/cmd/meta.c \
     %D%/cmd/meta_change.c \
     %D%/cmd/meta_recover.c \
     %D%/cmd/mount.c \
     %D%/cmd/remove.c \
     %D%/cmd/replicas.c \
+    %D%/cmd/scrub.c \
     %D%/cmd/server.c \
     %D%/cmd/status.c \
     %D%/cmd/upgrade.c \

@@ -70,6 +70,17 @@ static const struct command *const key_commands[] = {
     NULL,
 };
 
+static const struct command *const damage_commands[] = {
+    &command_damage_ls,
+    &command_damage_truncate,
+    NULL,
+};
+
+static const struct command *const file_commands[] = {
+    &command_file_locate,
+    NULL,
+};
+
 static const struct command dev_group = {
     .name = "dev",
     .summary = "run a test cluster on this machine",
@@ -130,16 +141,25 @@ static const struct command replicas_group = {
     .subcommands = replicas_commands,
 };
 
+static const struct command damage_group = {
+    .name = "damage",
+    .summary = "find files that have lost data",
+    .subcommands = damage_commands,
+};
+
+static const struct command file_group = {
+    .name = "file",
+    .summary = "show where a file is stored",
+    .subcommands = file_commands,
+};
+
 static const struct command *const commands[] = {
-    &dev_group,      &cluster_group,   &command_token,
-    &command_join,   &client_group,    &key_group,
-    &command_status, &command_health,  &server_group,
-    &target_group,   &job_group,       &config_group,
-    &meta_group,     &command_upgrade, &command_fsck,
-    &command_mount,  &command_umount,  &command_ls,
-    &command_stat,   &command_cat,     &command_mkdir,
-    &command_rm,     &command_mv,      &replicas_group,
-    &command_cp,     &command_sync,    NULL,
+    &dev_group,     &cluster_group,  &command_token,  &command_join,    &client_group,
+    &key_group,     &command_status, &command_health, &server_group,    &target_group,
+    &job_group,     &config_group,   &meta_group,     &command_upgrade, &command_fsck,
+    &command_scrub, &damage_group,   &file_group,     &command_mount,   &command_umount,
+    &command_ls,    &command_stat,   &command_cat,    &command_mkdir,   &command_rm,
+    &command_mv,    &replicas_group, &command_cp,     &command_sync,    NULL,
 };
 
 int main(int argc, char **argv)

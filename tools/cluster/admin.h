@@ -23,6 +23,11 @@ int admin_sessions(struct blocking_client *b, struct bytes *out,
 int admin_plan(struct blocking_client *b, const struct target_set *set, struct bytes *out,
                struct msg_job_plan_r *ret_plan, struct err_text *why);
 
+/* Fetches one snapshot of the namespace, and calls `each` for its pieces until that returns an
+ * error. The piece is borrowed. */
+typedef int dump_piece_fn(void *arg, const struct msg_meta_dump_r *piece, struct err_text *why);
+int admin_dump(struct blocking_client *b, dump_piece_fn *each, void *arg, struct err_text *why);
+
 enum drain_match {
     DRAIN_SAME,   /* just these targets */
     DRAIN_SERVER, /* these servers, which may have got other disks since */

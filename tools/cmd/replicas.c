@@ -232,7 +232,8 @@ static int run_replicas_get(const struct arguments *a)
     bool json = a->is_json;
     v.list = json ? json_array() : NULL;
     text_table_init(&v.table, 5);
-    text_table_row(&v.table, (const char *const[]){"PATH", "REPLICAS", "FROM", "NOW", "SERVERS"});
+    text_table_row(&v.table,
+                   (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
     int code = places_each(a, 0, get_each, &v);
     if (json) {
         (void)json_dumpf(v.list, stdout, 0);
@@ -250,7 +251,8 @@ const struct command command_replicas_get = {
     .run = run_replicas_get,
     .usage = "PATH... [-o json]",
     .summary = "show the replicas of a path, how many are in sync, and on which servers",
-    .examples = "cairn replicas get /mnt/cairn/db/a.bin\n",
+    .examples = "cairn replicas get /mnt/cairn/db/a.bin\n"
+                "cairn file locate /mnt/cairn/db/a.bin    # also finds lost blocks\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},

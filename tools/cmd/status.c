@@ -37,6 +37,51 @@ static json_t *problem_json(const struct health_line *line)
                      json_of_text(what + strspn(what, " ")));
 }
 
+/* How far the scrubs of the disks that hold data are. */
+struct scrub_state {
+    unsigned percent;
+    uint64_t age_ms; /* since the round that ended first; UINT64_MAX = some disk has had none */
+};
+
+static struct scrub_state scrub_state(const struct msg_status_r *s, const struct wire_figures *all)
+{
+    uint64_t held = all->chunk_bytes + all->stray_bytes, now_s = (uint64_t)s->time_ns / 1000000000;
+    uint64_t oldest_s = held > 0 ? now_s : 0;
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    while (rec_target_status_next(&cursor, &t))
+        if (t.figures.chunks > 0 && t.figures.scrub_ended_s < oldest_s)
+            oldest_s = t.figures.scrub_ended_s;
+    return (struct scrub_state){
+        .percent = held > 0 ? (unsigned)((double)all->scrub_bytes * 100 / (double)held) : 0,
+        .age_ms = oldest_s > 0 ? (now_s - oldest_s) * 1000 : UINT64_MAX};
+}
+
+static json_t *checked_json(const struct msg_status_r *s, const struct health_report *r)
+{
+    struct scrub_state scrub = scrub_state(s, &r->figures);
+    struct health_note files = health_note(s, NOTE_FILES_CHECKED);
+    return json_pack("{s:i s:o s:o s:o}", "scrub_percent", (int)scrub.percent, "scrub_age_ms",
+                     scrub.age_ms == UINT64_MAX ? json_null() : json_of_number(scrub.age_ms),
+                     "files_age_ms", files.is_written ? json_of_number(files.age_ms) : json_null(),
+                     "damaged_files", json_of_number(files.count));
+}
+
+static void print_checked(const struct msg_status_r *s, const struct health_report *r)
+{
+    struct scrub_state scrub = scrub_state(s, &r->figures);
+    struct health_note files = health_note(s, NOTE_FILES_CHECKED);
+    char age[TEXT_SIZE], count[TEXT_SIZE];
+    (void)printf("checked  blocks: %u %% of this round", scrub.percent);
+    if (scrub.age_ms != UINT64_MAX)
+        (void)printf(", the last ended %s ago", text_duration(scrub.age_ms, age));
+    if (files.is_written)
+        (void)printf("   files: %s ago, %s damaged\n", text_duration(files.age_ms, age),
+                     text_count(files.count, count));
+    else
+        (void)printf("   files: not yet\n");
+}
+
 static json_t *status_json(const struct msg_status_r *s, const struct health_report *r)
 {
     char uuid[UUID_TEXT_SIZE];
@@ -151,6 +196,7 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
                  text_bytes(f->resync_bytes, a), text_count(f->resync_chunks, b),
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
                  text_count(f->blocks_repaired, d));
+    print_checked(s, r);
     (void)printf("clients  %u   deletes pending %llu\n", s->session_count,
                  (unsigned long long)s->deletes_pending);
     print_releases(s);
@@ -202,6 +248,7 @@ static void show_state(const struct state *s, enum what what, bool json)
     if (json) {
         json_t *all = status_json(&s->status, r);
         json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
+        json_object_set_new(all, "checked", checked_json(&s->status, r));
         json_print(all);
     } else if (what == WHAT_STATUS) {
         print_status(&s->status, r);

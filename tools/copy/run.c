@@ -178,6 +178,10 @@ static const char *reason(int status)
         return "will not overwrite what was just copied there from another source";
     case -COPY_DIFFERS:
         return "the copy differs from its source";
+    case ERR_CORRUPT:
+        return "checksum mismatch on every copy; see: cairn damage ls";
+    case ERR_LOST_CHUNK:
+        return "a chunk is missing or short on every copy; see: cairn damage ls";
     case ERR_NOT_EMPTY:
         return "some of its contents could not be removed";
     default:

@@ -29,6 +29,19 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
                                 .table_version = found.table_version};
 }
 
+static bool has_forgotten(const struct msg_status_r *s)
+{
+    return health_note(s, NOTE_FORGOT).table_version >
+           health_note(s, NOTE_FILES_CHECKED).table_version;
+}
+
+bool health_check_is_due(const struct msg_status_r *s, uint64_t age_ms)
+{
+    struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
+    return has_forgotten(s) || checked.age_ms > age_ms ||
+           (checked.is_written && checked.table_version == 0);
+}
+
 /* The last ones give way to those that matter more. */
 static struct health_line *make_line(struct health_report *r, unsigned at)
 {
@@ -324,11 +337,16 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    "WENT_BACK  %s was rolled back to an older state, and is repaired from the "
                    "other copies; find out why, then: cairn target accept %s",
                    name, name);
-    else
+    else if (t->faults & DISK_LACKED)
         add_single(r, HEALTH_WARN,
-                   "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; refill "
-                   "it (docs/guide/troubleshooting.md), then: cairn target accept %s",
-                   name, name);
+                   "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; run: "
+                   "cairn scrub %s --wait; then: cairn target accept %s",
+                   name, name, name);
+    if (t->faults & DISK_ROTTED)
+        add_single(r, HEALTH_WARN,
+                   "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the "
+                   "disk, or keep it: cairn target accept %s",
+                   name, name, name);
 }
 
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
@@ -455,6 +473,23 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
     bytes_release(&awaited);
 }
 
+/* One weekly check may fail before that is an alarm. */
+static void judge_files(const struct msg_status_r *s, struct health_report *r)
+{
+    struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
+    char age[TEXT_SIZE];
+    if (checked.count > 0)
+        add(r, HEALTH_ERR,
+            "DAMAGED  %llu %s lost bytes at the check of %s ago; list them, and again after "
+            "restoring or deleting them: cairn damage ls",
+            (unsigned long long)checked.count, text_plural(checked.count, "file had", "files had"),
+            text_duration(checked.age_ms, age));
+    if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
+        add(r, HEALTH_WARN, "CHECK_DUE  %s; to find damaged files, run: cairn damage ls",
+            has_forgotten(s) ? "servers lost power or were given up, so data may be missing"
+                             : "no complete check of all files is recent");
+}
+
 /* It has heard nobody who is away, and not yet everybody who is there. */
 static void judge_new_leader(const struct msg_status_r *s, struct health_report *r)
 {
@@ -488,9 +523,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             text_plural(s->vanished, "disk is", "disks are"));
     judge_last_copies(s, is_on_purpose, r);
     if (r->figures.lost_chunks)
-        add(r, HEALTH_ERR,
-            "LOST  %llu %s bytes that no server %s: chunk.lost in the servers' logs names "
-            "them",
+        add(r, HEALTH_ERR, "LOST  %llu %s bytes that no server %s; which files: cairn damage ls",
             (unsigned long long)r->figures.lost_chunks,
             text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
             s->shards_under + s->shards_unavailable > 0
@@ -498,6 +531,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                   "them"
                 : "has, reading them is an error; restore their files from a backup, or delete "
                   "them");
+    judge_files(s, r);
     judge_waiting(s, r);
     if (s->shards_unavailable > s->shards_waiting)
         add(r, HEALTH_ERR, "UNAVAILABLE  %u %s last good copy on a dead server; start that server",

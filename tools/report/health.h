@@ -43,4 +43,8 @@ struct health_note {
 };
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
 
+#define CHECK_EVERY_MS (UINT64_C(7) * 86400000) /* of `cairn damage ls --if-due` */
+/* The last complete check of all files is older than `age_ms`, or data may have been lost since. */
+bool health_check_is_due(const struct msg_status_r *s, uint64_t age_ms);
+
 #endif

@@ -1,0 +1,183 @@
+/* The check of all files. The indexes of the targets only choose the files to look at: they change
+ * during the walk, so examine_file has the last word. */
+#include "tools/check/damage.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "tools/check/spool.h"
+#include "tools/cluster/admin.h"
+#include "tools/report/health.h"
+
+#include "common/base/banned.h"
+
+/* The chunks that the metadata names in one shard. */
+struct shard_walk {
+    const struct named_chunk *chunks;
+    size_t count;
+    struct chunk_version *versions; /* at the first copy */
+    struct map *doubtful;           /* inode -> anything but NULL */
+    bool is_down;
+};
+
+static void doubt(struct shard_walk *w, size_t at)
+{
+    (void)map_put(w->doubtful, w->chunks[at].id.inode, w->doubtful);
+}
+
+/* Both lists are in the order of their ids. Returns how many named chunks are done. */
+static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chunk_inventory *row,
+                          bool is_first)
+{
+    struct chunk_version version = {row->version_epoch, row->version_seq};
+    for (; at < w->count && chunk_id_compare(&w->chunks[at].id, &row->id) < 0; at++)
+        doubt(w, at);
+    if (at == w->count || !chunk_id_equal(&w->chunks[at].id, &row->id))
+        return at; /* newer than the dump, or dead */
+    if (is_first)
+        w->versions[at] = version;
+    if (row->suspect || row->length < w->chunks[at].length ||
+        chunk_version_compare(&version, &w->versions[at]) != 0)
+        doubt(w, at);
+    return at + 1;
+}
+
+static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, bool is_first)
+{
+    struct msg_chunk_list m = {.copies = w->chunks->copies, .shard = w->chunks->shard};
+    struct msg_resync_inventory_r r = {.end = 0};
+    struct rec_chunk_inventory row;
+    struct bytes body = {0}, answer = {0};
+    size_t at = 0;
+    int status = 0;
+    while (status == 0 && at < w->count && !r.end) {
+        encode_chunk_list(&body, &m);
+        status = disks_ask(d, target, MSG_chunk_list, &body, &answer);
+        if (status == 0)
+            status = decode_resync_inventory_r(bytes_slice(&answer), &r);
+        while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
+            at = compare_row(w, at, &row, is_first);
+            m.after = row.id;
+        }
+    }
+    for (; status == 0 && at < w->count; at++)
+        doubt(w, at);
+    bytes_release(&answer);
+    return status;
+}
+
+static int compare_shard(struct disks *d, void *arg)
+{
+    struct shard_walk *w = arg;
+    struct chain_view chain;
+    int status = 0;
+    w->is_down = !disks_chain(d, w->chunks->copies, w->chunks->shard, &chain);
+    for (unsigned i = 0; status == 0 && !w->is_down && i < chain.reader_count; i++)
+        status = compare_copy(d, w, chain.reader[i], i == 0);
+    return status;
+}
+
+static int compare_shards(struct disks *d, const struct spool *s, struct map *doubtful)
+{
+    int status = disks_refresh(d);
+    for (size_t first = 0, end = 0; status == 0 && first < s->chunk_count; first = end) {
+        while (end < s->chunk_count && s->chunks[end].copies == s->chunks[first].copies &&
+               s->chunks[end].shard == s->chunks[first].shard)
+            end++;
+        struct shard_walk w = {.chunks = s->chunks + first,
+                               .count = end - first,
+                               .versions = xcalloc(end - first, sizeof *w.versions),
+                               .doubtful = doubtful};
+        status = disks_persist(d, compare_shard, &w);
+        for (size_t at = 0; (status == -ERR_UNAVAILABLE || w.is_down) && at < w.count; at++)
+            doubt(&w, at);
+        status = status == -ERR_UNAVAILABLE ? 0 : status;
+        free(w.versions);
+    }
+    return status;
+}
+
+static int examine_all(struct disks *d, const struct map *doubtful, struct damage *found)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(doubtful, &cursor));) {
+        struct file_report report;
+        int status = examine_file(d, e->key, &(struct examine_options){0}, &report);
+        if (status == -ERR_NO_ENTRY)
+            continue;
+        if (status != 0)
+            return status;
+        found->unchecked_count += report.is_unchecked;
+        found->damaged_count += report.lost_bytes > 0;
+        found->differing_count += report.lost_bytes == 0 && report.differs;
+        if (report.lost_bytes == 0 && !report.differs)
+            continue;
+        struct file_report *kept = xmalloc(sizeof *kept);
+        *kept = report;
+        (void)map_put(&found->files, report.inode, kept);
+    }
+    return 0;
+}
+
+static void add_name(void *arg, void *file, const char *path)
+{
+    struct damage *found = arg;
+    if (found->name_count == found->name_capacity) {
+        found->name_capacity = found->name_capacity * 2 + 16;
+        found->names = xrealloc(found->names, found->name_capacity * sizeof *found->names);
+    }
+    found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file};
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct damaged_name *)a)->path, ((const struct damaged_name *)b)->path);
+}
+
+int damage_find(struct disks *d, struct damage *found)
+{
+    struct spool spool;
+    struct map doubtful;
+    *found = (struct damage){.table_version = d->table.version};
+    map_init(&found->files, random_u64());
+    map_init(&doubtful, random_u64());
+    int status = spool_fetch(d, &spool);
+    found->file_count = spool.file_count;
+    if (status == 0)
+        status = compare_shards(d, &spool, &doubtful);
+    if (status == 0)
+        status = examine_all(d, &doubtful, found);
+    if (status == 0 && found->files.count > 0)
+        status = spool_paths(&spool, &found->files, add_name, found, &d->why);
+    if (found->name_count > 0)
+        qsort(found->names, found->name_count, sizeof *found->names, compare_names);
+    map_release(&doubtful);
+    spool_release(&spool);
+    return status;
+}
+
+void damage_release(struct damage *found)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&found->files, &cursor));)
+        free(e->value);
+    map_release(&found->files);
+    for (size_t i = 0; i < found->name_count; i++)
+        free(found->names[i].path);
+    free(found->names);
+}
+
+int damage_tell(struct disks *d, const struct damage *found)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    uint64_t count = found->damaged_count + found->differing_count;
+    if (found->unchecked_count == 0)
+        return admin_note(d->admin, NOTE_FILES_CHECKED, count, found->table_version, &d->why);
+    int status = status_fetch(d->admin, &bytes, &s, &d->why);
+    if (status == 0 && count > health_note(&s, NOTE_FILES_CHECKED).count)
+        status = admin_note(d->admin, NOTE_FILES_CHECKED, count, 0, &d->why);
+    bytes_release(&bytes);
+    return status;
+}

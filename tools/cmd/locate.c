@@ -1,0 +1,146 @@
+/* cairn file locate. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "tools/check/examine.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/path.h"
+#include "tools/cmd/commands.h"
+
+#include "common/base/banned.h"
+
+struct listing {
+    const struct disks *disks;
+    json_t *rows; /* one for each member of each chunk's shard */
+};
+
+static void add_row(struct listing *l, const struct chunk_report *c, uint32_t target,
+                    const struct copy_report *copy, const char *state)
+{
+    char chunk[CHUNK_ID_TEXT_SIZE], shard[TEXT_SIZE], version[2 * TEXT_SIZE];
+    bool is_present = copy && copy->presence == COPY_PRESENT;
+    chunk_id_format(&c->id, chunk);
+    (void)snprintf(shard, sizeof shard, "%u-%04x", c->copies, c->shard);
+    if (is_present)
+        (void)snprintf(version, sizeof version, "%llu.%llu",
+                       (unsigned long long)copy->version.epoch,
+                       (unsigned long long)copy->version.seq);
+    json_array_append_new(
+        l->rows, json_pack("{s:o s:s s:s s:o s:s? s:o s:s}", "offset",
+                           json_of_number((uint64_t)c->id.index * CHUNK_SIZE), "chunk", chunk,
+                           "shard", shard, "disk", json_of_text(disks_name(l->disks, target)),
+                           "version", is_present ? version : NULL, "length",
+                           is_present ? json_integer(copy->length) : json_null(), "state", state));
+}
+
+static void add_chunk(void *arg, const struct chunk_report *c)
+{
+    struct listing *l = arg;
+    if (!c) {
+        (void)json_array_clear(l->rows);
+        return;
+    }
+    for (unsigned i = 0; i < c->copy_count; i++)
+        add_row(l, c, c->copy[i].target, &c->copy[i], copy_condition(c, &c->copy[i]));
+    const struct shard *s = shard_table_shard(&l->disks->table, c->copies, c->shard);
+    for (unsigned k = 0; s && k < c->copies; k++) {
+        bool is_shown = false;
+        for (unsigned i = 0; i < c->copy_count; i++)
+            is_shown = is_shown || c->copy[i].target == s->slot[k].target;
+        if (!is_shown)
+            add_row(l, c, s->slot[k].target, NULL,
+                    s->slot[k].state == SLOT_SYNCING   ? "being filled"
+                    : s->slot[k].state == SLOT_LEAVING ? "leaving"
+                                                       : "not checked");
+    }
+}
+
+static const char *cell(const json_t *row, const char *key)
+{
+    const char *text = json_string_value(json_object_get(row, key));
+    return text ? text : "-";
+}
+
+static void print_rows(const json_t *rows)
+{
+    struct text_table t;
+    text_table_init(&t, 7);
+    text_table_row(&t, (const char *const[]){"OFFSET", "CHUNK", "SHARD", "DISK", "VERSION",
+                                             "LENGTH", "STATE"});
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i), *bytes = json_object_get(row, "length");
+        char offset[TEXT_SIZE], length[TEXT_SIZE] = "-";
+        (void)text_bytes((uint64_t)json_integer_value(json_object_get(row, "offset")), offset);
+        if (json_is_integer(bytes))
+            (void)text_count((uint64_t)json_integer_value(bytes), length);
+        text_table_row(&t, (const char *const[]){offset, cell(row, "chunk"), cell(row, "shard"),
+                                                 cell(row, "disk"), cell(row, "version"), length,
+                                                 cell(row, "state")});
+    }
+    text_table_print(&t);
+    text_table_release(&t);
+}
+
+static int locate(struct disks *d, const char *path, bool is_json)
+{
+    struct wire_attr attr;
+    struct file_report f;
+    int status = disks_files(d);
+    if (status == 0)
+        status = blocking_resolve(d->files, caller_self(), path, &attr);
+    if (status != 0)
+        return complain(status, "%s", path);
+    if (!S_ISREG(attr.mode))
+        return complain_text(EXIT_USAGE, "%s is not a regular file, so it has no chunks", path);
+    struct listing l = {.disks = d, .rows = json_array()};
+    status =
+        examine_file(d, attr.inode, &(struct examine_options){.each = add_chunk, .arg = &l}, &f);
+    if (status == 0 && is_json)
+        json_print(json_pack("{s:i s:o s:o s:O}", "version", 1, "size", json_of_number(f.size),
+                             "lost_bytes", json_of_number(f.lost_bytes), "copies", l.rows));
+    else if (status == 0)
+        print_rows(l.rows);
+    json_decref(l.rows);
+    (void)fflush(stdout);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", path, d->why.text);
+    if (f.lost_bytes > 0)
+        return complain_text(EXIT_ERROR, "%s has lost %llu bytes, the first at offset %llu", path,
+                             (unsigned long long)f.lost_bytes, (unsigned long long)f.first_lost);
+    return f.is_unchecked ? EXIT_PARTIAL : EXIT_GOOD;
+}
+
+static int run_file_locate(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX] = "";
+    struct place *place;
+    struct disks d;
+    int code = places_parse(a, 0, &place, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    code =
+        place->is_remote
+            ? disks_open(cluster, &d)
+            : complain_text(EXIT_USAGE,
+                            "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                            a->words[0]);
+    if (code == EXIT_GOOD) {
+        code = locate(&d, place->path, a->is_json);
+        disks_close(&d);
+    }
+    free(place);
+    return code;
+}
+
+const struct command command_file_locate = {
+    .name = "locate",
+    .run = run_file_locate,
+    .usage = "PATH [-o json]",
+    .summary = "show each copy of each chunk of a file: disk, version, length and state",
+    .examples = "cairn file locate /mnt/cairn/proj/a.iso\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
