@@ -98,7 +98,7 @@ check "and all end" wait_for 60 no_daemons
 check "remove" inside apt-get remove -y -q cairn-server cairn-client cairn-tools
 sed -i '/ cairn /d' "$tree/etc/fstab"
 only_data() { # besides the user that owns it, and what Debian remembers of the services until a purge
-    all_files | comm -13 "$work/before" - | grep -vE '^\./(var/lib/cairn|etc/cairn|packages|mnt)(/|$)|^\./var/lib/systemd/deb-systemd-helper|^\./etc/(passwd|group|shadow|gshadow|subuid|subgid)-?$' > "$work/left"
+    all_files | comm -13 "$work/before" - | grep -vE '^\./(var/lib/cairn|etc/cairn|packages|mnt)(/|$)|^\./var/lib/systemd/deb-systemd-helper|^\./etc/systemd/system/timers\.target\.wants|^\./etc/(passwd|group|shadow|gshadow|subuid|subgid)-?$' > "$work/left"
     cat "$work/left"
     [ ! -s "$work/left" ] && [ -e "$tree/etc/cairn/metaserver.conf" ] && [ -d "$tree/var/lib/cairn/metaserver" ]
 }

@@ -195,5 +195,7 @@ check "all lose their power at once: a client that is up first waits for the ser
 check "it has mounted" on web2 mountpoint -q /mnt/cairn
 check "all that was written is there" python3 "$here/manifest_check.py" "$(seen web2)" "$work/manifest"
 for host in n1 n2 n3 n4; do is_up "$host" > /dev/null; done
+check "the timer of the check runs" on n1 systemctl is-active --quiet cairn-check.timer
+check "no file is damaged" wait_for 120 on n1 cairn damage ls
 check "all is well again" wait_for 120 is_whole
 echo "# $(wc -l < "$work/manifest") files"
