@@ -160,6 +160,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .vanished = m->plan->storm ? m->plan->vanished : 0,
         .notes = list_notes(m, notes),
         .time_ns = meta_time_ns(m),
+        .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
     };
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};

@@ -184,6 +184,7 @@ static void on_tick(void *arg)
     driver_event(cs, &e);
     heartbeat_tick(cs);
     housekeeping_tick(cs);
+    kept_table_tick(cs);
     stray_tick(cs);
     dead_chunks_tick(cs);
     scrub_tick(cs);

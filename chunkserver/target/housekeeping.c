@@ -151,7 +151,7 @@ void housekeeping_tick(struct chunkserver *cs)
     struct housekeeping *k = &cs->housekeeping;
     uint64_t now_ms = loop_now_ms();
     if (!k->sync_running && now_ms >= k->sync_due_ms) {
-        k->purge = now_ms >= k->purge_due_ms;
+        k->purge = now_ms >= k->purge_due_ms && cs->stray.may_delete && chunkserver_has_lease(cs);
         k->crowded = housekeeping_is_crowded(cs);
         if (k->purge)
             k->purge_due_ms = now_ms + PURGE_EVERY_MS;

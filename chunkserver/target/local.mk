@@ -10,6 +10,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/deletes.c \
     %D%/heartbeat.c \
     %D%/housekeeping.c \
+    %D%/kept_table.c \
     %D%/peers.c \
     %D%/private.h \
     %D%/repair.c \

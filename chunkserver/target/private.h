@@ -165,6 +165,15 @@ struct table_fetch {
     struct loop_timer again_timer;
 };
 
+/* The copy of the table on the disk (kept_table.c). */
+struct kept_table {
+    struct work work;
+    struct bytes encoded;
+    uint64_t version;         /* that this process has made durable; 0 = none */
+    uint64_t version_writing; /* 0 = the worker is not at it */
+    uint64_t due_ms;
+};
+
 /* Chunks that we or a witness came back without (adopt.c). When it is full, more are dropped: one
  * is enough to name a disk. */
 enum { LACKING_MAX = 256 };
@@ -185,6 +194,7 @@ struct stray {
     uint64_t look_due_ms;
     struct store_position heard; /* of the leader's last answer; term 0 = none yet */
     uint64_t heard_table;
+    bool may_delete; /* a leader has said that it holds no deletes; also for trash/ */
     uint64_t batch_due_ms;
     /* the batch on its worker */
     struct work work;
@@ -284,6 +294,7 @@ struct chunkserver {
     struct deletes deletes;
     struct copy_tasks copy_tasks;
     struct table_fetch table_fetch;
+    struct kept_table kept_table;
     struct lacking lacking;
     struct rot rot;
     struct scrub *scrub;
@@ -426,6 +437,12 @@ int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 void table_log(struct chunkserver *cs);
 /* No copy of the shard is being made, looked for or given up: all are in sync and up. */
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies);
+
+/* ---- kept_table.c ---- */
+
+/* Writes a changed table to the disk, at most once a second. */
+void kept_table_tick(struct chunkserver *cs);
+void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_request);
 
 /* ---- dead_chunks.c ---- */
 

@@ -412,6 +412,10 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
     union request m;
     struct chain_event e = {0};
     CHECK_OBJ(cs, CHUNKSERVER_MAGIC);
+    if (q->code == MSG_restore_survey) {
+        kept_table_on_survey(cs, q);
+        return;
+    }
     if (q->table_version > cs->table.version)
         table_refresh(cs);
     if (!cs->driver.chain || cs->life == LIFE_ENDED) {

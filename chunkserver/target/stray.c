@@ -4,7 +4,8 @@
  * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
  * behind"):
  *   - a leader that may give leases, with a position not behind the highest this disk has seen
- *     (D4), has said so in a table as new as its own;
+ *     (D4), has said so in a table as new as its own, and holds no deletes;
+ *   - the table on this disk says so too, and a restore would not look for the shard here;
  *   - all copies of the shard are in sync and up, and no slot of it moves; or its table is gone;
  *   - it has been gone for a while, unless space is short.
  * When the shard comes back, the new table waits until the removal has stopped: what a resync finds
@@ -72,6 +73,7 @@ void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m)
 {
     cs->stray.heard = (struct store_position){.term = m->term, .index = m->index};
     cs->stray.heard_table = m->table_version;
+    cs->stray.may_delete = !m->holds_deletes;
 }
 
 bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard)
@@ -91,7 +93,8 @@ static bool table_is_current(const struct chunkserver *cs)
 static bool may_remove(const struct chunkserver *cs, const struct stray_shard *ls)
 {
     const struct shard *s = shard_table_shard(&cs->table, ls->copies, ls->shard);
-    return is_stray(cs, ls->copies, ls->shard) &&
+    bool is_kept = cs->kept_table.version >= (s ? s->changed_version : cs->table.version);
+    return is_kept && is_stray(cs, ls->copies, ls->shard) &&
            (!s || table_shard_is_whole(cs, s, ls->copies)); /* NULL: its table is gone */
 }
 
@@ -235,7 +238,7 @@ void stray_tick(struct chunkserver *cs)
         look(cs);
     }
     bool waits = loop_now_ms() < l->batch_due_ms && !is_hurried(cs);
-    if (l->shards.count == 0 || waits || !table_is_current(cs))
+    if (l->shards.count == 0 || waits || !l->may_delete || !table_is_current(cs))
         return;
     const struct stray_shard *ls = next_due(cs);
     if (ls)

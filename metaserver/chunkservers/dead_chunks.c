@@ -7,6 +7,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/node/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
+#include "metaserver/fs/job.h"
 
 enum { CHUNKS_MAX = 4096 }; /* of one request; about 10 ms of the loop */
 
@@ -55,7 +56,7 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     int status = decode_inventory_check(take_request->body, &ask);
     if (status == 0)
         status = asker_check(m, &ask);
-    if (status == 0) {
+    if (status == 0 && !fs_config(m->fs, CONFIG_hold_deletes)) {
         dead = xcalloc(ask.chunks.count + 1, sizeof *dead);
         status = find_dead(m, &ask, dead, &r.dead.count);
         r.dead.items = dead;

@@ -16,6 +16,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/fs/job.h"
 
 enum {
     WINDOW_ROWS = 4096,
@@ -170,9 +171,10 @@ void garbage_tick(struct metaserver *m)
     struct garbage *c = m->garbage;
     if (c->proposing)
         return;
-    if (c->row_count != 0 && (c->term != m->leader_term || is_void(m, c)))
+    bool is_held = fs_config(m->fs, CONFIG_hold_deletes) != 0;
+    if (c->row_count != 0 && (is_held || c->term != m->leader_term || is_void(m, c)))
         close_window(c);
-    if (c->row_count == 0)
+    if (c->row_count == 0 && !is_held)
         open_window(m, c);
     if (c->row_count == 0 || !is_window_done(m, c))
         return;

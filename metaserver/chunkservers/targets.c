@@ -215,6 +215,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;
     r.level = fs_level(m->fs);
+    r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
     if (target && target->incarnation == ask.incarnation) {
         struct target_heard *h = heard_of(m, ask.target);
         /* H8: a process that went back with its machine must register, which deals with that. */

@@ -1,4 +1,4 @@
-/* Giving pieces of a checkpoint to another metaserver.
+/* Giving pieces of a checkpoint to another metaserver, or to a backup.
  *
  * A checkpoint that somebody fetches stays open until it was not asked for a while: newer ones may
  * push it out meanwhile, and a receiver that had to start again each time would never end (R24). */
@@ -67,6 +67,7 @@ static void serve_done(struct work *work)
 {
     struct serving *s = CONTAINER_OF(work, struct serving, work);
     struct raft_driver *d = s->driver;
+    bool is_peer = s->request->remote->identity.role == ROLE_META;
     bool is_end = s->status == 0 && s->ask.offset + s->size == s->total;
     s->served->use_count--;
     s->served->asked_ms = loop_now_ms();
@@ -80,7 +81,7 @@ static void serve_done(struct work *work)
         rpc_reply_error(s->request, s->status, "checkpoint is not here any more", NULL);
     else
         reply(s);
-    if (d->role == RAFT_LEADER && (is_end || s->status != 0)) {
+    if (is_peer && d->role == RAFT_LEADER && (is_end || s->status != 0)) {
         struct raft_event event =
             raft_driver_event(is_end ? RAFT_EV_SNAPSHOT_SENT : RAFT_EV_SNAPSHOT_FAILED);
         event.peer = s->ask.node;
@@ -124,7 +125,9 @@ void raft_serve_close(struct raft_driver *d, bool all)
 void raft_driver_on_snapshot_fetch(struct raft_driver *d, struct rpc_request *take_request)
 {
     struct msg_snapshot_fetch ask;
-    int status = decode_snapshot_fetch(take_request->body, &ask);
+    int status = take_request->remote->has_client_key
+                     ? -ERR_REFUSED
+                     : decode_snapshot_fetch(take_request->body, &ask);
     if (status == 0 && (ask.length == 0 || ask.length > SNAPSHOT_PIECE_SIZE ||
                         ask.node != take_request->remote->identity.node))
         status = -ERR_INVALID;

@@ -49,6 +49,8 @@ unsigned fs_copies_unused(const struct fs *fs)
 {
     const struct fs_state *s = &fs->state;
     unsigned unused = 0;
+    if (fs_config(fs, CONFIG_hold_deletes))
+        return 0; /* a newer backup may have files in such a table */
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         if (s->copies_used & 1u << copies && s->by_copies[copies].count == 0 &&
             !is_wanted_by_a_job(fs, copies))

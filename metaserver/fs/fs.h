@@ -246,7 +246,7 @@ const struct shard_table *fs_shard_table(const struct fs *fs);
  * directory was given since its table was given up last. */
 unsigned fs_copies_wanted(const struct fs *fs);
 /* Those of them, without the cluster's own, that no file, no directory and no deleted chunk has,
- * and that no job is about to give to any. */
+ * and that no job is about to give to any. None while deletes are held. */
 unsigned fs_copies_unused(const struct fs *fs);
 
 /* ---- snapshots: the whole state in one piece: (index, term), rows, the driver's config ---- */

@@ -21,6 +21,7 @@ struct leader {
     bool table_mute;           /* questions about the table are not answered */
     uint64_t past_incarnation; /* these and older ones know a newer state; 0 = nobody */
     bool mute;                 /* heartbeats are not answered */
+    bool holds_deletes;
     struct rpc_request *muted[256];
     unsigned muted_count;
     uint64_t heard_ms[SERVERS_MAX + 1], registered_ms[SERVERS_MAX + 1];

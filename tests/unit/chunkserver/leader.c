@@ -69,7 +69,8 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .term = l->term,
                                 .index = l->table.version + l->index_ahead,
                                 .table_version = l->table.version,
-                                .index_term = l->term};
+                                .index_term = l->term,
+                                .holds_deletes = l->holds_deletes};
     CHECK(decode_heartbeat(q->body, &m) == 0);
     l->heartbeats++;
     if (m.index_seen < l->allowlist_index || m.index_seen == 0) {

@@ -1,5 +1,8 @@
 /* Shards that go to another target: their sizes, and what is done with what stays behind. */
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "chunkserver/target/private.h"
 #include "tests/unit/chunkserver/hold.h"
@@ -139,6 +142,55 @@ static void what_has_left_is_removed(void)
     struct store_report report;
     CU_ASSERT_EQUAL(store_check(chunkserver_store(f.servers[giver]), true, NULL, NULL, &report), 0);
     CU_ASSERT_EQUAL(report.fault_count, 0);
+}
+
+/* Once with the stray in its list, and once more. */
+static void giver_looks_twice(void)
+{
+    CU_ASSERT_TRUE_FATAL(run_until(giver_tells_what_it_left, 20000));
+    for (unsigned i = 0; i < 2; i++)
+        for (uint64_t due_ms = f.servers[giver]->stray.look_due_ms;
+             f.servers[giver]->stray.look_due_ms == due_ms;)
+            run_ms(TICK_MS);
+}
+
+/* D4: after a restore the stray may be the copy that another backup needs. */
+static void nothing_goes_while_deletes_are_held(void)
+{
+    f.stray_grace_ms = 1;
+    f.leader.holds_deletes = true;
+    cluster_start(2, 1);
+    CU_ASSERT_EQUAL(chunks_write(MOVED, 50, CHUNKS), 0);
+    uint64_t purge_due_ms = f.servers[0]->housekeeping.purge_due_ms = loop_now_ms();
+    shard_moves();
+    giver_looks_twice();
+    CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS);
+    CU_ASSERT_EQUAL(f.servers[0]->housekeeping.purge_due_ms, purge_due_ms);
+    f.leader.holds_deletes = false;
+    CU_ASSERT_TRUE(run_until(nothing_is_left, 20000));
+}
+
+static bool tables_are_kept(void)
+{
+    return f.servers[0]->kept_table.version == f.leader.table.version &&
+           f.servers[1]->kept_table.version == f.leader.table.version;
+}
+
+/* D4: by the table on this disk, a restore would look for the shard here. */
+static void nothing_goes_before_the_table_is_kept(void)
+{
+    f.stray_grace_ms = 1;
+    cluster_start(2, 1);
+    CU_ASSERT_EQUAL(chunks_write(MOVED, 50, CHUNKS), 0);
+    CU_ASSERT_TRUE_FATAL(run_until(tables_are_kept, 20000));
+    int dir = f.servers[member_at(MOVED, 0)]->data_fd;
+    CU_ASSERT_EQUAL(mkdirat(dir, "table.new", 0700), 0);
+    shard_moves();
+    giver_looks_twice();
+    CU_ASSERT_EQUAL(held_by(giver, MOVED).chunks, CHUNKS);
+    CU_ASSERT_EQUAL(unlinkat(dir, "table.new", AT_REMOVEDIR), 0);
+    f.servers[giver]->kept_table.due_ms = 0;
+    CU_ASSERT_TRUE(run_until(nothing_is_left, 20000));
 }
 
 static bool removal_has_begun(void)
@@ -340,6 +392,8 @@ static void table_goes_and_comes_again(void)
     T(sizes_are_told)                        \
     T(what_has_left_is_removed)              \
     T(removal_has_a_steady_pace)             \
+    T(nothing_goes_while_deletes_are_held)   \
+    T(nothing_goes_before_the_table_is_kept) \
     T(nothing_goes_while_a_copy_is_missing)  \
     T(leader_that_is_behind_removes_nothing) \
     T(returning_shard_keeps_its_files)       \

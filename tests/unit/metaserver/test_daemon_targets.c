@@ -271,6 +271,33 @@ static void inventory_names_the_dead(void)
     CU_ASSERT_EQUAL(file_release(&user, inode), 0);
 }
 
+static void hold_deletes(const char *value)
+{
+    struct bytes body = {0};
+    ENCODE(config_set, &body, .name = slice_str("hold_deletes"), .value = slice_str(value));
+    CU_ASSERT_EQUAL_FATAL(ask(MSG_config_set, &body)->status, 0);
+}
+
+/* D4: while deletes are held, a chunkserver hears of no deleted and of no dead chunk. */
+static void deletes_can_be_held(void)
+{
+    struct rec_chunk_ref chunk = {.id = {ROOT_INODE + 1, 99, 1}, .copies = 2}, dead[2];
+    uint32_t dead_count = 0;
+    unsigned count = 0;
+    hold_deletes("1");
+    make_garbage("held", 5);
+    beat_for(500, true, false);
+    CU_ASSERT_EQUAL(beat(&a, 11, false, &count), LEASE_MS);
+    CU_ASSERT_EQUAL(inventory(&a, 11, &chunk, 1, dead, &dead_count), 0);
+    CU_ASSERT_TRUE(count == 0 && dead_count == 0 && status_now().holds_deletes);
+    hold_deletes("");
+    CU_ASSERT_EQUAL(inventory(&a, 11, &chunk, 1, dead, &dead_count), 0);
+    CU_ASSERT_EQUAL(dead_count, 1);
+    for (unsigned i = 0; i < 100 && status_now().deletes_pending > 0; i++)
+        beat_for(50, true, true);
+    CU_ASSERT_EQUAL(status_now().deletes_pending, 0);
+}
+
 /* A silent target is offline when its lease has run out, and not before; the other one goes on. */
 static void silence(void)
 {
@@ -446,6 +473,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"who_accuses_is_not_believed", who_accuses_is_not_believed},
     {"garbage", garbage},
     {"inventory_names_the_dead", inventory_names_the_dead},
+    {"deletes_can_be_held", deletes_can_be_held},
     {"silence", silence},
     {"garbage_waits_for_resync", garbage_waits_for_resync},
     {"goodbye", goodbye},

@@ -372,6 +372,7 @@ static void each_role_sends_its_own(void)
         {"ADMIN", false, true, false, false}, {"USER", true, true, false, false},
         {"CHUNK", false, false, false, true}, {"WRITER", true, false, false, true},
         {"META", false, false, true, false},  {"NOBODY", false, false, false, false},
+        {"COPIER", false, true, true, false},
     };
     for (size_t i = 0; i < WORD_COUNT; i++) {
         uint16_t code = words[i].code;
