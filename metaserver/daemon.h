@@ -4,6 +4,7 @@
 #define CAIRN_METASERVER_DAEMON_H
 
 #include "common/net/key.h"
+#include "metaserver/fs/restore.h"
 #include "metaserver/node/metaserver.h"
 
 /* ---- start.c ---- */
@@ -28,6 +29,17 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why);
 /* After meta_open, instead of raft: the next start is that of a cluster of this node alone. Not
  * confirmed, it prints what the directory holds and refuses. */
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
+/* Prints the clients that the state knows. */
+void meta_tell_clients(struct metaserver *m);
+
+/* ---- restore.c, restore_survey.c ---- */
+/* Instead of meta_open and all else: makes the data directory of the backup that `restore` names,
+ * and prints what it finds. The directory must be missing or empty. Root becomes its owner. */
+int meta_restore(struct metaserver *m, struct err_text *why);
+/* Asks the disks, beginning with those of the backup in m->fs, and runs the loop until they have
+ * replied. The caller releases the table. -ERR_REFUSED: some are silent, or a metaserver runs. */
+int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
+                   struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why);
 
 /* ---- bootstrap.c ---- */
 /* Asks the first members until it is known whether this new directory founds or joins; then its

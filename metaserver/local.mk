@@ -10,6 +10,8 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/maintenance.c \
     %D%/member.c \
     %D%/recover.c \
+    %D%/restore.c \
+    %D%/restore_survey.c \
     %D%/server.c \
     %D%/start.c \
     %D%/status.c %D%/upgrade.c

@@ -436,7 +436,9 @@ int main(int argc, char **argv)
     meta_apply_init(&m);
     leasing_init(&m);
     loop_timer_init(&m.stop_timer, m.loop, on_stop_timer, &m);
-    if (start(&m, &why) != 0) {
+    if (m.options.restore[0]) {
+        code = meta_restore(&m, &why) == 0 ? 0 : complain(why.text);
+    } else if (start(&m, &why) != 0) {
         code = complain(why.text);
         stop(&m, false);
     } else if (m.options.force_new_cluster) {

@@ -118,7 +118,7 @@ static int append_config(struct metaserver *m, const struct survey *s, uint64_t 
 }
 
 /* S13: who was taken away after what this directory holds is back. */
-static void tell_clients(struct metaserver *m)
+void meta_tell_clients(struct metaserver *m)
 {
     struct fs_client c;
     bool is_first = true;
@@ -161,6 +161,6 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
         "m%llu is a cluster of its own from entry %llu on. Start it; then add others, with "
         "new numbers and empty directories: cairn meta add\n",
         (unsigned long long)m->options.id, (unsigned long long)index);
-    tell_clients(m);
+    meta_tell_clients(m);
     return 0;
 }

@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libring.a
     %D%/shard_form.c \
     %D%/shard_move.c %D%/shard_private.h \
     %D%/shard_remove.c \
+    %D%/shard_restore.c \
     %D%/shard_return.c %D%/shard_proof.h \
     %D%/shard_table.c %D%/shard_table.h \
     %D%/spread.c \

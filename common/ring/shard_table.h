@@ -287,6 +287,16 @@ void shard_table_remove(struct shard_table *t, uint64_t version, const struct sh
 /* Forgets one that no shard holds. */
 void shard_table_drop(struct shard_table *t, uint32_t target);
 
+/* ---- restored metadata (docs/internals/backup.md) ---- */
+
+/* Whether `t` can be a later state of `backup`: no target number means another disk. */
+bool shard_table_may_follow(const struct shard_table *t, const struct shard_table *backup);
+/* `t`, as shard_table_update left it, becomes the table after a cold start: all targets are down,
+ * and each shard has forgotten, in an epoch above epoch_min. `version` is above all earlier ones.
+ */
+void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,
+                         uint64_t epoch_min);
+
 /* ---- bytes ---- */
 
 /* Appends the body of shard_table_r: all targets, and the shards changed after `since`. */

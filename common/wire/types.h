@@ -271,9 +271,16 @@ enum scrub_action { SCRUB_ASK, SCRUB_START, SCRUB_SLOW };
 enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
 /* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
  * files are damaged; with table_version 0 not all were checked. BACKUP: the metadata was saved, up
- * to the log index `count`. FORGOT: a shard may have lost writes. Only the state machine writes the
- * first and this one. */
-enum note_kind { NOTE_FOUNDED = 1, NOTE_FILES_CHECKED, NOTE_BACKUP, NOTE_FORGOT, NOTE_KINDS_END };
+ * to the log index `count`. FORGOT: a shard may have lost writes. RESTORED: a restore began this
+ * history at the log index `count`. Only the state machine writes the first and these two. */
+enum note_kind {
+    NOTE_FOUNDED = 1,
+    NOTE_FILES_CHECKED,
+    NOTE_BACKUP,
+    NOTE_FORGOT,
+    NOTE_RESTORED,
+    NOTE_KINDS_END
+};
 
 /* RESERVE: of a write without bytes, which has a struct block_map in the place of CRCs: these
  * blocks get their place on the disks. Without a map the places are given back that nothing was

@@ -33,6 +33,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_xattr.c \
     %D%/ops.tbl \
     %D%/query.c \
+    %D%/restore.c %D%/restore.h \
     %D%/rows.c \
     %D%/session.c \
     %D%/snapshot.c \

@@ -26,7 +26,7 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 
 int op_note_set(struct op *o, const struct msg_note_set *m)
 {
-    if (m->kind <= NOTE_FOUNDED || m->kind == NOTE_FORGOT || m->kind >= NOTE_KINDS_END)
+    if (m->kind <= NOTE_FOUNDED || m->kind >= NOTE_FORGOT)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;

@@ -199,7 +199,7 @@ static int table_done(struct op *o, bool changed)
 
 /* The metadata may have been put back to an older state, whose epochs the disks have seen already:
  * counting on from there would give their versions to other bytes. Terms are never used twice. */
-static uint64_t epoch_min(uint64_t term)
+uint64_t epoch_min(uint64_t term)
 {
     return term << EPOCH_TERM_SHIFT;
 }

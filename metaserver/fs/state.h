@@ -398,6 +398,8 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
 /* Replaces `table` by what the rows say; it may be all zero. */
 int table_load(struct shard_table *table, const struct fs_state *s, struct fs_view *v);
 int target_unpack(struct slice value, struct target *ret);
+/* Above every epoch of earlier terms. */
+uint64_t epoch_min(uint64_t term);
 /* NULL also when it was removed. */
 const struct target *target_known(const struct fs *fs, uint32_t id);
 /* Writes what this command changed in the mirror, and what it counts for. */

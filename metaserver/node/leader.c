@@ -16,10 +16,14 @@ uint64_t meta_applied(const struct metaserver *m)
     return status.applied_index;
 }
 
-bool meta_has_been_at(const struct metaserver *m, uint64_t term, uint64_t index)
+bool meta_has_been_at(struct metaserver *m, uint64_t term, uint64_t index)
 {
+    struct rec_note restored = {.count = 0};
     uint64_t here = raft_driver_term_at(m->driver, index);
-    return term == 0 || (here != 0 ? here == term : index <= meta_applied(m));
+    if (term == 0 || here != 0)
+        return term == 0 || here == term;
+    (void)fs_get_note(meta_view(m), NOTE_RESTORED, &restored);
+    return index >= restored.count && index <= meta_applied(m);
 }
 
 void meta_refuse(struct metaserver *m, struct rpc_request *take_request)

@@ -155,8 +155,9 @@ bool meta_is_ready(const struct metaserver *m);
 uint64_t meta_applied(const struct metaserver *m);
 /* D4: false when this log has never had the entry that a client or chunkserver was told of, or has
  * another one in its place: the metadata was put back to an older state. What they know of numbers
- * and versions is void then. What was compacted away is believed; term 0: nothing was told yet. */
-bool meta_has_been_at(const struct metaserver *m, uint64_t term, uint64_t index);
+ * and versions is void then. What was compacted away is believed, back to the last restore;
+ * term 0: nothing was told yet. */
+bool meta_has_been_at(struct metaserver *m, uint64_t term, uint64_t index);
 void meta_refuse(struct metaserver *m, struct rpc_request *take_request);
 /* Calls `fn` when it is sure that this node leads, and has applied all that was committed until
  * now. That is a matter of ms when raft_driver_may_read is false: who leads must not say that it

@@ -15,7 +15,11 @@
       "do not create a new cluster; wait to be added by cairn meta add")                           \
     X(node, force_new_cluster, SWITCH, "no", 0, 1,                                                 \
       "after losing the majority: make this the only metaserver, and exit")                        \
-    X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1, "confirm --force-new-cluster")                \
+    X(node, restore, TEXT, "", 0, 0, "make the data directory of this backup, and exit")           \
+    X(node, restore_ask, TEXT, "", 0, 0,                                                           \
+      "chunkservers that --restore asks besides: HOST:PORT,...")                                   \
+    X(node, yes_i_may_lose_data, SWITCH, "no", 0, 1,                                               \
+      "confirm --force-new-cluster; --restore: go on without silent disks")                        \
     X(node, log_file, TEXT, "", 0, 0, "log to this file instead of standard error")                \
     X(node, log_level, TEXT, "info", 0, 0, "error, warn, info or debug")                           \
     X(node, query_threads, NUMBER, "64", 0, QUERIES_HELPERS_MAX,                                   \

@@ -18,6 +18,7 @@ int main(int argc, char **argv)
                              {"fs/drains", NULL, NULL, NULL, NULL, drain_tests},
                              {"fs/damage", NULL, NULL, NULL, NULL, damage_tests},
                              {"fs/dead", NULL, NULL, NULL, NULL, dead_tests},
+                             {"fs/restore", NULL, NULL, NULL, NULL, restore_tests},
                              {"fs/dump", NULL, NULL, NULL, NULL, dump_tests},
                              {"fs/acl", NULL, NULL, NULL, NULL, acl_tests},
                              {"fs/xattr", NULL, NULL, NULL, NULL, xattr_tests},

@@ -1,0 +1,64 @@
+/* The table with which restored metadata begins (docs/internals/backup.md). */
+#include <string.h>
+
+#include "common/ring/shard_private.h"
+#include "common/base/banned.h"
+
+bool shard_table_may_follow(const struct shard_table *t, const struct shard_table *backup)
+{
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target *then = shard_table_target(backup, t->targets[i].id);
+        if (then && memcmp(&then->uuid, &t->targets[i].uuid, sizeof then->uuid) != 0)
+            return false;
+    }
+    return t->shard_count == backup->shard_count;
+}
+
+static uint32_t first_unused_id(const struct shard_table *t)
+{
+    uint32_t next = t->target_count > 0 ? t->targets[t->target_count - 1].id + 1 : 1;
+    return next > t->target_next ? next : t->target_next;
+}
+
+/* What only the state machine knows is not in a table that a target has kept. */
+static void restore_target(const struct shard_table *t, const struct shard_table *backup,
+                           struct target *target)
+{
+    const struct target *then = shard_table_target(backup, target->id);
+    if (target->state == TARGET_UP)
+        target->state = TARGET_DOWN;
+    if (target->admin == TARGET_MAINTENANCE)
+        target->admin = TARGET_ACTIVE;
+    target->aside = false;
+    target->rebalance = !then || then->rebalance;
+    target->flushed_index = then ? then->flushed_index : 0;
+    target->faults = shard_table_has_went_back(t, target->id) ? DISK_WENT_BACK : 0;
+}
+
+static void restore_shard(struct shard_table *t, struct shard *s, unsigned copies, uint64_t version,
+                          uint64_t epoch_min)
+{
+    for (unsigned i = 0; i < copies; i++)
+        if (s->slot[i].marks & SLOT_COMPLETE)
+            s->slot[i].held_epoch = s->epoch;
+    if (s->epoch < epoch_min)
+        s->epoch = epoch_min;
+    (void)shard_settle(t, s, copies);
+    s->forgot_epoch = s->epoch + 1;
+    shard_changed(t, s, version);
+}
+
+void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,
+                         uint64_t epoch_min)
+{
+    t->version = version;
+    t->target_next = first_unused_id(backup);
+    for (unsigned i = 0; i < t->target_count; i++)
+        restore_target(t, backup, &t->targets[i]);
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
+        bool was_formed = t->unformed[copies] || backup->unformed[copies] || backup->shards[copies];
+        t->unformed[copies] = was_formed && !t->shards[copies] ? epoch_min : 0;
+        for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
+            restore_shard(t, &t->shards[copies][i], copies, version, epoch_min);
+    }
+}

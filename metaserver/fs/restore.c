@@ -1,0 +1,166 @@
+/* The state of a backup becomes the beginning of a new history. The disks hold what the lost
+ * history wrote, so no number of it may be given out again. */
+#include "metaserver/fs/restore.h"
+
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+/* More entries than a log gets without any disk hearing of them. */
+#define INDEX_STEP (UINT64_C(1) << 32)
+/* A client can give a chunk any id. One such chunk must not use up all numbers. */
+#define INODE_STEP_MAX (UINT64_C(1) << 40)
+#define GENERATION_MAX (UINT32_MAX / 4 * 3)
+enum {
+    EXPORT_STEP_MAX = 4096,
+    BATCH_INODES = 20000, /* bounds the dirty pages of one transaction */
+};
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- targets and shards ---- */
+
+static void remove_rows(struct fs *fs, const struct shard_table *t)
+{
+    for (unsigned i = 0; i < t->target_count; i++)
+        row_remove(fs, key_of_u64('T', t->targets[i].id));
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        for (uint32_t n = 0; t->shards[copies] && n < t->shard_count; n++)
+            row_remove(fs, key_of_shard(copies, n));
+}
+
+static void replace_table(struct op *o, struct shard_table *take_newest)
+{
+    struct fs *fs = o->fs;
+    struct shard_table *t = &fs->table;
+    shard_table_restore(take_newest, t, o->index, epoch_min(fs->state.applied_term));
+    remove_rows(fs, t);
+    shard_table_release(t);
+    *t = *take_newest;
+    shard_table_init(take_newest, t->shard_count);
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (t->targets[i].state != TARGET_OUT)
+            removed_forget(fs, &t->targets[i].uuid);
+    /* One that no file of the backup uses goes like any other, when deletes are held no more. */
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
+        if (t->shards[copies])
+            copies_use(fs, (uint8_t)copies);
+    table_save(o);
+}
+
+/* They went on in the lost history. The table says which targets are being drained. */
+static void cancel_jobs(struct op *o)
+{
+    struct job_list *jobs = &o->fs->jobs;
+    for (unsigned i = 0; i < jobs->count;)
+        if (job_is_running(&jobs->list[i])) {
+            job_finish(o->fs, &jobs->list[i], JOB_CANCELLED, o->now_ns);
+            i = 0; /* it may have moved the list */
+        } else {
+            i++;
+        }
+}
+
+/* ---- numbers ---- */
+
+/* Each session takes a log entry, so none has had a number as high as the index. */
+static void end_sessions(struct op *o)
+{
+    struct fs_session s = {.id = 0};
+    while (fs_next_session(o->view, s.id, &s) == 0)
+        session_end(o, s.id);
+    o->fs->state.session_next = o->index;
+}
+
+/* So the chunks of files that were made since count as dead, and no new file meets them. */
+static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
+{
+    uint64_t inode = smaller(seen->inode_number + 1, s->inode_next + INODE_STEP_MAX);
+    uint64_t export_id = smaller(seen->export_id + 1u, s->export_next + EXPORT_STEP_MAX);
+    s->inode_next = larger(s->inode_next, inode);
+    s->export_next = (uint32_t)larger(s->export_next, export_id);
+}
+
+/* D9, D12: a file may have grown since. Its new chunks, and the bytes behind its end, must not show
+ * when it grows again. 1: the batch is full, and *next is where to go on. */
+static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
+                             int64_t *changed_ns)
+{
+    struct slice key, value;
+    struct inode i;
+    for (unsigned count = 0; count < BATCH_INODES; count++) {
+        int status = row_seek(&fs->writer, key_of_u64('i', *next), 1, &key, &value);
+        if (status == 0)
+            status = inode_unpack(key_u64(key, 1), value, &i);
+        if (status != 0)
+            return status == -ERR_NO_ENTRY ? 0 : status;
+        *next = i.number + 1;
+        *changed_ns = i.ctime_ns > *changed_ns ? i.ctime_ns : *changed_ns;
+        if (!S_ISREG(i.mode))
+            continue;
+        i.chunk_generation =
+            (uint32_t)smaller(larger(i.chunk_generation + 1ull, generation), UINT32_MAX);
+        i.moving_copies = 0;
+        inode_put(fs, &i);
+    }
+    return 1;
+}
+
+static int renew_files(struct fs *fs, uint32_t generation, int64_t *ret_changed_ns)
+{
+    uint64_t next = ROOT_INODE;
+    int64_t changed_ns = 0;
+    int more = 1;
+    while (more == 1) {
+        int status = fs_begin_batch(fs);
+        if (status != 0)
+            return status;
+        more = raise_generations(fs, generation, &next, &changed_ns);
+        status = fs_commit_batch(fs);
+        if (status != 0 || more < 0)
+            return status != 0 ? status : more;
+    }
+    *ret_changed_ns = changed_ns;
+    return 0;
+}
+
+/* ---- all of it ---- */
+
+int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
+               int64_t now_ns, int64_t *ret_changed_ns)
+{
+    struct fs_result result = {0};
+    struct op o = {.fs = fs,
+                   .view = &fs->writer,
+                   .index = larger(seen->index, fs->state.applied_index) + INDEX_STEP,
+                   .now_ns = now_ns,
+                   .result = &result,
+                   .reply = &fs->reply};
+    uint64_t term =
+        larger(larger(seen->term, fs->state.applied_term) + 1, (uint64_t)(now_ns / 1000000000));
+    uint64_t generation =
+        smaller(larger(seen->generation + 1ull, first_generation(&o)), GENERATION_MAX);
+    int status = fs_begin_batch(fs);
+    if (status != 0) {
+        shard_table_release(take_newest);
+        return status;
+    }
+    (void)fs_skip(fs, o.index, term);
+    cancel_jobs(&o);
+    replace_table(&o, take_newest);
+    end_sessions(&o);
+    skip_numbers(&fs->state, seen);
+    (void)op_config_set(
+        &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
+    note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
+    status = fs_commit_batch(fs);
+    return status != 0 ? status : renew_files(fs, (uint32_t)generation, ret_changed_ns);
+}

@@ -1,0 +1,24 @@
+/* Makes the state of a backup fit the disks, which have lived on since
+ * (docs/internals/backup.md). It is no command: one metaserver does it before it has a log, and the
+ * others get its checkpoint. The thread that owns the fs. */
+#ifndef CAIRN_METASERVER_FS_RESTORE_H
+#define CAIRN_METASERVER_FS_RESTORE_H
+
+#include "metaserver/fs/fs.h"
+
+/* The highest of each that any disk has seen. */
+struct fs_seen {
+    uint64_t term, index;
+    uint64_t inode_number; /* without the number of its export */
+    uint16_t export_id;
+    uint32_t generation;
+};
+
+/* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the
+ * call takes it over and leaves it empty. The state is at a new index and term afterwards, and
+ * holds all deletes. *ret_changed_ns: the time of the last change of a file in the backup. Errors
+ * are those of the store; the state is then half changed, and must be thrown away. */
+int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
+               int64_t now_ns, int64_t *ret_changed_ns);
+
+#endif

@@ -1,0 +1,253 @@
+/* All metaservers are lost: a backup becomes the directory of a cluster of one
+ * (docs/internals/backup.md). The directory is built under another name and renamed at the end, so
+ * a restore that fails or is killed leaves nothing that could start. It changes no chunkserver. */
+#include "config.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <grp.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "common/base/xalloc.h"
+#include "metaserver/daemon.h"
+
+enum { PATH_SIZE = 4096, PIECE_SIZE = 1 << 20, WALK_DESCRIPTORS = 8 };
+
+struct restore {
+    struct metaserver *m;
+    int backup_fd, parent_fd;
+    struct checkpoint_facts backup;
+    char data[PATH_SIZE], staging[PATH_SIZE + 16];
+    int64_t changed_ns;
+};
+
+static int failed(int status, const char *what, const char *path, struct err_text *why)
+{
+    return err_set((enum err) - status, why, "cannot %s %.160s: %s", what, path, err_text(status));
+}
+
+/* ---- before anything is written ---- */
+
+static int open_backup(struct restore *r, struct err_text *why)
+{
+    const char *path = r->m->options.restore;
+    struct err_text reason = {""};
+    r->backup_fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (r->backup_fd < 0)
+        return failed(err_from_errno(errno), "open", path, why);
+    int status = checkpoint_file_scan(r->backup_fd, &r->backup, NULL, NULL, &reason);
+    if (status != 0)
+        return err_set((enum err) - status, why,
+                       "%.100s is no good backup (%.80s); take another one", path, reason.text);
+    if (memcmp(&r->backup.cluster, &r->m->cluster, sizeof r->m->cluster) != 0)
+        return err_set(ERR_WRONG_CLUSTER, why,
+                       "%.100s is a backup of another cluster than that of the key in %.80s", path,
+                       r->m->options.key_file);
+    return 0;
+}
+
+/* What root makes would lock out the user of the service, who owns the directory above. */
+static int become_owner(const struct restore *r, struct err_text *why)
+{
+    struct stat st;
+    if (stat(r->data, &st) != 0 && fstat(r->parent_fd, &st) != 0)
+        return failed(err_from_errno(errno), "look at", r->data, why);
+    if (geteuid() != 0 || st.st_uid == 0 ||
+        (setgroups(0, NULL) == 0 && setgid(st.st_gid) == 0 && setuid(st.st_uid) == 0))
+        return 0;
+    return failed(err_from_errno(errno), "become the owner of", r->data, why);
+}
+
+static int claim_place(struct restore *r, struct err_text *why)
+{
+    char parent[PATH_SIZE];
+    size_t size = strlen(r->m->options.data);
+    while (size > 1 && r->m->options.data[size - 1] == '/')
+        size--;
+    (void)snprintf(r->data, sizeof r->data, "%.*s", (int)size, r->m->options.data);
+    (void)snprintf(r->staging, sizeof r->staging, "%s.restoring", r->data);
+    if (!dir_is_empty(r->data))
+        return err_set(ERR_NOT_EMPTY_STATE, why,
+                       "%.120s is not empty, and may know more than the backup. Stop this "
+                       "metaserver, and move that directory away",
+                       r->data);
+    memcpy(parent, r->data, sizeof parent);
+    r->parent_fd = open(dirname(parent), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (r->parent_fd < 0)
+        return failed(err_from_errno(errno), "open the directory above", r->data, why);
+    if (flock(r->parent_fd, LOCK_EX | LOCK_NB) != 0)
+        return err_set(ERR_BUSY, why, "another restore into %.160s is running", r->data);
+    return become_owner(r, why);
+}
+
+static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *walk)
+{
+    (void)st;
+    (void)kind;
+    (void)walk;
+    return remove(path);
+}
+
+static void remove_staging(const struct restore *r)
+{
+    (void)nftw(r->staging, remove_one, WALK_DESCRIPTORS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+/* ---- the new directory ---- */
+
+static int copy_backup(const struct restore *r, struct err_text *why)
+{
+    struct checkpoint_receiver *receiver = NULL;
+    uint8_t *piece = xmalloc(PIECE_SIZE);
+    int status =
+        checkpoint_receiver_open(r->m->checkpoints, r->backup.id, r->backup.file_bytes, &receiver);
+    for (uint64_t at = 0; status == 0 && at < r->backup.file_bytes;) {
+        ssize_t size = pread(r->backup_fd, piece, PIECE_SIZE, (off_t)at);
+        status = size > 0 ? checkpoint_receiver_append(receiver, at, slice_of(piece, (size_t)size))
+                          : -ERR_IO;
+        at += (uint64_t)size;
+    }
+    free(piece);
+    if (status == 0)
+        return checkpoint_receiver_finish(receiver, why);
+    checkpoint_receiver_abort(receiver);
+    return failed(status, "copy the backup into", r->staging, why);
+}
+
+static int load_backup(struct restore *r, struct raft_config *ret_metaservers, struct err_text *why)
+{
+    int status = meta_open(r->m, why);
+    if (status == 0)
+        status = copy_backup(r, why);
+    if (status == 0)
+        status = meta_fill_database(r->m, r->backup.id, ret_metaservers, why);
+    return status == 0 ? meta_swap_database(r->m, why) : status;
+}
+
+static int change_state(struct restore *r, const struct raft_config *metaservers,
+                        struct err_text *why)
+{
+    struct metaserver *m = r->m;
+    struct shard_table newest;
+    struct fs_seen seen;
+    struct err_text wrong = {""};
+    int status = restore_survey(m, metaservers, &newest, &seen, why);
+    if (status != 0)
+        return status;
+    fs_view_rest(m->view); /* or it would keep every old page of the database */
+    status = fs_restore(m->fs, &newest, &seen, meta_time_ns(m), &r->changed_ns);
+    if (status == 0)
+        status = fs_view_renew(m->view);
+    if (status != 0)
+        return failed(status, "change the database in", r->staging, why);
+    status = fs_check(m->fs, m->view, &wrong);
+    return status == 0
+               ? 0
+               : err_set((enum err) - status, why,
+                         "the backup contradicts itself (%.150s); take an older one", wrong.text);
+}
+
+static int produce(void *arg, struct checkpoint_writer *writer)
+{
+    struct bytes part = {0};
+    int more = 1, status = 0;
+    while (status == 0 && more == 1) {
+        bytes_clear(&part);
+        more = fs_snapshot_next(arg, CHECKPOINT_BLOCK_SIZE, &part);
+        status = more < 0 ? more : checkpoint_put(writer, part.data, part.size);
+    }
+    bytes_release(&part);
+    return status;
+}
+
+/* As a metaserver that has installed a checkpoint, and is the only one in it. */
+static int begin_log(struct restore *r, struct err_text *why)
+{
+    struct metaserver *m = r->m;
+    struct raft_config alone = {0};
+    uint8_t config[RAFT_CONFIG_BYTES_MAX];
+    struct fs_snapshot *snapshot = NULL;
+    struct checkpoint_id id = {0, 0};
+    int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
+    if (status == 0)
+        status = fs_snapshot_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
+                                   &snapshot);
+    if (status == 0) {
+        fs_snapshot_position(snapshot, &id.index, &id.term);
+        status = checkpoint_store_write(m->checkpoints, id, produce, snapshot, why);
+    }
+    fs_snapshot_end(snapshot);
+    if (status == 0)
+        status = checkpoint_store_remove(m->checkpoints, r->backup.id);
+    if (status == 0)
+        status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
+    if (status == 0)
+        status = log_store_reset(m->log, id.index, id.term);
+    m->member.state = MEMBER_FULL;
+    if (status == 0)
+        status = meta_store_member_file(m);
+    return status == 0 ? 0 : failed(status, "write in", r->staging, why);
+}
+
+static void tell(const struct restore *r)
+{
+    struct fs_status counts;
+    struct tm broken;
+    char date[64] = "";
+    time_t seconds = (time_t)(r->changed_ns / 1000000000);
+    fs_get_status(r->m->fs, &counts);
+    if (gmtime_r(&seconds, &broken))
+        (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken);
+    (void)printf("names from the backup: files %llu, directories %llu, last changed at %s\n",
+                 (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
+                 date);
+    meta_tell_clients(r->m);
+}
+
+static int build(struct restore *r, struct err_text *why)
+{
+    struct metaserver *m = r->m;
+    struct raft_config metaservers = {0};
+    char *data = m->options.data;
+    remove_staging(r); /* of a restore that was killed */
+    m->options.data = r->staging;
+    m->options.join = true; /* whatever `peers` says, this founds nothing */
+    int status = load_backup(r, &metaservers, why);
+    if (status == 0)
+        status = change_state(r, &metaservers, why);
+    if (status == 0)
+        status = begin_log(r, why);
+    if (status == 0)
+        tell(r);
+    meta_close(m, status == 0);
+    m->options.data = data;
+    if (status == 0 && (rename(r->staging, r->data) != 0 || fsync(r->parent_fd) != 0))
+        status = failed(err_from_errno(errno), "put the new directory at", r->data, why);
+    if (status != 0)
+        remove_staging(r);
+    return status;
+}
+
+int meta_restore(struct metaserver *m, struct err_text *why)
+{
+    struct restore r = {.m = m, .backup_fd = -1, .parent_fd = -1};
+    int status = open_backup(&r, why);
+    if (status == 0)
+        status = claim_place(&r, why);
+    if (status == 0)
+        status = build(&r, why);
+    if (r.backup_fd >= 0)
+        (void)close(r.backup_fd);
+    if (r.parent_fd >= 0)
+        (void)close(r.parent_fd);
+    (void)fflush(stdout);
+    return status;
+}

@@ -1,0 +1,243 @@
+/* A restore asks the disks where the copies are (docs/internals/backup.md). It begins with the
+ * targets of the backup, and goes on to those of each newer table that it is given. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "common/net/rpc_client.h"
+#include "metaserver/daemon.h"
+
+enum {
+    AT_ONCE_MAX = 32,   /* each may reply with a whole table */
+    TARGET_MS = 600000, /* it walks its whole index; one that is down is given up in 2 s */
+    METASERVER_MS = 3000,
+};
+
+struct place {
+    struct list node;
+    struct survey *survey;
+    char address[SOCK_TEXT_SIZE];
+    bool is_metaserver, is_asked, has_replied;
+    struct rpc_peer *peer;
+    struct uuid uuid; /* of the disk that replied */
+    struct err_text why;
+};
+
+struct survey {
+    struct metaserver *m;
+    struct rpc_identity identity;
+    struct list places;
+    struct loop_defer next;
+    unsigned under_way;
+    struct shard_table *newest;
+    struct fs_seen *seen;
+    const struct place *alive; /* a metaserver, or a disk that has a lease of one */
+};
+
+static void add_place(struct survey *s, struct slice address, bool is_metaserver)
+{
+    LIST_EACH(node, &s->places)
+    {
+        const struct place *known = CONTAINER_OF(node, struct place, node);
+        if (known->is_metaserver == is_metaserver &&
+            slice_equal(slice_str(known->address), address))
+            return;
+    }
+    struct place *p = xcalloc(1, sizeof *p);
+    p->survey = s;
+    p->is_metaserver = is_metaserver;
+    (void)snprintf(p->address, sizeof p->address, "%.*s", (int)address.size,
+                   (const char *)address.data);
+    list_append(&s->places, &p->node);
+}
+
+/* ---- replies ---- */
+
+/* A disk that has joined a cluster which was founded by mistake has a table that does not follow.
+ */
+static int take_table(struct survey *s, struct slice encoded)
+{
+    struct msg_shard_table_r m;
+    struct shard_table t;
+    shard_table_init(&t, 0);
+    int status = decode_shard_table_r(encoded, &m);
+    if (status == 0)
+        status = shard_table_update(&t, &m);
+    if (status != 0 || t.version < s->newest->version ||
+        !shard_table_may_follow(&t, fs_shard_table(s->m->fs))) {
+        shard_table_release(&t);
+        return status;
+    }
+    shard_table_release(s->newest);
+    *s->newest = t;
+    for (unsigned i = 0; i < t.target_count; i++)
+        add_place(s, slice_str(t.targets[i].address), false);
+    return 0;
+}
+
+static int take_reply(struct place *p, struct slice body)
+{
+    struct survey *s = p->survey;
+    struct fs_seen *seen = s->seen;
+    struct msg_restore_survey_r r;
+    int status = decode_restore_survey_r(body, &r);
+    if (status != 0)
+        return status;
+    p->uuid = r.uuid;
+    s->alive = r.has_lease && !s->alive ? p : s->alive;
+    seen->term = r.term > seen->term ? r.term : seen->term;
+    seen->index = r.index > seen->index ? r.index : seen->index;
+    seen->inode_number = r.inode_number > seen->inode_number ? r.inode_number : seen->inode_number;
+    seen->export_id = r.export_id > seen->export_id ? r.export_id : seen->export_id;
+    seen->generation = r.generation > seen->generation ? r.generation : seen->generation;
+    return r.table.size > 0 ? take_table(s, r.table) : 0;
+}
+
+static void on_reply(void *arg, struct rpc_reply *reply)
+{
+    struct place *p = arg;
+    struct survey *s = p->survey;
+    int status = reply->status;
+    if (p->is_metaserver && status == 0)
+        s->alive = p;
+    else if (status == 0)
+        status = take_reply(p, reply->body);
+    p->has_replied = status == 0;
+    (void)snprintf(p->why.text, sizeof p->why.text, "%s",
+                   status == 0        ? "another disk replies there"
+                   : reply->detail[0] ? reply->detail
+                                      : err_text(status));
+    rpc_peer_destroy(p->peer);
+    s->under_way--;
+    loop_defer_schedule(&s->next);
+}
+
+/* ---- requests ---- */
+
+static void ask(struct survey *s, struct place *p)
+{
+    struct bytes body = {0};
+    struct rpc_peer_options options = {.address = p->address,
+                                       .identity = &s->identity,
+                                       .role = p->is_metaserver ? ROLE_META : ROLE_CHUNK};
+    if (p->is_metaserver)
+        encode_meta_member(&body, &(struct msg_meta_member){0});
+    else
+        encode_restore_survey(&body, &(struct msg_restore_survey){.since = s->newest->version});
+    struct rpc_call_options call = {.code = p->is_metaserver ? MSG_meta_member : MSG_restore_survey,
+                                    .body = bytes_slice(&body),
+                                    .deadline_ms = loop_now_ms() +
+                                                   (p->is_metaserver ? METASERVER_MS : TARGET_MS)};
+    p->is_asked = true;
+    p->peer = rpc_peer_create(s->m->loop, &options);
+    s->under_way++;
+    (void)rpc_call(p->peer, &call, on_reply, p);
+    bytes_release(&body);
+}
+
+static void ask_next(void *arg)
+{
+    struct survey *s = arg;
+    LIST_EACH(node, &s->places)
+    {
+        struct place *p = CONTAINER_OF(node, struct place, node);
+        if (!p->is_asked && s->under_way < AT_ONCE_MAX)
+            ask(s, p);
+    }
+    if (s->under_way == 0)
+        loop_stop(s->m->loop);
+}
+
+static void add_first_places(struct survey *s, const struct raft_config *metaservers)
+{
+    struct bytes own = {0};
+    shard_table_encode(fs_shard_table(s->m->fs), 0, &own);
+    CHECK(take_table(s, bytes_slice(&own)) == 0);
+    bytes_release(&own);
+    for (unsigned i = 0; i < metaservers->count; i++)
+        add_place(s,
+                  slice_of(metaservers->servers[i].address, metaservers->servers[i].address_size),
+                  true);
+    for (const char *at = s->m->options.restore_ask; *at; at += *at == ',') {
+        size_t size = strcspn(at, ",");
+        add_place(s, slice_of(at, size), false);
+        at += size;
+    }
+}
+
+/* ---- the verdict ---- */
+
+/* NULL: it has replied, at whatever address. */
+static const char *why_silent(const struct survey *s, const struct target *t)
+{
+    const char *why = "";
+    LIST_EACH(node, &s->places)
+    {
+        const struct place *p = CONTAINER_OF(node, struct place, node);
+        if (!p->is_metaserver && p->has_replied && memcmp(&p->uuid, &t->uuid, sizeof t->uuid) == 0)
+            return NULL;
+        if (!p->is_metaserver && strcmp(p->address, t->address) == 0)
+            why = p->why.text;
+    }
+    return why;
+}
+
+/* A silent disk may have a newer table. One that was down and empty has none. */
+static int judge(const struct survey *s, struct err_text *why)
+{
+    const struct shard_table *t = s->newest;
+    unsigned replied = 0, silent = 0;
+    if (s->alive)
+        return err_set(ERR_REFUSED, why,
+                       "a metaserver of this cluster still runs (%.60s %s). Stop all metaservers. "
+                       "If one still has its directory, it knows more than the backup: cairn meta "
+                       "recover",
+                       s->alive->address, s->alive->is_metaserver ? "replies" : "has its lease");
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target *one = &t->targets[i];
+        if (one->state == TARGET_OUT ||
+            (one->state != TARGET_UP && !shard_table_holds(t, &one->id, 1)))
+            continue;
+        const char *reason = why_silent(s, one);
+        if (reason)
+            (void)printf("%s at %s does not reply: %s\n", one->name, one->address, reason);
+        *(reason ? &silent : &replied) += 1;
+    }
+    (void)printf("places of copies from the disks: %u of %u have replied\n", replied,
+                 replied + silent);
+    if (silent == 0 || (replied > 0 && s->m->options.yes_i_may_lose_data))
+        return 0;
+    return err_set(ERR_REFUSED, why,
+                   "a silent disk may know better where the copies are. Start its chunkserver. If "
+                   "the addresses have changed, name one: --ask HOST:PORT.%s",
+                   replied > 0 ? " If it is gone for ever: --allow-silent" : "");
+}
+
+int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
+                   struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why)
+{
+    struct survey s = {.m = m,
+                       .identity = {.cluster = m->cluster, .tls = m->tls, .role = ROLE_ADMIN},
+                       .newest = ret_newest,
+                       .seen = ret_seen};
+    list_init(&s.places);
+    shard_table_init(ret_newest, 0);
+    *ret_seen = (struct fs_seen){0};
+    add_first_places(&s, metaservers);
+    loop_defer_init(&s.next, m->loop, ask_next, &s);
+    loop_defer_schedule(&s.next);
+    loop_run(m->loop);
+    if (s.under_way > 0) /* a signal */
+        exit(1);
+    loop_defer_cancel(&s.next);
+    int status = judge(&s, why);
+    while (!list_empty(&s.places)) {
+        struct place *p = CONTAINER_OF(s.places.next, struct place, node);
+        list_remove(&p->node);
+        free(p);
+    }
+    if (status != 0)
+        shard_table_release(ret_newest);
+    return status;
+}

@@ -1,0 +1,105 @@
+/* D4: restored metadata gives out no number that the lost history has used. */
+#include "metaserver/fs/restore.h"
+#include "tests/unit/metaserver/fs/cluster.h"
+
+#define ROOT caller_of(&m, 0, 0)
+
+/* As a target has it. */
+static struct shard_table kept_table(void)
+{
+    struct bytes body = {0};
+    struct msg_shard_table_r r;
+    struct shard_table t;
+    shard_table_init(&t, 0);
+    shard_table_encode(fs_shard_table(m.fs), 0, &body);
+    CHECK(decode_shard_table_r(bytes_slice(&body), &r) == 0 && shard_table_update(&t, &r) == 0);
+    bytes_release(&body);
+    return t;
+}
+
+static void restore(struct shard_table *take_table, const struct fs_seen *seen)
+{
+    struct fs_status status;
+    int64_t changed_ns;
+    CU_ASSERT_EQUAL_FATAL(fs_restore(m.fs, take_table, seen, m.now_ns, &changed_ns), 0);
+    CHECK(fs_view_renew(m.view) == 0);
+    fs_get_status(m.fs, &status);
+    CU_ASSERT_TRUE(status.applied_index > seen->index && status.applied_term > seen->term);
+    CU_ASSERT_EQUAL(status.session_count, 0);
+    m.index = status.applied_index;
+    m.term = status.applied_term;
+    machine_check(&m);
+}
+
+static bool is_dead(uint64_t inode, uint32_t index, uint32_t generation)
+{
+    bool dead = false;
+    CHECK(fs_chunk_is_dead(m.view, &(struct chunk_id){inode, index, generation}, 0, &dead) == 0);
+    return dead;
+}
+
+static void lost_chunks_are_dead(void)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = 10};
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, 10, INT64_MIN, {.count = 1, .items = &slot}),
+                    0);
+    struct shard_table table = kept_table();
+    restore(&table, &(struct fs_seen){.inode_number = 5000, .export_id = 3, .generation = 70});
+    CU_ASSERT_FALSE(is_dead(file, 0, 1));
+    CU_ASSERT_TRUE(is_dead(file, 1, 1));  /* it had grown, */
+    CU_ASSERT_TRUE(is_dead(file, 0, 70)); /* and was truncated often */
+    CU_ASSERT_TRUE(is_dead((uint64_t)3 << EXPORT_SHIFT | 5000, 0, 1));
+    CU_ASSERT_FALSE(is_dead(5001, 0, 1));
+    CU_ASSERT_EQUAL(fs_config(m.fs, CONFIG_hold_deletes), 1);
+    machine_stop(&m);
+}
+
+/* In the lost history: a server came, a move began, a server died, and a table was formed. */
+static struct shard_table live_on(uint32_t *ret_dead)
+{
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    CU_ASSERT_EQUAL(enlist(TARGETS + 1, 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = 3), 0);
+    *ret_dead = chain_of(0).member[0];
+    CU_ASSERT_EQUAL(offline(*ret_dead), 0);
+    CU_ASSERT_EQUAL(change(0, chain_of(0).member[0], TARGETS + 1), 0);
+    CU_ASSERT_EQUAL(shard_of(0)->move.incoming, TARGETS + 1);
+    struct shard_table table = kept_table();
+    machine_stop(&m);
+    return table;
+}
+
+static void the_newest_table_starts_cold(void)
+{
+    uint32_t dead;
+    struct shard_table table = live_on(&dead);
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    CU_ASSERT_EQUAL(drain(1, 0), 0);
+    CU_ASSERT_TRUE(shard_table_may_follow(&table, fs_shard_table(m.fs)));
+    table.targets[0].uuid.bytes[5] ^= 1;
+    CU_ASSERT_FALSE(shard_table_may_follow(&table, fs_shard_table(m.fs)));
+    table.targets[0].uuid.bytes[5] ^= 1;
+    restore(&table, &(struct fs_seen){.term = 900, .index = 4000});
+    const struct shard_table *t = fs_shard_table(m.fs);
+    CU_ASSERT_EQUAL(t->target_count, TARGETS + 1);
+    CU_ASSERT_PTR_NULL(fs_job_draining(m.fs, 1));
+    CU_ASSERT_TRUE(shard_of(0)->epoch > 901u << 20);
+    CU_ASSERT_EQUAL(shard_of(0)->forgot_epoch, shard_of(0)->epoch);
+    CU_ASSERT_EQUAL(shard_of(0)->move.incoming, 0);
+    CU_ASSERT_EQUAL(enlist(chain_of(0).member[0], 1), 0); /* the process that ran before */
+    CU_ASSERT_TRUE(shard_proof(shard_of(0)).waits);       /* for the complete one */
+    CU_ASSERT_EQUAL(fs_copies_unused(m.fs), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("hold_deletes")), 0);
+    CU_ASSERT_EQUAL(fs_copies_unused(m.fs), 1u << COPIES | 1u << 3);
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+CU_TestInfo restore_tests[] = {{"lost_chunks_are_dead", lost_chunks_are_dead},
+                               {"the_newest_table_starts_cold", the_newest_table_starts_cold},
+                               CU_TEST_INFO_NULL};
