@@ -35,8 +35,10 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/key.c \
     %D%/cmd/locate.c \
     %D%/cmd/meta.c \
+    %D%/cmd/meta_backup.c \
     %D%/cmd/meta_change.c \
     %D%/cmd/meta_recover.c \
+    %D%/cmd/meta_restore.c \
     %D%/cmd/mount.c \
     %D%/cmd/remove.c \
     %D%/cmd/replicas.c \

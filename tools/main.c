@@ -43,8 +43,11 @@ static const struct command *const config_commands[] = {
 };
 
 static const struct command *const meta_commands[] = {
-    &command_meta_ls,      &command_meta_checkpoint, &command_meta_add,  &command_meta_remove,
-    &command_meta_recover, &command_meta_transfer,   &command_meta_dump, NULL,
+    &command_meta_ls,      &command_meta_checkpoint,
+    &command_meta_add,     &command_meta_remove,
+    &command_meta_recover, &command_meta_transfer,
+    &command_meta_dump,    &command_meta_backup,
+    &command_meta_restore, NULL,
 };
 
 static const struct command *const replicas_commands[] = {

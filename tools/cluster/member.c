@@ -21,6 +21,7 @@ struct question {
     bool is_remote;
     int status;
     struct bytes *out;
+    struct bytes *payload; /* NULL: not wanted */
     struct err_text *why;
 };
 
@@ -36,6 +37,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         q->status = err_set(ERR_PROTOCOL, q->why, "unexpected reply: does it run another version?");
     else
         bytes_append(q->out, reply->body.data, reply->body.size);
+    if (q->status == 0 && q->payload && reply->payload)
+        bytes_append(q->payload, reply->payload->data, reply->payload_size);
     loop_stop(q->loop);
 }
 
@@ -60,6 +63,30 @@ int member_ask(const struct key *key, const char *address, uint16_t code, struct
     struct rpc_call_options call = {
         .code = code, .body = body, .deadline_ms = loop_now_ms() + deadline_ms};
     ask(&q, key, address, ROLE_META, &call);
+    return q.status;
+}
+
+int member_fetch_piece(const struct member *one, const struct msg_snapshot_fetch *wanted,
+                       unsigned deadline_ms, struct bytes *piece, uint64_t *ret_file_size,
+                       struct err_text *why)
+{
+    struct bytes body = {0}, out = {0};
+    struct msg_snapshot_fetch_r r = {0};
+    struct question q = {
+        .wanted_code = MSG_snapshot_fetch_r, .out = &out, .payload = piece, .why = why};
+    encode_snapshot_fetch(&body, wanted);
+    struct rpc_call_options call = {.code = MSG_snapshot_fetch,
+                                    .body = bytes_slice(&body),
+                                    .deadline_ms = loop_now_ms() + deadline_ms};
+    bytes_clear(piece);
+    ask(&q, one->key, one->address, ROLE_META, &call);
+    if (q.status == 0 && (decode_snapshot_fetch_r(bytes_slice(&out), &r) != 0 || piece->size == 0 ||
+                          r.crc != checksum_crc32(0, piece->data, piece->size)))
+        q.status = err_set(ERR_CORRUPT, why, "a piece was damaged on its way");
+    if (q.status == 0)
+        *ret_file_size = r.total;
+    bytes_release(&body);
+    bytes_release(&out);
     return q.status;
 }
 

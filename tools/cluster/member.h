@@ -44,6 +44,11 @@ struct member {
     uint64_t match_index;
 };
 
+/* A checked piece of one of its checkpoint files replaces what is in `piece`. */
+int member_fetch_piece(const struct member *one, const struct msg_snapshot_fetch *wanted,
+                       unsigned deadline_ms, struct bytes *piece, uint64_t *ret_file_size,
+                       struct err_text *why);
+
 struct members {
     struct key key;
     unsigned count;

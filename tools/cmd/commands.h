@@ -23,7 +23,7 @@ extern const struct command command_job_ls, command_job_show, command_job_set, c
 extern const struct command command_key_change;
 extern const struct command command_meta_ls, command_meta_checkpoint, command_meta_transfer;
 extern const struct command command_meta_add, command_meta_remove;
-extern const struct command command_meta_recover;
+extern const struct command command_meta_recover, command_meta_backup, command_meta_restore;
 extern const struct command command_mount, command_umount;
 extern const struct command command_rm;
 extern const struct command command_replicas_set, command_replicas_get;

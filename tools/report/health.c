@@ -505,6 +505,23 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
             s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
 }
 
+/* The timer of the package saves it daily, so one run may fail. */
+static void judge_backup(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { DAY_MS = 86400000, OLD_MS = 2 * DAY_MS };
+    struct health_note backup = health_note(s, NOTE_BACKUP);
+    if (s->holds_deletes)
+        add(r, HEALTH_WARN,
+            "DELETES_HELD  no space is freed, as after a restore; see what is lost: cairn damage "
+            "ls; then: cairn meta restore --finish");
+    if (backup.age_ms > OLD_MS)
+        add(r, HEALTH_WARN,
+            "BACKUP_OLD  the metadata was %s for %llu days; on a server see: journalctl -u "
+            "cairn-backup, or run: cairn meta backup DIRECTORY",
+            backup.is_written ? "not saved" : "never saved, and has existed",
+            (unsigned long long)(backup.age_ms / DAY_MS));
+}
+
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
@@ -559,5 +576,6 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             text_plural(s->slots_no_room, "it", "them"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
+    judge_backup(s, r);
     judge_targets(s, r);
 }

@@ -375,26 +375,48 @@ static void checks_of_files_are_judged(void)
 {
     const int64_t day_ns = INT64_C(86400) * 1000000000;
     struct rec_note notes[] = {{.kind = NOTE_FOUNDED, .time_ns = day_ns},
+                               {.kind = NOTE_BACKUP, .time_ns = 17 * day_ns},
                                {.kind = NOTE_FILES_CHECKED, .table_version = 7},
                                {.kind = NOTE_FORGOT, .table_version = 7}};
     healthy();
-    status.notes = (struct wire_list){.count = 1, .items = notes};
+    status.notes = (struct wire_list){.count = 2, .items = notes};
     status.time_ns = 15 * day_ns;
     CU_ASSERT_EQUAL(judge().line_count, 0);
-    status.time_ns = notes[1].time_ns = 17 * day_ns;
+    status.time_ns = notes[2].time_ns = 17 * day_ns;
     expect_one(HEALTH_WARN, "CHECK_DUE  no complete");
-    status.notes.count = 3;
+    status.notes.count = 4;
     CU_ASSERT_EQUAL(judge().line_count, 0);
-    notes[2].table_version = 8;
+    notes[3].table_version = 8;
     expect_one(HEALTH_WARN, "CHECK_DUE  servers lost power");
-    status.notes.count = 2;
-    notes[1].count = 2;
+    status.notes.count = 3;
+    notes[2].count = 2;
     expect_one(HEALTH_ERR, "DAMAGED  2 files");
-    notes[1].table_version = 0;
+    notes[2].table_version = 0;
     CU_ASSERT_EQUAL(judge().line_count, 2);
     healthy();
     targets[1].faults = DISK_ROTTED;
     expect_one(HEALTH_WARN, "ROTTING  data went bad on c2");
+}
+
+/* A new cluster has two days for its first backup. */
+static void old_backups_warn(void)
+{
+    const int64_t day_ns = INT64_C(86400) * 1000000000;
+    struct rec_note notes[] = {{.kind = NOTE_FOUNDED, .time_ns = day_ns},
+                               {.kind = NOTE_BACKUP, .time_ns = 3 * day_ns}};
+    healthy();
+    status.notes = (struct wire_list){.count = 1, .items = notes};
+    status.time_ns = 3 * day_ns;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.time_ns = 4 * day_ns;
+    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was never saved");
+    status.notes.count = 2;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.holds_deletes = 1;
+    expect_one(HEALTH_WARN, "DELETES_HELD  ");
+    status.holds_deletes = 0;
+    status.time_ns = 6 * day_ns;
+    expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was not saved for 3 days");
 }
 
 #define TESTS(T)                   \
@@ -409,6 +431,7 @@ static void checks_of_files_are_judged(void)
     T(orders_are_no_alarm)         \
     T(blocked_jobs_warn)           \
     T(checks_of_files_are_judged)  \
+    T(old_backups_warn)            \
     T(worst_counts)                \
     T(checkpoints_of_members)      \
     T(room_on_metaservers)

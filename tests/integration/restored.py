@@ -1,0 +1,80 @@
+"""Files of t0069, and what a restore must make of them. usage: restored.py STEP MOUNT WORK [CAIRN]"""
+import os, random, subprocess, sys
+
+step, mount, work = sys.argv[1:4]
+COUNT = int(os.environ.get('FILES', 120))
+names = [f'{"one" if i % 4 == 3 else "two"}/f{i}' for i in range(COUNT)]
+removed, appended, replaced = names[0:8], names[8:16], names[16:24]
+
+
+def content(name, life=0):
+    chance = random.Random(f'{name} {life}')
+    return chance.randbytes(chance.choice([100, 5000, 70000, 300000]))
+
+
+def write(name, data, mode='wb'):
+    with open(f'{mount}/{name}', mode) as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def read(name):
+    try:
+        with open(f'{mount}/{name}', 'rb') as file:
+            return file.read()
+    except OSError as error:
+        return error
+
+
+def make():
+    for name in names:
+        write(name, content(name))
+    write('empty', b'')
+
+
+def change():
+    for name in removed:
+        os.unlink(f'{mount}/{name}')
+    for name in appended:
+        write(name, content(name, 1), 'ab')
+    for name in replaced:
+        write(name, content(name, 1))
+    write('empty', content('empty', 1), 'ab')
+    write('later', content('later'))
+
+
+def of_first_backup():
+    for name in set(names) - set(removed) - set(replaced):
+        assert read(name) == content(name), name
+    assert not os.path.exists(f'{mount}/later')
+    for name in removed + replaced:
+        assert isinstance(read(name), OSError), name
+
+
+def of_second_backup():
+    for name in set(names) - set(removed):
+        wanted = content(name, int(name in replaced)) if name not in appended else content(name) + content(name, 1)
+        assert read(name) == wanted, name
+    assert read('later') == content('later')
+
+
+def damage_is_listed():
+    everything = [os.path.join(at, name)[len(mount) + 1:] for at, _, files in os.walk(mount) for name in files]
+    unreadable = {name for name in everything if isinstance(read(name), OSError)}
+    said = subprocess.run([sys.argv[4], 'damage', 'ls', '-0'], capture_output=True, text=True)
+    listed = {name.lstrip('/') for name in said.stdout.split('\0') if name}
+    assert unreadable and listed == unreadable and said.returncode == 1, (listed ^ unreadable, said)
+
+
+def grow():
+    """The disks have what the lost history appended."""
+    for name, old in [(name, content(name)) for name in appended] + [('empty', b'')]:
+        with open(f'{mount}/{name}', 'r+b') as file:
+            os.pwrite(file.fileno(), b'end', len(old) + 400000)
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert read(name) == old + bytes(400000) + b'end', name
+
+
+globals()[step]()

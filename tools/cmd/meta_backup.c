@@ -1,0 +1,262 @@
+/* cairn meta backup: a checkpoint of the leader, as a file in a directory of this machine. */
+#include "config.h"
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/member.h"
+#include "tools/cmd/commands.h"
+
+#include "common/base/banned.h"
+
+#define FRESH_NAME ".cairn-backup.new"
+#define ENDING     ".backup"
+
+enum {
+    PIECE_SIZE = 1 << 20,    /* the most that a metaserver sends at once */
+    LEADER_WAIT_MS = 600000, /* it writes or checks the whole file before it replies */
+    PREFIX_SIZE = 15,        /* "cairn-1a2b3c4d-" */
+    DATE_SIZE = 17,          /* "20261226T031200Z-" */
+    KEEP_MAX = 100000,
+};
+
+struct backup {
+    const char *dir;
+    int dir_fd;
+    const struct member *leader;
+    struct msg_meta_checkpoint_r checkpoint;
+    char name[96]; /* cairn-CLUSTER-DATE-INDEX.backup: the names of one cluster sort by time */
+};
+
+static int failed(const struct backup *b, const char *what, struct err_text *why)
+{
+    return err_set((enum err) - err_from_errno(errno), why, "cannot %s in %.160s: %s", what, b->dir,
+                   strerror(errno));
+}
+
+/* ---- the file ---- */
+
+static int ask_checkpoint(struct backup *b, struct err_text *why)
+{
+    struct bytes body = {0}, answer = {0};
+    encode_meta_checkpoint(&body, &(struct msg_meta_checkpoint){0});
+    int status =
+        member_ask(b->leader->key, b->leader->address, MSG_meta_checkpoint, bytes_slice(&body),
+                   LEADER_WAIT_MS, MSG_meta_checkpoint_r, &answer, why);
+    if (status == 0)
+        status = decode_meta_checkpoint_r(bytes_slice(&answer), &b->checkpoint);
+    bytes_release(&body);
+    bytes_release(&answer);
+    return status;
+}
+
+/* The leader verifies its file before the first piece, and each piece has a CRC. */
+static int fetch(struct backup *b, int fd, uint32_t *ret_crc, struct err_text *why)
+{
+    struct msg_snapshot_fetch wanted = {
+        .index = b->checkpoint.index, .term = b->checkpoint.term, .length = PIECE_SIZE};
+    struct bytes piece = {0};
+    uint32_t crc = 0;
+    int status = 0;
+    do {
+        status = member_fetch_piece(b->leader, &wanted, LEADER_WAIT_MS, &piece,
+                                    &b->checkpoint.bytes, why);
+        errno = ENOSPC; /* of a short write */
+        if (status == 0 && write(fd, piece.data, piece.size) != (ssize_t)piece.size)
+            status = failed(b, "write", why);
+        if (status == 0)
+            crc = checksum_crc32(crc, piece.data, piece.size);
+        wanted.offset += piece.size;
+    } while (status == 0 && wanted.offset < b->checkpoint.bytes);
+    bytes_release(&piece);
+    *ret_crc = crc;
+    return status;
+}
+
+/* From the disk, not from the page cache. */
+static int read_back(const struct backup *b, int fd, uint32_t wanted_crc, struct err_text *why)
+{
+    static uint8_t piece[PIECE_SIZE];
+    uint32_t crc = 0;
+    off_t at = 0;
+    ssize_t size;
+    if (fsync(fd) != 0)
+        return failed(b, "write", why);
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    for (; (size = pread(fd, piece, sizeof piece, at)) > 0; at += size)
+        crc = checksum_crc32(crc, piece, (size_t)size);
+    if (size < 0)
+        return failed(b, "read", why);
+    if (crc != wanted_crc || (uint64_t)at != b->checkpoint.bytes)
+        return err_set(ERR_CORRUPT, why, "the disk of %.160s returns other bytes than it was given",
+                       b->dir);
+    return 0;
+}
+
+static void choose_name(struct backup *b)
+{
+    char cluster[UUID_TEXT_SIZE], date[DATE_SIZE] = "";
+    time_t now = time(NULL);
+    struct tm broken;
+    uuid_format(&b->leader->key->cluster, cluster);
+    if (gmtime_r(&now, &broken))
+        (void)strftime(date, sizeof date, "%Y%m%dT%H%M%SZ", &broken);
+    (void)snprintf(b->name, sizeof b->name, "cairn-%.8s-%s-%llu" ENDING, cluster, date,
+                   (unsigned long long)b->checkpoint.index);
+}
+
+static int save(struct backup *b, struct err_text *why)
+{
+    uint32_t crc = 0;
+    int status = ask_checkpoint(b, why);
+    if (status != 0)
+        return status;
+    choose_name(b);
+    (void)unlinkat(b->dir_fd, FRESH_NAME, 0); /* of a run that was killed */
+    int fd = openat(b->dir_fd, FRESH_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return failed(b, "write", why);
+    status = fetch(b, fd, &crc, why);
+    if (status == 0)
+        status = read_back(b, fd, crc, why);
+    (void)close(fd);
+    if (status == 0 &&
+        (renameat(b->dir_fd, FRESH_NAME, b->dir_fd, b->name) != 0 || fsync(b->dir_fd) != 0))
+        status = failed(b, "write", why);
+    if (status != 0)
+        (void)unlinkat(b->dir_fd, FRESH_NAME, 0);
+    return status;
+}
+
+/* ---- older ones ---- */
+
+/* One with a higher index knows more than the cluster does now: that was founded anew by mistake,
+ * or put back. Its daily backups must not push out the one that can mend this. */
+static bool is_superseded(const struct backup *b, const char *name)
+{
+    char *end;
+    if (strncmp(name, b->name, PREFIX_SIZE) != 0 || strlen(name) <= PREFIX_SIZE + DATE_SIZE ||
+        strcmp(name, b->name) == 0)
+        return false;
+    unsigned long long index = strtoull(name + PREFIX_SIZE + DATE_SIZE, &end, 10);
+    return strcmp(end, ENDING) == 0 && index <= b->checkpoint.index;
+}
+
+static int remove_older(const struct backup *b, unsigned keep, struct err_text *why)
+{
+    struct dirent **names;
+    int count = scandir(b->dir, &names, NULL, versionsort), status = 0;
+    unsigned kept = 1;
+    if (count < 0)
+        return failed(b, "list the backups", why);
+    while (count-- > 0) {
+        const char *name = names[count]->d_name;
+        if (is_superseded(b, name) && ++kept > keep && unlinkat(b->dir_fd, name, 0) != 0)
+            status = failed(b, "remove an old backup", why);
+        free(names[count]);
+    }
+    free(names);
+    return status;
+}
+
+/* While a restore is not finished, the operator may want another of the old backups. */
+static int finish(const struct backup *b, const char *cluster, unsigned keep)
+{
+    struct blocking_client *client;
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    struct err_text why = {""};
+    int code = connect_admin(cluster, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = admin_note(client, NOTE_BACKUP, b->checkpoint.index, 0, &why);
+    if (status == 0)
+        status = status_fetch(client, &bytes, &s, &why);
+    if (status == 0 && keep > 0 && !s.holds_deletes)
+        status = remove_older(b, keep, &why);
+    bytes_release(&bytes);
+    (void)blocking_stop(client);
+    return status == 0 ? EXIT_GOOD
+                       : complain_text(EXIT_PARTIAL, "the backup is good, but: %s", why.text);
+}
+
+/* ---- the command ---- */
+
+static bool is_in_cluster(const char *dir, const struct key *key)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct members all;
+    struct err_text why = {""};
+    if (cluster_of_path(dir, cluster) != 0)
+        return false;
+    bool is_same = members_fetch(cluster, &all, &why) != 0 ||
+                   memcmp(&all.key.cluster, &key->cluster, sizeof key->cluster) == 0;
+    members_release(&all);
+    return is_same;
+}
+
+static int open_dir(struct backup *b, struct err_text *why)
+{
+    if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
+        return failed(b, "make a directory", why);
+    if (is_in_cluster(b->dir, b->leader->key))
+        return err_set(ERR_REFUSED, why,
+                       "%.120s is in the cluster itself, and would be lost with it; name a "
+                       "directory on another disk",
+                       b->dir);
+    b->dir_fd = open(b->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    /* Two runs would write one temporary file. */
+    return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : failed(b, "write", why);
+}
+
+static int run_meta_backup(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX], size[TEXT_SIZE];
+    struct members all;
+    struct err_text why = {""};
+    unsigned keep = 0; /* all */
+    if (option_given(a, "keep") && option_number(a, "keep", 0, 1, KEEP_MAX, &keep, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = members_with_leader(a, &all);
+    if (code != EXIT_GOOD)
+        return code;
+    struct backup b = {.dir = a->words[0], .dir_fd = -1, .leader = all.leader};
+    int status = key_is_server(&all.key)
+                     ? open_dir(&b, &why)
+                     : err_set(ERR_REFUSED, &why, "this host is a client; run it on a server");
+    if (status == 0)
+        status = save(&b, &why);
+    if (status == 0) {
+        (void)printf("%s/%s  %s\n", b.dir, b.name, text_bytes(b.checkpoint.bytes, size));
+        code = finish(&b, cluster, keep);
+    } else {
+        code = complain_text((enum exit_code)exit_of(status), "no backup was made: %s", why.text);
+    }
+    if (b.dir_fd >= 0)
+        (void)close(b.dir_fd);
+    members_release(&all);
+    return code;
+}
+
+const struct command command_meta_backup = {
+    .name = "backup",
+    .run = run_meta_backup,
+    .usage = "DIRECTORY [--keep N] [--cluster X]",
+    .summary = "save the metadata of this moment as one file in a local directory",
+    .examples = "sudo cairn meta backup /var/lib/cairn/backups --keep 7\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {{"keep", 0, OPTION_VALUE, "N", "then remove all but the newest N backups there"},
+                OPTION_CLUSTER},
+};

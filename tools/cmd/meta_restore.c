@@ -1,0 +1,188 @@
+/* cairn meta restore: has the daemon's own program make a metaserver's directory of a backup
+ * (metaserver/restore.c), and starts it. And --finish, which lets the cluster delete again. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tools/cluster/admin.h"
+#include "tools/cluster/member.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/host.h"
+#include "tools/host/join_line.h"
+#include "tools/host/launch.h"
+
+#include "common/base/banned.h"
+
+#define HOST_CONFIG CLIENT_DIR_DEFAULT "/metaserver.conf"
+
+/* It prints what it finds, and why it refuses. */
+static int run_daemon(const struct arguments *a, const char *config)
+{
+    char program[DEV_PATH_MAX + 64];
+    const char *ask = option_text(a, "ask");
+    int status = -1;
+    dev_program_path(DEV_META, program);
+    (void)fflush(NULL);
+    pid_t pid = fork();
+    if (pid == 0) {
+        launch_forget_environment();
+        (void)execlp(program, "cairn-metaserver", "--config", config, "--restore", a->words[0],
+                     "--restore-ask", ask ? ask : "", "--yes-i-may-lose-data",
+                     option_given(a, "allow-silent") ? "yes" : "no", "--log-level", "error",
+                     (char *)NULL);
+        _exit(complain_text(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno)));
+    }
+    while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
+        ;
+    return status == 0 ? EXIT_GOOD : complain_text(EXIT_REFUSED, "nothing was restored");
+}
+
+static void tell_next(void)
+{
+    (void)printf("No chunk is deleted until: cairn meta restore --finish\n"
+                 "First see which files are lost: cairn damage ls\n");
+}
+
+static int not_started(const struct err_text *why)
+{
+    return complain_text(EXIT_PARTIAL, "the metadata is restored, but does not run: %s", why->text);
+}
+
+/* ---- a dev cluster ---- */
+
+static int restore_dev(const struct arguments *a)
+{
+    static struct dev_cluster c;
+    char config[DEV_PATH_MAX + 64];
+    struct err_text why = {""};
+    int status = 0, code = dev_cluster_of(a, &c);
+    if (code != EXIT_GOOD)
+        return code;
+    struct dev_daemon first = dev_daemon_at(&c, DEV_META, 0);
+    dev_daemon_config(&c, first, config);
+    code = run_daemon(a, config);
+    if (code != EXIT_GOOD)
+        return code;
+    while (status == 0 && c.meta_count > 1) /* `cairn dev up` must not bring the others back */
+        status = dev_cluster_remove_meta(&c, c.metas[1].number, &why);
+    if (status == 0)
+        status = dev_daemon_start(&c, first, &why);
+    if (status != 0)
+        return not_started(&why);
+    (void)printf("m%u runs alone. For more: cairn dev add-meta --dir %s\n", first.number, c.dir);
+    tell_next();
+    return EXIT_GOOD;
+}
+
+/* ---- this machine ---- */
+
+/* Of a server that had no metaserver. The configuration is last: it shows that this was done. */
+static int become_metaserver(const struct host *h, struct err_text *why)
+{
+    struct client_cluster own = {.count = 1};
+    if (host_key(&own.key, why) != 0 || !key_is_server(&own.key))
+        return err_set(ERR_REFUSED, why,
+                       "this machine is no server of a cluster; run it on one, or copy its "
+                       "key to " KEY_FILE_DEFAULT " first");
+    host_at(h, HOST_META_PORT, own.address[0]);
+    int status = host_take_key(h, &own.key, why);
+    if (status == 0)
+        status = host_write_list(h, &own, why);
+    return status == 0 ? host_write_meta(h, 1, true, why) : status;
+}
+
+static int print_join_line(void)
+{
+    struct members all;
+    struct err_text why = {""};
+    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why);
+    struct client_cluster cluster = {.count = 1, .key = all.key};
+    memcpy(cluster.address[0], all.items[0].address, CLIENT_ADDRESS_SIZE);
+    members_release(&all);
+    return status == 0 ? join_line_print(&cluster, NULL, NULL) : not_started(&why);
+}
+
+static int restore_host(const struct arguments *a)
+{
+    struct host h = {.disk_count = 0};
+    struct err_text why = {""};
+    (void)umask(022); /* the daemons are another user, and read what is made here */
+    int status = host_find(option_text(a, "address"), NULL, &h, &why);
+    if (status == 0 && !host_has_cluster())
+        status = become_metaserver(&h, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    int code = run_daemon(a, HOST_CONFIG);
+    if (code != EXIT_GOOD)
+        return code;
+    if (host_start(&h, DEV_META, &why) != 0)
+        return not_started(&why);
+    tell_next();
+    return print_join_line();
+}
+
+/* ---- the command ---- */
+
+static int finish(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *client;
+    struct bytes body = {0};
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    encode_config_set(&body, &(struct msg_config_set){.name = slice_str("hold_deletes")});
+    int status = admin_do(client, MSG_config_set, &body, &why);
+    (void)blocking_stop(client);
+    if (status != 0)
+        return complain(status, "deletes are still held (%s)", why.text);
+    (void)printf("The cluster deletes again. Chunks that no file has go within two hours.\n");
+    return EXIT_GOOD;
+}
+
+static int run_meta_restore(const struct arguments *a)
+{
+    const char *config = option_text(a, "config");
+    if (option_given(a, "finish") == (a->word_count == 1))
+        return complain_text(EXIT_USAGE, "give a backup, or --finish\n  try: cairn meta restore "
+                                         "--help");
+    if (a->word_count == 0)
+        return finish(a);
+    if (!config)
+        return option_given(a, "dir") || getenv("CAIRN_DEV") ? restore_dev(a) : restore_host(a);
+    int code = run_daemon(a, config);
+    if (code == EXIT_GOOD) {
+        (void)printf("Start this metaserver. Then add others, with new numbers and empty "
+                     "directories: cairn meta add\n");
+        tell_next();
+    }
+    return code;
+}
+
+const struct command command_meta_restore = {
+    .name = "restore",
+    .run = run_meta_restore,
+    .usage =
+        "FILE [--ask HOST:PORT,...] [--allow-silent] [--config FILE | --dir DIRECTORY] | --finish",
+    .summary = "after losing all metaservers: make a new one of a backup",
+    .examples = "sudo cairn meta restore /var/lib/cairn/backups/FILE\n"
+                "sudo cairn meta restore --finish\n",
+    .words_max = 1,
+    .options = {{"finish", 0, OPTION_SWITCH, NULL, "let the restored cluster delete chunks again"},
+                {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
+                 "chunkservers to ask, if none is where the backup says"},
+                {"allow-silent", 0, OPTION_SWITCH, NULL, "go on although some disks do not reply"},
+                {"address", 0, OPTION_VALUE, "HOST",
+                 "address of this machine, if it had no metaserver"},
+                {"config", 'c', OPTION_VALUE, "FILE",
+                 "configuration of a metaserver that was set up by hand"},
+                DIRECTORY_OPTION,
+                OPTION_CLUSTER},
+};
