@@ -194,7 +194,8 @@ void command_help(const struct command *c, const char *prefix)
         printf("  %-34s %s\n", left, o->help);
     }
     if (c->examples)
-        printf("\nexamples:\n%s", c->examples);
+        printf("\nexamples:\n%s%s", c->examples,
+               c->examples[strlen(c->examples) - 1] == '\n' ? "" : "\n");
 }
 
 static void overview(const struct command *const *commands, const char *prefix)
