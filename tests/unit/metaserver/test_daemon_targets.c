@@ -399,7 +399,7 @@ static void roles(void)
     CU_ASSERT_EQUAL(ask(MSG_target_goodbye, &body)->status, -ERR_REFUSED);
     body = (struct bytes){0};
     ENCODE(snapshot_fetch, &body, .node = 1, .length = 1);
-    CU_ASSERT_EQUAL(ask(MSG_snapshot_fetch, &body)->status, -ERR_REFUSED);
+    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_snapshot_fetch, &body)->status, -ERR_REFUSED);
     body = (struct bytes){0};
     ENCODE(session_expire, &body, .session = user.id);
     CU_ASSERT_EQUAL(ask(MSG_session_expire, &body)->status, -ERR_REFUSED);
