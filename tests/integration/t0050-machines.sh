@@ -1,14 +1,15 @@
 #!/bin/bash
-# P1, P4, P5, P7: what docs/guide/deploy.md says, on seven machines with Debian 12 and its systemd. Packages are installed, five servers and
+# P1, P4, P5, P7: what docs/guide/deploy.md says, on eight machines with Debian 12 and its systemd. Packages are installed, five servers and
 # two clients joined by the commands of that document. Then one client writes all the time, and the other reads and compares,
 # while the leader's machine loses its power, a chunkserver is killed, a server is drained and taken away, and two come back
-# with other addresses. Nothing of it can be read on the wire.
+# with other addresses. Nothing of it can be read on the wire. At last all metaservers are wiped, and a backup from before
+# the drain is restored as docs/guide/operations.md says.
 . "$(dirname "$0")/lib.sh"
 begin t0050-machines
 . "$here/../lib/hosts.sh"
 . "$here/../lib/debian.sh"
-hosts="n1 n2 n3 n4 n5 web1 web2"
-declare -A machine first number=([n1]=11 [n2]=12 [n3]=13 [n4]=14 [n5]=15 [web1]=21 [web2]=22)
+hosts="n1 n2 n3 n4 n5 n6 web1 web2"
+declare -A machine first number=([n1]=11 [n2]=12 [n3]=13 [n4]=14 [n5]=15 [n6]=16 [web1]=21 [web2]=22)
 groups=$(findmnt -t cgroup2 -n -o TARGET | head -1)
 if [ -z "$groups" ] || ! mkdir "$groups/$(net try)" 2> /dev/null; then
     echo "ok $test_name # skipped: systemd needs cgroup2, and the right to make groups there"
@@ -78,7 +79,7 @@ leave_tree
 mkdir -p "$tree/var/log/journal" "$tree/mnt/d1" "$tree/mnt/d2" "$tree/mnt/cairn"
 : > "$tree/etc/machine-id"
 hosts_connect
-check "seven machines are up" boot_all
+check "eight machines are up" boot_all
 [ $failed_steps -eq 0 ] || exit 1
 
 # ---- docs/guide/deploy.md ----
@@ -156,6 +157,12 @@ check "it is up again" boot "$leader"
 check "all copies are there" wait_for 120 is_whole
 
 watcher=n1
+check "the timer of the backup is set" on n4 systemctl is-active --quiet cairn-backup.timer
+cp "$work/manifest" "$work/manifest.saved"
+on web1 sh -c 'echo short-lived > /mnt/cairn/removed && sync /mnt/cairn/removed'
+check "its service makes a backup" on n4 systemctl start cairn-backup
+on web1 rm /mnt/cairn/removed
+check "a sixth server joins" join n6 "$line"
 check "a server is drained" on n1 timeout 200 cairn server drain n5 --wait --yes
 pull_plug n5
 check "it is switched off, and taken away" on n1 cairn server remove n5
@@ -168,7 +175,7 @@ move() { # HOST NUMBER: it is switched off in order, and comes back with another
     number[$1]=$2
     ip -n "$(net "$1")" addr add "$(address "$1")/24" dev card && boot "$1"
 }
-is_at() { holds "len(s['servers']) == 4 and ['$2'] == [t['address'].split(':')[0] for t in s['servers'] if t['id'] == '$1' and t['condition'] == 'active']"; }
+is_at() { holds "len(s['servers']) == 5 and ['$2'] == [t['address'].split(':')[0] for t in s['servers'] if t['id'] == '$1' and t['condition'] == 'active']"; }
 check "a machine gets another address" move n4 54
 check "it is the same server, without a word from anybody" wait_for 60 is_at n4 10.0.0.54
 check "one with metadata does, too" move n3 53
@@ -190,12 +197,32 @@ check "no write has failed" test ! -s "$work/writer.out"
 unset "machine[n5]"
 for host in "${!machine[@]}"; do pull_plug "$host"; done
 switch_on web2
-for host in n1 n2 n3 n4; do switch_on "$host"; done
+for host in n1 n2 n3 n4 n6; do switch_on "$host"; done
 check "all lose their power at once: a client that is up first waits for the servers" wait_for 90 is_up web2
 check "it has mounted" on web2 mountpoint -q /mnt/cairn
 check "all that was written is there" python3 "$here/manifest_check.py" "$(seen web2)" "$work/manifest"
-for host in n1 n2 n3 n4; do is_up "$host" > /dev/null; done
+for host in n1 n2 n3 n4 n6; do is_up "$host" > /dev/null; done
 check "the timer of the check runs" on n1 systemctl is-active --quiet cairn-check.timer
 check "no file is damaged" wait_for 120 on n1 cairn damage ls
 check "all is well again" wait_for 120 is_whole
+
+# ---- docs/guide/operations.md, "Restoring the metadata": on a server that had no metaserver ----
+broken=${broken/other_history|/}
+for host in n1 n2 n3; do on $host sh -c 'systemctl disable --now --quiet cairn-metaserver && rm -r /var/lib/cairn/m[0-9]*'; done
+restore() { on n4 sh -c 'cairn meta restore /var/lib/cairn/backups/*' > "$work/restore.out" 2>&1; }
+check "all metaservers are wiped, and the backup is restored" wait_for 60 restore
+sed 's/join .*/join .../; s/^/# /' "$work/restore.out"
+for host in n4 n1 n2 n3 n6; do
+    on $host systemctl stop cairn-chunkserver
+    check "$host joins again" join $host "$(line_of "$work/restore.out")"
+done
+check "three metaservers vote again" wait_for 60 votes
+check "all shards serve" wait_for 120 holds 's["replicas"]["unavailable"] == 0'
+check "the client mounts again by itself" wait_for 60 on web2 test -e /mnt/cairn/removed
+check "each file of the backup is equal" python3 "$here/manifest_check.py" "$(seen web2)" "$work/manifest.saved"
+check "the one that was removed since is listed" test "$(on n1 cairn damage ls -0 | tr '\0' ' ')" = "/removed "
+on web2 rm /mnt/cairn/removed
+check "then none is" on n1 cairn damage ls
+check "the restore is finished" on n1 cairn meta restore --finish
+check "and all is well" wait_for 120 is_whole
 echo "# $(wc -l < "$work/manifest") files"
