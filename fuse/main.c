@@ -395,8 +395,8 @@ int main(int argc, char **argv)
     if (status != 0 || remounts)
         return status != 0;
     options_resolve_cluster(&p.options, p.cluster_dir);
-    p.kept = watched_create();
-    p.kept->flags = p.options.flags;
+    struct watched *kept = p.kept = watched_create();
+    kept->flags = p.options.flags;
     if (!p.options.foreground)
         daemonise(&p);
     status = log_open(p.options.log_file, p.options.log_level);
@@ -405,12 +405,12 @@ int main(int argc, char **argv)
         return 1;
     }
     if (!p.options.foreground)
-        watcher_run(p.kept, &(struct watcher_options){.mount_point = p.mount_point,
-                                                      .argc = argc,
-                                                      .argv = argv,
-                                                      .detach = detach_watcher,
-                                                      .arg = &p});
-    p.follows_crash = p.kept->was_mounted;
+        watcher_run(kept, &(struct watcher_options){.mount_point = p.mount_point,
+                                                    .argc = argc,
+                                                    .argv = argv,
+                                                    .detach = detach_watcher,
+                                                    .arg = &p});
+    p.follows_crash = kept->was_mounted;
     do {
         p.exit_code = 0;
         run(&p);
