@@ -164,6 +164,7 @@ static struct raft_options raft_options_of(const struct metaserver_options *o)
     raft.election_ms_min = (uint32_t)o->election;
     raft.election_ms_max = 2 * (uint32_t)o->election;
     raft.lease_ms = (uint32_t)o->election * 3 / 4;
+    raft.catch_up_bytes_max = o->catch_up_log;
     return raft;
 }
 

@@ -43,6 +43,8 @@
       "Raft election timeout; randomized up to twice this value")                                  \
     X(raft, snapshot_rate, SIZE, "200MiB", 64 << 10, UINT64_MAX,                                   \
       "most bytes per second for fetching a checkpoint from a peer")                               \
+    X(raft, catch_up_log, SIZE, "1GiB", 1 << 20, UINT64_MAX,                                       \
+      "most log that the leader keeps in memory for a metaserver that catches up")                 \
     X(store, checkpoint_log, SIZE, "64MiB", 1 << 20, UINT64_MAX,                                   \
       "write a checkpoint after this much log")                                                    \
     X(store, checkpoint_every, TIME, "10m", 1000, UINT64_MAX,                                      \

@@ -54,7 +54,7 @@ void raft_progress_reset(struct raft_progress *p, uint64_t next_index, uint64_t 
     p->next_index = next_index;
     p->sequence_first = p->sequence_match = p->sequence_alive = 0;
     p->probe_out = p->notice_out = false;
-    p->snapshot_index = p->snapshot_term = 0;
+    p->snapshot_index = p->snapshot_term = p->held_index = 0;
     p->heard_ms = now_ms;
     p->heard = false;
     p->join = p->join_round = 0;
@@ -76,9 +76,20 @@ void raft_progress_replicate(struct raft *r, struct raft_progress *p)
     move(r, p, RAFT_PROGRESS_REPLICATE);
 }
 
+/* A peer that installs a large checkpoint may be silent for longer than an election takes. */
+bool raft_progress_is_alive(const struct raft *r, const struct raft_progress *p)
+{
+    enum { ELECTIONS = 30 };
+    return r->now_ms - p->heard_ms <= (uint64_t)ELECTIONS * r->options.election_ms_max;
+}
+
+/* A peer that is told of a newer checkpoint first ends the fetch that it has begun. */
 void raft_progress_snapshot(struct raft *r, struct raft_progress *p)
 {
     CHECK(r->snapshot_index >= r->log.base_index);
+    if (p->state != RAFT_PROGRESS_SNAPSHOT || p->held_index < r->log.base_index ||
+        !raft_progress_is_alive(r, p))
+        p->held_index = r->snapshot_index;
     move(r, p, RAFT_PROGRESS_SNAPSHOT);
     p->snapshot_index = r->snapshot_index;
     p->snapshot_term = r->snapshot_term;

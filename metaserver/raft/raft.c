@@ -23,6 +23,7 @@ void raft_options_defaults(struct raft_options *ret_options)
         .reads_max = 4096,
         .compact_tail_count = 4096,
         .compact_tail_bytes = 16u << 20,
+        .catch_up_bytes_max = 1u << 30,
         .promote_lag_max = 1024,
     };
 }

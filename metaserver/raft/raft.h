@@ -106,7 +106,8 @@ struct raft_options {
     uint32_t reads_max;             /* [4096] waiting reads; beyond: -ERR_BUSY */
     uint64_t compact_tail_count;    /* [4096] entries kept in memory behind a checkpoint, */
     uint64_t compact_tail_bytes;    /* [16 MiB] or fewer, if they are large */
-    uint64_t promote_lag_max;       /* [1024] a learner this close to the end may be promoted */
+    uint64_t catch_up_bytes_max; /* [1 GiB] of log in memory, for peers that fetch a checkpoint */
+    uint64_t promote_lag_max;    /* [1024] a learner this close to the end may be promoted */
 };
 
 void raft_options_defaults(struct raft_options *ret_options);

@@ -64,15 +64,19 @@ struct raft_progress {
     bool probe_out;          /* PROBE: wait for the answer or the next heartbeat */
     bool notice_out;         /* SNAPSHOT: the same */
     uint64_t snapshot_index, snapshot_term; /* SNAPSHOT: what the peer was told to fetch */
-    uint64_t heard_ms;                      /* last answer in this term */
-    bool heard;                             /* there was one */
-    uint64_t lease_ms;                      /* newest sent_ms it has answered; 0 = none */
-    uint64_t round;                         /* newest read round it has answered */
-    bool vote_answered, vote_granted;       /* of the (pre-)election under way */
+    uint64_t held_index; /* the log after it stays until the peer has caught up; 0 = nothing does */
+    uint64_t heard_ms;   /* last answer in this term */
+    bool heard;          /* there was one */
+    uint64_t lease_ms;   /* newest sent_ms it has answered; 0 = none */
+    uint64_t round;      /* newest read round it has answered */
+    bool vote_answered, vote_granted; /* of the (pre-)election under way */
     unsigned inflight_head, inflight_count;
     uint64_t inflight_bytes;
     struct raft_inflight inflight[RAFT_INFLIGHT_MAX];
 };
+
+/* False: it has been silent for so long that no log is kept for it. */
+bool raft_progress_is_alive(const struct raft *r, const struct raft_progress *p);
 
 struct raft_message_queue {
     struct raft_message *items;

@@ -108,24 +108,30 @@ int raft_on_snapshot_failed(struct raft *r, const struct raft_event *event)
     struct raft_progress *p = raft_member(r, event->peer);
     if (!p || p->id == r->self)
         return -ERR_INVALID;
-    if (r->role == RAFT_LEADER && p->state == RAFT_PROGRESS_SNAPSHOT)
+    if (r->role == RAFT_LEADER && p->state == RAFT_PROGRESS_SNAPSHOT) {
         raft_progress_snapshot(r, p); /* the newest one, told with the next heartbeat */
+        p->held_index = p->snapshot_index;
+    }
     return 0;
 }
 
-/* While a live peer fetches a checkpoint, the entries behind it stay, up to a limit: otherwise it
- * would need the next checkpoint as soon as it has this one (R9, R24). */
-static uint64_t held_for_peers(const struct raft *r, uint64_t to)
+/* While a live peer fetches a checkpoint, and then the entries behind it, these stay, up to a
+ * limit. Otherwise it would need the next checkpoint as soon as it has this one (R9, R24). */
+static uint64_t held_for_peers(struct raft *r, uint64_t to)
 {
-    if (r->role != RAFT_LEADER || r->log.bytes > r->options.uncommitted_bytes_max)
+    uint64_t held = to;
+    if (r->role != RAFT_LEADER || r->log.bytes > r->options.catch_up_bytes_max)
         return to;
     for (unsigned i = 0; i < r->member_count; i++) {
-        const struct raft_progress *p = &r->members[i];
-        if (p->state == RAFT_PROGRESS_SNAPSHOT && p->snapshot_index < to &&
-            r->now_ms - p->heard_ms <= r->options.election_ms_max)
-            to = p->snapshot_index;
+        struct raft_progress *p = &r->members[i];
+        if (p->held_index != 0 && p->state != RAFT_PROGRESS_SNAPSHOT &&
+            p->match_index > p->held_index)
+            p->held_index = p->match_index < to ? p->match_index : 0;
+        bool is_of_use = p->held_index != 0 && p->held_index >= r->log.base_index;
+        if (is_of_use && p->held_index < held && raft_progress_is_alive(r, p))
+            held = p->held_index;
     }
-    return to;
+    return held;
 }
 
 /* So much stays in memory behind a checkpoint, for followers that are a little late. */

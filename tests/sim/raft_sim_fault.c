@@ -134,6 +134,7 @@ static void choose_options(struct sim *s)
     s->options.compact_tail_count = prng_below(&s->prng, 20);
     s->options.promote_lag_max = prng_below(&s->prng, 20);
     s->options.uncommitted_bytes_max = 8192;
+    s->options.catch_up_bytes_max = 8192;
     s->options.reads_max = 8;
     s->lease_reads = !s->profile.wild_clocks;
 }

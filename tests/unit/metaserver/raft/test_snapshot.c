@@ -119,6 +119,67 @@ static void leader_sends_a_notice(void)
                     -ERR_INVALID);
 }
 
+/* Three more entries, which node 2 acknowledges, and a checkpoint of all. */
+static uint64_t first_after_checkpoint(void)
+{
+    CU_ASSERT_EQUAL(propose(3), 0);
+    persist();
+    uint64_t last = status().last_index;
+    CU_ASSERT_EQUAL(answer(2, last), 0);
+    CU_ASSERT_EQUAL(snapshot_event(RAFT_EV_LOG_COMPACT, last, 0), 0);
+    return status().first_index;
+}
+
+/* Node 3 fetches the checkpoint of entry 5. */
+static void let_fetch(uint64_t catch_up_bytes_max)
+{
+    struct raft_options options;
+    raft_options_defaults(&options);
+    options.compact_tail_count = 1;
+    options.uncommitted_bytes_max = 1;
+    options.catch_up_bytes_max = catch_up_bytes_max;
+    restart_with(&options, 3, 1, 0, "11111");
+    elect();
+    persist();
+    CU_ASSERT_EQUAL(answer(2, 6), 0);
+    CU_ASSERT_EQUAL(snapshot_event(RAFT_EV_LOG_COMPACT, 5, 0), 0);
+    CU_ASSERT_EQUAL(refuse(3, 1, 1), 0);
+}
+
+static void pass_without_node_3(unsigned ms)
+{
+    for (unsigned passed = 0; passed < ms; passed += 100) {
+        CU_ASSERT_EQUAL(tick(100), 0);
+        CU_ASSERT_EQUAL(answer(2, status().last_index), 0);
+    }
+}
+
+/* R24: the log stays through further checkpoints, a silence, and the appends that follow the fetch.
+ */
+static void log_stays_until_caught_up(void)
+{
+    let_fetch(1 << 20);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 6);
+    pass_without_node_3(3000);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 6);
+    CU_ASSERT_EQUAL(answer(3, 5), 0);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 6);
+    CU_ASSERT_EQUAL(answer(3, 8), 0);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 9);
+    CU_ASSERT_EQUAL(answer(3, 18), 0);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 19);
+}
+
+/* P6: not for a peer that is gone, and not without a limit. */
+static void held_log_is_bounded(void)
+{
+    let_fetch(1 << 20);
+    pass_without_node_3(30000);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 9);
+    let_fetch(1);
+    CU_ASSERT_EQUAL(first_after_checkpoint(), 9);
+}
+
 /* Few entries of a load hold as much memory as thousands of others. */
 static void large_tail_goes(void)
 {
@@ -219,15 +280,17 @@ static void learner(void)
     CU_ASSERT_EQUAL(update.commit_index, 1);
 }
 
-#define TESTS(T)               \
-    T(install)                 \
-    T(compacted_entries_stand) \
-    T(notice_of_what_is_there) \
-    T(failed_fetch)            \
-    T(large_tail_goes)         \
-    T(leader_sends_a_notice)   \
-    T(restarts)                \
-    T(start_comes_first)       \
+#define TESTS(T)                 \
+    T(install)                   \
+    T(compacted_entries_stand)   \
+    T(notice_of_what_is_there)   \
+    T(failed_fetch)              \
+    T(large_tail_goes)           \
+    T(leader_sends_a_notice)     \
+    T(log_stays_until_caught_up) \
+    T(held_log_is_bounded)       \
+    T(restarts)                  \
+    T(start_comes_first)         \
     T(learner)
 
 CU_TestInfo tests_snapshot[] = {
