@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/descriptors.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "fuse/bdi.h"
@@ -27,6 +28,7 @@ enum {
     EXIT_USAGE = 2,
     EXIT_NO_CLUSTER = 5,
     AGAIN_MS = 1000, /* between two tries to mount again */
+    TELL_AGAIN_MS = 10000,
 };
 
 struct program {
@@ -42,6 +44,7 @@ struct program {
     struct watched *kept; /* for mounting again, in this process or in the next */
     bool follows_crash;   /* the dead mount is still in place */
     bool signalled;
+    uint64_t tell_socket_ms; /* a lack of descriptors is not logged again before */
     bool stopping;
     pthread_t unmounter;
     bool unmounter_started;
@@ -198,9 +201,19 @@ static void on_over(void *arg, int status, const char *why)
     unmount(p);
 }
 
+static void tell_no_socket(struct program *p, const char *address)
+{
+    if (loop_now_ms() < p->tell_socket_ms)
+        return;
+    p->tell_socket_ms = loop_now_ms() + TELL_AGAIN_MS;
+    log_error("limit.descriptors",
+              "address=%s: no descriptor is left, and the mount needs one for each disk; "
+              "raise the hard limit (ulimit -Hn), and mount again",
+              address);
+}
+
 static void on_news(void *arg, const struct client_news *news)
 {
-    (void)arg;
     switch (news->event) {
     case CLIENT_LEADER_SILENT:
         log_warn("leader.silent", "address=%s", news->address);
@@ -211,6 +224,9 @@ static void on_news(void *arg, const struct client_news *news)
         return;
     case CLIENT_DIRECT:
         log_info("server.direct", "address=%s: this host reaches it again", news->address);
+        return;
+    case CLIENT_NO_SOCKET:
+        tell_no_socket(arg, news->address);
         return;
     case CLIENT_SESSION_LOST:
         log_warn("session.lost", "the metaservers have ended it, or heard nothing for too long");
@@ -404,6 +420,7 @@ int main(int argc, char **argv)
         report(&p, 1, "cannot open the log file");
         return 1;
     }
+    (void)descriptors_raise(); /* a connection for each disk */
     if (!p.options.foreground)
         watcher_run(kept, &(struct watcher_options){.mount_point = p.mount_point,
                                                     .argc = argc,

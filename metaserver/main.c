@@ -26,7 +26,11 @@
 #define ROW(...) CONF_ROW(struct metaserver_options, __VA_ARGS__)
 static const struct conf_option option_table[] = {METASERVER_OPTIONS(ROW)};
 enum { OPTION_COUNT = sizeof option_table / sizeof option_table[0] };
-enum { STALL_TOLD_MS = 1000, DESCRIPTORS_KEPT = 256, CONNECTIONS_MAX = 4096 };
+enum {
+    STALL_TOLD_MS = 1000,
+    DESCRIPTORS_KEPT = 256,
+    UNHELLOED_MAX = 4096, /* anybody can open these, and each holds the buffers of TLS */
+};
 
 static uint64_t table_version(void *arg)
 {
@@ -233,7 +237,9 @@ static int start_server(struct metaserver *m, struct err_text *why)
     unsigned kept = descriptors / 2 < DESCRIPTORS_KEPT ? descriptors / 2 : DESCRIPTORS_KEPT;
     unsigned connections = descriptors - kept;
     struct rpc_server_options options = {
-        .connections_max = connections < CONNECTIONS_MAX ? connections : CONNECTIONS_MAX,
+        .connections_max = connections,
+        .connections_unhelloed_max =
+            connections / 4 < UNHELLOED_MAX ? connections / 4 : UNHELLOED_MAX,
         .address = m->options.listen,
         .identity = &m->identity,
         .encrypt = m->encrypt,

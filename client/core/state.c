@@ -21,10 +21,11 @@ void client_tell(const struct client *c, const struct client_news *news)
 
 void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address)
 {
-    bool is_relayed = event == RPC_ROUTE_RELAYED;
+    static const enum client_event events[] = {[RPC_ROUTE_RELAYED] = CLIENT_RELAYED,
+                                               [RPC_ROUTE_DIRECT] = CLIENT_DIRECT,
+                                               [RPC_ROUTE_NO_SOCKET] = CLIENT_NO_SOCKET};
     if (event != RPC_ROUTE_SILENT)
-        client_tell(c, &(struct client_news){.event = is_relayed ? CLIENT_RELAYED : CLIENT_DIRECT,
-                                             .address = address});
+        client_tell(c, &(struct client_news){.event = events[event], .address = address});
 }
 
 bool session_may_open(const struct client *c, uint64_t inode)

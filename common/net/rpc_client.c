@@ -320,6 +320,8 @@ static void connect_to(struct rpc_peer *peer, const struct sock_address *address
     int status = sock_connect(address, source, &peer->fd, &why);
     if (status) {
         peer->fd = -1;
+        if (status == -ERR_LIMIT && peer->options.route)
+            peer->options.route(peer->options.arg, peer, RPC_ROUTE_NO_SOCKET, "");
         peer_down(peer, status, why.text);
         return;
     }

@@ -45,9 +45,10 @@ typedef void rpc_reply_fn(void *arg, struct rpc_reply *reply);
 
 /* What happened to the route of a connection (route.h). */
 enum rpc_route_event {
-    RPC_ROUTE_SILENT,  /* no sign of life for a second, while something is under way */
-    RPC_ROUTE_RELAYED, /* another server relays it, at `via` */
-    RPC_ROUTE_DIRECT,  /* no longer */
+    RPC_ROUTE_SILENT,    /* no sign of life for a second, while something is under way */
+    RPC_ROUTE_RELAYED,   /* another server relays it, at `via` */
+    RPC_ROUTE_DIRECT,    /* no longer */
+    RPC_ROUTE_NO_SOCKET, /* this process has run out of descriptors; at each attempt to connect */
 };
 
 enum { ROUTE_HELPERS_MAX = 2 };

@@ -110,6 +110,18 @@ static bool take_budget(struct rpc_session *session)
     return ++own->session_count <= CLIENT_CONNECTIONS_MAX;
 }
 
+/* S21: all clients together leave a tenth of the connections to servers and operators. */
+static bool take_client_place(struct rpc_session *session)
+{
+    struct rpc_server *server = session->server;
+    unsigned most = server->options.connections_max - server->options.connections_max / 10;
+    if (session->remote.identity.role != ROLE_CLIENT && !session->remote.has_client_key)
+        return true;
+    session->is_client = server->client_count < most;
+    server->client_count += session->is_client;
+    return session->is_client;
+}
+
 /* B1: what an older connection of the same object still brings is given up, and may be older than
  * what comes on this one. False when this one is the older: its hello was late. */
 static bool end_older(const struct rpc_session *session)
@@ -153,6 +165,10 @@ static int admit_hello(struct rpc_session *session, const struct msg_hello *hell
         status = program_may_call(caller, &this_program, mine->level, why);
     if (status == 0 && !take_budget(session))
         status = err_set(ERR_LIMIT, why, "this client has too many connections here");
+    if (status == 0 && !take_client_place(session))
+        status = err_set(ERR_LIMIT, why,
+                         "this server has too many clients; unmount some, or raise its limit of "
+                         "descriptors");
     return status;
 }
 

@@ -79,6 +79,7 @@ static void detach(struct rpc_session *session)
     list_remove(&session->waiting);
     server->session_count--;
     server->helloed_count -= session->has_hello;
+    server->client_count -= session->is_client;
     conn_destroy(session->conn);
     session->conn = NULL;
 }

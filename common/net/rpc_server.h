@@ -85,7 +85,7 @@ struct rpc_server_options {
     void *arg; /* of these functions */
 
     enum net_encrypt encrypt;
-    /* Limits; 0 = the default behind it. */
+    /* Limits; 0 = the default behind it. Clients get nine tenths of the connections at most. */
     unsigned connections_max; /* 4096; above it, and above the next one, the oldest that */
     unsigned connections_unhelloed_max; /* has not said hello yet is closed; 256 */
     unsigned requests_per_connection;   /* 1024 in flight; of a chunkserver RPC_CALLS_MAX */

@@ -42,7 +42,8 @@ struct rpc_session {
     struct loop_defer disconnect; /* rpc_server_disconnect */
     struct relay *relay;          /* that is being made of this connection */
     bool has_hello, is_reported;
-    bool is_full; /* paused for its number of requests */
+    bool is_client; /* counted in client_count */
+    bool is_full;   /* paused for its number of requests */
     unsigned request_count;
 };
 
@@ -74,7 +75,7 @@ struct rpc_server {
     uint64_t connection_last;
     uint64_t rejected_until_ms; /* events: a flood shall not fill the log */
     unsigned rejected_told, rejected_untold;
-    unsigned session_count, helloed_count;
+    unsigned session_count, helloed_count, client_count;
     unsigned request_count;
     bool is_quiet;
     struct rpc_request_memory *free_requests;

@@ -25,6 +25,15 @@ for change in $(python3 "$here/agree.py"); do
     "$cairn" umount "$second" > /dev/null 2>&1
 done
 
+# A mount needs a descriptor for each disk. It takes all that it may have, and says when they run out.
+check "a mount with a low soft limit" prlimit --nofile=64:4096 "$cairn" mount "$D" "$second" -o log="$work/few.log",timeout=2s
+few=$(mount_pid "$second -o .*")
+check "raises it" grep -E 'open files +4096 +4096' "/proc/$few/limits"
+prlimit --pid "$few" --nofile=3:3
+dd if=/dev/zero of="$second/few" bs=4k count=1 conv=fsync 2> /dev/null
+check "and logs a lack" grep limit.descriptors "$work/few.log"
+"$cairn" umount --force "$second" > /dev/null 2>&1
+
 # A detached mount lives on for its open file; where it was, there is another one by now.
 echo here > "$M/file"
 check "a second mount" "$cairn" mount "$D" "$second"

@@ -167,6 +167,36 @@ static void connections_in_all(void)
         rpc_peer_destroy(peers[i]);
 }
 
+/* S21: clients cannot lock a server out. The one that is too many is told why, and gets the next
+ * free place. */
+static void clients_leave_a_tenth(void)
+{
+    enum { CLIENTS = 9 };
+    struct rpc_identity server = f.client_identity;
+    struct rpc_peer *peers[CLIENTS + 1];
+    struct outcome o = {0}, late = {0};
+    server.role = ROLE_CHUNK;
+    fixture_serve(&(struct rpc_server_options){.connections_max = CLIENTS + 1});
+    for (unsigned i = 0; i <= CLIENTS; i++) {
+        peers[i] = fixture_peer();
+        (void)call(peers[i], CODE_ECHO, "", 2000, &o);
+        CU_ASSERT(wait_for(&o.count, i + 1));
+    }
+    CU_ASSERT_EQUAL(o.good, CLIENTS);
+    CU_ASSERT_PTR_NOT_NULL(strstr(o.detail, "too many clients"));
+    rpc_peer_destroy(peers[CLIENTS]);
+    peers[CLIENTS] = fixture_peer_with((struct rpc_peer_options){.identity = &server});
+    (void)call(peers[CLIENTS], CODE_ECHO, "", 2000, &late);
+    CU_ASSERT(wait_for(&late.good, 1));
+    rpc_peer_destroy(peers[0]);
+    CU_ASSERT(wait_for(&f.disconnected, 1));
+    peers[0] = fixture_peer();
+    (void)call(peers[0], CODE_ECHO, "", 2000, &late);
+    CU_ASSERT(wait_for(&late.good, 2));
+    for (unsigned i = 0; i <= CLIENTS; i++)
+        rpc_peer_destroy(peers[i]);
+}
+
 /* Idle connections are closed; one with a request in flight is not. */
 static void idle_connections_are_closed(void)
 {
@@ -192,6 +222,7 @@ static void idle_connections_are_closed(void)
     T(request_bytes_in_all)                 \
     T(limits_of_the_caller)                 \
     T(connections_in_all)                   \
+    T(clients_leave_a_tenth)                \
     T(idle_connections_are_closed)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
