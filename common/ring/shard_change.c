@@ -41,6 +41,11 @@ void shard_changed(struct shard_table *t, struct shard *s, uint64_t version)
     t->version = version;
 }
 
+void target_changed(struct shard_table *t, struct target *target, uint64_t version)
+{
+    target->changed_version = t->version = version;
+}
+
 /* The present epoch gets a higher number before it ends: who was in sync in it, was so by that
  * number, too. */
 static void epoch_at_least(struct shard *s, unsigned copies, uint32_t member, uint64_t epoch)
@@ -290,7 +295,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     known.maintenance_ms = target->maintenance_ms;
     known.maintenance_version = target->maintenance_version;
     *target = known;
-    t->version = version;
+    target_changed(t, target, version);
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[copies][i];
@@ -311,7 +316,6 @@ static bool apply_offline(struct shard_table *t, uint64_t version)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++)
             if (shard_settle(t, &t->shards[copies][i], copies))
                 shard_changed(t, &t->shards[copies][i], version);
-    t->version = version;
     return true;
 }
 
@@ -324,6 +328,7 @@ bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t
         if (!target || target->state != TARGET_UP || target->incarnation != incarnations[i])
             continue;
         target->state = TARGET_DOWN;
+        target_changed(t, target, version);
         any = true;
     }
     return any && apply_offline(t, version);
@@ -335,6 +340,7 @@ bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t id)
     if (!target || target->state == TARGET_FAILED || target->state == TARGET_OUT)
         return false;
     target->state = TARGET_FAILED;
+    target_changed(t, target, version);
     return apply_offline(t, version);
 }
 
@@ -344,13 +350,14 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
     bool any = false;
     for (unsigned i = 0; i < count; i++) {
         struct target *target = shard_target_of(t, targets[i]);
-        any = any || (target && target->aside != aside);
-        if (target)
-            target->aside = aside;
+        if (!target || target->aside == aside)
+            continue;
+        target->aside = aside;
+        target_changed(t, target, version);
+        any = true;
     }
     if (!any || aside)
         return any && apply_offline(t, version);
-    t->version = version;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             bool changed = false;
@@ -388,7 +395,7 @@ int shard_table_set_admin(struct shard_table *t, uint64_t version, uint32_t id,
     if (!target)
         return -ERR_NO_ENTRY;
     if (target->admin != admin)
-        t->version = version;
+        target_changed(t, target, version);
     settle_moves_of(t, version, target, admin);
     /* Back for good: it gave away what it held. */
     target->rebalance =
@@ -407,7 +414,8 @@ int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_
         return -ERR_NO_ENTRY;
     target->admin = TARGET_MAINTENANCE;
     target->maintenance_ms = for_ms;
-    target->maintenance_version = t->version = version;
+    target->maintenance_version = version;
+    target_changed(t, target, version);
     return 0;
 }
 
@@ -420,7 +428,7 @@ bool shard_table_set_weight(struct shard_table *t, uint64_t version,
     target->weight = w->weight;
     target->rebalance = w->rebalance != 0;
     target->full = w->full != 0;
-    t->version = version;
+    target_changed(t, target, version);
     return true;
 }
 

@@ -143,9 +143,13 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
     struct rec_shard_slots *shards = calloc(shard_total + 1, sizeof *shards);
     uint8_t(*packed)[SLOTS_PACKED_MAX] = calloc(shard_total + 1, sizeof *packed);
     CHECK(targets != NULL && shards != NULL && packed != NULL);
+    bool is_partial = since != 0 && since >= t->known_since;
+    uint32_t target_count = 0;
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *target = &t->targets[i];
-        targets[i] = (struct rec_target_info){
+        if (is_partial && target->changed_version <= since)
+            continue;
+        targets[target_count++] = (struct rec_target_info){
             .target = target->id,
             .uuid = target->uuid,
             .name = text_slice(target->name),
@@ -179,9 +183,10 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
     struct msg_shard_table_r m = {
         .version = t->version,
         .shard_count = t->shard_count,
-        .targets = {.count = t->target_count, .items = targets},
+        .targets = {.count = target_count, .items = targets},
         .shards = {.count = count, .items = shards},
         .gone = gone,
+        .is_partial = is_partial,
     };
     encode_shard_table_r(out, &m);
     free(targets);
@@ -191,9 +196,9 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
 
 int shard_table_put_target(struct shard_table *t, const struct target *target)
 {
-    unsigned at = 0;
-    while (at < t->target_count && t->targets[at].id < target->id)
-        at++;
+    unsigned at = t->target_count; /* they mostly come in their order */
+    while (at > 0 && t->targets[at - 1].id >= target->id)
+        at--;
     if (at < t->target_count && t->targets[at].id == target->id) {
         t->targets[at] = *target;
         return 0;
@@ -311,7 +316,7 @@ static int read_targets(const struct shard_table *t, const struct msg_shard_tabl
     return status;
 }
 
-/* An answer names all targets: what it does not name was removed, and no shard holds it. */
+/* Of an answer that names all targets: what it does not name was removed, and no shard holds it. */
 static void drop_removed(struct shard_table *t, const struct msg_shard_table_r *m)
 {
     for (unsigned i = t->target_count; i-- > 0 && t->target_count > m->targets.count;) {
@@ -364,7 +369,8 @@ int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m)
     while (status == 0 && rec_shard_slots_next(&cursor, &row))
         status = take_shard(t, &row, m->version);
     CHECK(status == 0);
-    drop_removed(t, m);
-    t->version = m->version;
+    if (!m->is_partial)
+        drop_removed(t, m);
+    t->version = t->known_since = m->version;
     return 0;
 }

@@ -18,6 +18,8 @@ void slot_give(const struct shard *s, struct slot *slot, uint32_t to);
 void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t bytes);
 /* Raises the epoch. Whoever left by the change before is forgotten. */
 void shard_changed(struct shard_table *t, struct shard *s, uint64_t version);
+/* After each change of what rec_target_info has: else nobody is told. */
+void target_changed(struct shard_table *t, struct target *target, uint64_t version);
 /* Up, and nobody wants it empty: a plan that is older than a drain must not fill it again (D18). */
 bool target_may_receive(const struct shard_table *t, uint32_t id);
 /* Where members in sync differ, the lower ones go (B4). */

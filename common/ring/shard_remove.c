@@ -202,8 +202,10 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned c
 void shard_table_remove(struct shard_table *t, uint64_t version, const struct shard_removal *r)
 {
     for (unsigned i = 0; i < t->target_count; i++)
-        if (is_listed(r, t->targets[i].id))
+        if (is_listed(r, t->targets[i].id)) {
             t->targets[i].state = TARGET_OUT;
+            target_changed(t, &t->targets[i], version);
+        }
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         for (uint32_t i = 0; t->shards[copies] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[copies][i];
@@ -223,5 +225,6 @@ void shard_table_drop(struct shard_table *t, uint32_t id)
     if (t->target_next < next)
         t->target_next = next;
     t->target_count--;
+    t->known_since = t->version;
     memmove(&t->targets[at], &t->targets[at + 1], (t->target_count - at) * sizeof *t->targets);
 }

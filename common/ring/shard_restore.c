@@ -51,7 +51,7 @@ static void restore_shard(struct shard_table *t, struct shard *s, unsigned copie
 void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,
                          uint64_t epoch_min)
 {
-    t->version = version;
+    t->version = t->known_since = version;
     t->target_next = first_unused_id(backup);
     for (unsigned i = 0; i < t->target_count; i++)
         restore_target(t, backup, &t->targets[i]);

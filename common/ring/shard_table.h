@@ -54,6 +54,9 @@ struct target {
     /* Of TARGET_MAINTENANCE, else 0; only the state machine knows them. It ends so long after its
      * command, whose version tells one maintenance from the next; 0 ms = no end. */
     uint64_t maintenance_ms, maintenance_version;
+    /* Of the last change that others are told of. Only the state machine knows it, and does not
+     * store it: see shard_table.known_since. */
+    uint64_t changed_version;
     /* Only the state machine knows the rest. The label of its disk has had this number: a disk
      * that registers with a lower one went back in time. */
     uint64_t flushed_index;
@@ -117,6 +120,9 @@ struct shard {
 
 struct shard_table {
     uint64_t version; /* of the last change */
+    /* The targets' changed_version tell all that has happened to targets after this version. It
+     * rises when one is dropped, and when the table is read from the database. */
+    uint64_t known_since;
     uint32_t shard_count;
     uint32_t target_next; /* the first id that was never given out; 0 = the last one's successor */
     unsigned target_count, target_capacity;
@@ -299,7 +305,8 @@ void shard_table_restore(struct shard_table *t, const struct shard_table *backup
 
 /* ---- bytes ---- */
 
-/* Appends the body of shard_table_r: all targets, and the shards changed after `since`. */
+/* Appends the body of shard_table_r: the shards and targets that changed after `since`. All targets
+ * if that is 0, or before known_since. */
 void shard_table_encode(const struct shard_table *t, uint64_t since, struct bytes *out);
 /* Takes over a decoded answer: -ERR_PROTOCOL for contents that break the rules; an answer older
  * than what is held is ignored. A table of another shard_count replaces this one. */

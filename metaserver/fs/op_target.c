@@ -181,7 +181,7 @@ int table_load(struct shard_table *table, const struct fs_state *s, struct fs_vi
     int status = load_targets(table, v);
     if (status == 0)
         status = load_shards(table, v);
-    table->version = s->table_version;
+    table->version = table->known_since = s->table_version;
     table->target_next = s->target_next;
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         table->unformed[copies] = s->by_copies[copies].unformed;

@@ -200,7 +200,8 @@ static bool targets_equal(const struct target *a, const struct target *b)
     return a->id == b->id && memcmp(&a->uuid, &b->uuid, sizeof a->uuid) == 0 &&
            strcmp(a->name, b->name) == 0 && strcmp(a->address, b->address) == 0 &&
            strcmp(a->host, b->host) == 0 && a->state == b->state &&
-           a->incarnation == b->incarnation && a->weight == b->weight && a->aside == b->aside;
+           a->incarnation == b->incarnation && a->weight == b->weight && a->aside == b->aside &&
+           a->admin == b->admin;
 }
 
 bool fixture_equal(const struct shard_table *a, const struct shard_table *b)

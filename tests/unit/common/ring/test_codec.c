@@ -61,6 +61,53 @@ static void deltas(void)
     fixture_release(&f);
 }
 
+/* Brings the copy up to date, and returns how many targets the answer named. */
+static uint32_t targets_told(const struct fixture *f, struct shard_table *copy)
+{
+    struct bytes body = {0};
+    struct msg_shard_table_r m;
+    shard_table_encode(&f->table, copy->version, &body);
+    CU_ASSERT_EQUAL_FATAL(decode_shard_table_r(bytes_slice(&body), &m), 0);
+    CU_ASSERT_EQUAL(shard_table_update(copy, &m), 0);
+    CU_ASSERT_TRUE(fixture_equal(&f->table, copy));
+    bytes_release(&body);
+    return m.targets.count;
+}
+
+/* Each kind of change of a target is told, and no other target. After a removal all are. */
+static void only_changed_targets(void)
+{
+    struct fixture f;
+    struct shard_table copy;
+    struct rec_target_weight weight = {.target = 5, .weight = 700};
+    fixture_init(&f, 9, 64, 2);
+    shard_table_init(&copy, 0);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 9);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 0);
+    fixture_offline(&f, 2, 3, 0);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 2);
+    fixture_register(&f, 2, 2);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 1);
+    for (unsigned aside = 2; aside-- > 0;) {
+        fixture_aside(&f, 4, 0, aside);
+        CU_ASSERT_EQUAL(targets_told(&f, &copy), 1);
+    }
+    CU_ASSERT_TRUE(shard_table_set_weight(&f.table, ++f.version, &weight));
+    CU_ASSERT_EQUAL(shard_table_set_maintenance(&f.table, ++f.version, 6, 0), 0);
+    CU_ASSERT_EQUAL(shard_table_set_admin(&f.table, ++f.version, 7, TARGET_DRAINING), 0);
+    CU_ASSERT_TRUE(shard_table_failed(&f.table, ++f.version, 8));
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 4);
+    CU_ASSERT_EQUAL(fixture_remove(&f, 3, 0, true), 0); /* it stays while it has slots */
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 1);
+    fixture_register(&f, 10, 1);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 1);
+    CU_ASSERT_EQUAL(fixture_remove(&f, 10, 0, false), 0);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 9);
+    CU_ASSERT_EQUAL(targets_told(&f, &copy), 0);
+    shard_table_release(&copy);
+    fixture_release(&f);
+}
+
 /* Whoever has a table that was given up drops it; whoever missed that takes over the next one. */
 static void tables_go_and_come_again(void)
 {
@@ -220,6 +267,7 @@ static void damaged_answers(void)
 #define TESTS(T)                  \
     T(full_round_trip)            \
     T(deltas)                     \
+    T(only_changed_targets)       \
     T(tables_go_and_come_again)   \
     T(older_answer_is_ignored)    \
     T(bad_rows_change_nothing)    \
