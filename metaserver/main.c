@@ -324,7 +324,6 @@ static void stop(struct metaserver *m, bool is_clean)
     fsck_destroy(m->fsck); /* after the driver: a read may have waited for it */
     dumper_destroy(m->dumper);
     sessions_stop(m);
-    free(m->allowlist.rows);
     targets_stop(m);
     if (m->server)
         rpc_server_destroy(m->server);

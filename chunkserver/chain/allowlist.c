@@ -10,23 +10,29 @@
 
 void allowlist_release(struct allowlist *g)
 {
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&g->by_session, &cursor));)
+        free(e->value);
     map_release(&g->by_session);
-    free(g->rows);
-    g->rows = NULL;
 }
 
+/* A partial list may repeat events that an earlier answer has brought. That does no harm: the last
+ * event of each session counts. */
 void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m)
 {
     struct slice cursor = m->allowlist.raw;
-    uint32_t count = 0;
+    struct rec_allowed row;
     if (m->allowlist_end == 0 || m->term < g->term || (m->term == g->term && m->index < g->index))
         return;
-    allowlist_release(g);
-    g->rows = xcalloc((size_t)m->allowlist.count + 1, sizeof *g->rows);
-    map_init(&g->by_session, m->index);
-    while (count < m->allowlist.count && rec_allowed_next(&cursor, &g->rows[count])) {
-        (void)map_put(&g->by_session, g->rows[count].session, &g->rows[count]);
-        count++;
+    if (!m->is_partial) {
+        allowlist_release(g);
+        map_init(&g->by_session, m->index);
+    }
+    while (rec_allowed_next(&cursor, &row)) {
+        free(map_remove(&g->by_session, row.session));
+        if (!row.has_ended)
+            (void)map_put(&g->by_session, row.session,
+                          memcpy(xmalloc(sizeof row), &row, sizeof row));
     }
     g->term = m->term;
     g->index = m->index;

@@ -15,14 +15,13 @@
 
 /* All zero until the first list arrives: every client is refused. */
 struct allowlist {
-    struct map by_session; /* -> struct rec_allowed in `rows` */
-    struct rec_allowed *rows;
-    uint64_t term, index; /* the sending leader's term; the log index of the list */
-    uint64_t end;         /* sessions from this number on are not known yet */
+    struct map by_session; /* -> struct rec_allowed, owned */
+    uint64_t term, index;  /* the sending leader's term; the log index of the list */
+    uint64_t end;          /* sessions from this number on are not known yet */
 };
 void allowlist_release(struct allowlist *g);
 
-/* Takes the list from a heartbeat reply, unless it is older than the current one. */
+/* Takes the list, or its changes, from a heartbeat reply, unless that is older than the list. */
 void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m);
 bool allowlist_have(const struct allowlist *g, uint64_t session);
 /* Checks whether `client` may read or write the file under this session. Returns 0 if so.

@@ -1,6 +1,8 @@
 # metaserver/chunkservers: the leader's side of the chunkservers, and jobs.
 noinst_LIBRARIES += %D%/libchunkservers.a
 %C%_libchunkservers_a_SOURCES = \
+    %D%/allowlist.c \
+    %D%/allowlist.h \
     %D%/copies.c \
     %D%/copies.h \
     %D%/copies_file.c \

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "metaserver/chunkservers/allowlist.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
@@ -73,6 +74,7 @@ void targets_stop(struct metaserver *m)
     size_t cursor = 0;
     struct map_entry *e;
     slow_stop(m);
+    allowlist_stop(m);
     while ((e = map_next(&m->heard, &cursor)))
         free(e->value);
     map_release(&m->heard);
@@ -205,11 +207,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     }
     const struct shard_table *t = fs_shard_table(m->fs);
     const struct target *target = shard_table_target(t, ask.target);
-    if (ask.term_seen == 0 || ask.index_seen < m->allowlist_index) {
-        const struct allowed_list *allowlist = sessions_allowlist(m);
-        r.allowlist_end = fs_sessions_end(m->fs);
-        r.allowlist = (struct wire_list){.count = allowlist->count, .items = allowlist->rows};
-    }
+    allowlist_fill(m, &ask, &r);
     r.term = m->leader_term;
     r.index = meta_applied(m);
     r.index_term = raft_driver_term_at(m->driver, r.index);

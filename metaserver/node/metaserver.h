@@ -40,6 +40,7 @@ struct plan;
 struct planner;
 struct trial;
 struct session_state;
+struct allowed_list;
 struct private_block;
 struct claims;
 struct leases;
@@ -108,15 +109,11 @@ struct metaserver {
     struct list commands;  /* the leader's commands that wait for recalls */
     struct leases *leases; /* leader: what clients keep; NULL = not ready */
     struct loop_defer leasing_hook;
-    struct map sessions;      /* leader: id -> struct session_state */
-    uint64_t allowlist_index; /* leader: the last entry by which a session began or ended */
-    struct allowed_list {
-        struct rec_allowed *rows;
-        uint32_t count, capacity;
-        uint64_t index; /* allowlist_index when it was made */
-    } allowlist;
-    struct list lock_waits;              /* leader: of locks.c */
-    struct claims *claims;               /* delegations and open files; with `leases` */
+    struct map sessions;            /* leader: id -> struct session_state */
+    uint64_t allowlist_index;       /* leader: the last entry by which a session began or ended */
+    struct allowed_list *allowlist; /* leader: of allowlist.c; NULL until it is needed */
+    struct list lock_waits;         /* leader: of locks.c */
+    struct claims *claims;          /* delegations and open files; with `leases` */
     struct list waiting_claims, expired; /* of delegs.c */
     bool awaits_sure;                    /* delegations are granted when this read ends */
     bool is_data_ample;                  /* the chunkservers have ample space */
@@ -273,8 +270,6 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
 /* Somebody waits for what it has: if it is silent, it ends before its time. So it does when it only
  * has to say something, and has not done so for long; `since_ms`: since it was asked, or 0. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
-/* The list of living sessions, for chunkservers; valid until the loop goes on. */
-const struct allowed_list *sessions_allowlist(struct metaserver *m);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under

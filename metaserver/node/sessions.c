@@ -212,27 +212,6 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
     return true;
 }
 
-const struct allowed_list *sessions_allowlist(struct metaserver *m)
-{
-    struct allowed_list *g = &m->allowlist;
-    struct fs_session row = {.id = 0};
-    if (g->index == m->allowlist_index)
-        return g;
-    g->count = 0;
-    while (fs_next_session(meta_view(m), row.id, &row) == 0) {
-        if (g->count == g->capacity) {
-            g->capacity = g->capacity ? 2 * g->capacity : 64;
-            g->rows = xrealloc(g->rows, g->capacity * sizeof *g->rows);
-        }
-        g->rows[g->count++] = (struct rec_allowed){.session = row.id,
-                                                   .owner = row.owner,
-                                                   .rights = row.rights,
-                                                   .export_id = export_of(row.root)};
-    }
-    g->index = m->allowlist_index;
-    return g;
-}
-
 bool sessions_exists(const struct metaserver *m, uint64_t session)
 {
     return find(m, session) != NULL;

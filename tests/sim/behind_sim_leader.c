@@ -383,7 +383,6 @@ void leader_end(void)
     meta_refuse_waiting(&m);
     (void)meta_commit(&m);
     meta_results_destroy(m.results);
-    free(m.allowlist.rows);
     fs_view_end(m.view);
     fs_close(m.fs);
     for (; raft.last > raft.applied; raft.last--)

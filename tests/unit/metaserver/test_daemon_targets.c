@@ -98,45 +98,59 @@ static void leases(void)
     CU_ASSERT_EQUAL(space.bytes_free, 900);
 }
 
-/* A beat of one that has seen this entry. 1: the answer lists the session, 0: it does not, -1:
- * there is no list. */
-static int lists(uint64_t session, uint64_t *term_seen, uint64_t *index_seen)
+/* What a target knows of sessions, and what the last answer told it. */
+struct hearer {
+    uint64_t term, index;
+    bool is_partial;
+    uint32_t count;
+};
+
+/* A beat. 1: the answer says that the session lives, 0: that it has ended, -1: neither. */
+static int lists(uint64_t session, struct hearer *h)
 {
     struct bytes body = {0};
     struct msg_heartbeat_r r;
     struct rec_allowed allowed;
-    ENCODE(heartbeat, &body, .target = a.id, .incarnation = a.incarnation, .term_seen = *term_seen,
-           .index_seen = *index_seen);
+    ENCODE(heartbeat, &body, .target = a.id, .incarnation = a.incarnation, .term_seen = h->term,
+           .index_seen = h->index);
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
     CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(heartbeat_r, answer, &r) == 0);
-    *term_seen = r.index_term;
-    *index_seen = r.index;
+    *h = (struct hearer){r.index_term, r.index, r.is_partial, r.allowlist.count};
     if (r.allowlist_end == 0)
         return -1;
     CU_ASSERT_TRUE(r.allowlist_end > session);
     struct slice cursor = r.allowlist.raw;
+    int lives = r.is_partial ? -1 : 0;
     while (rec_allowed_next(&cursor, &allowed))
         if (allowed.session == session)
-            return 1;
-    return 0;
+            lives = !allowed.has_ended;
+    return lives;
 }
 
-/* S12: each answer with a lease tells of all sessions that began or ended since the last one, also
- * when another metaserver leads. */
+/* S12: each answer with a lease tells of all sessions that began or ended since the last one, and
+ * of no others. A new leader tells of all. */
 static void allowed_list(void)
 {
     static struct client_session allowed;
-    uint64_t term = 0, index = 0;
+    struct hearer quick = {0}, late;
     struct bytes body = {0};
+    CU_ASSERT_EQUAL(lists(user.id, &quick), 1);
+    CU_ASSERT_FALSE(quick.is_partial);
+    late = quick;
     session_begin(&allowed);
-    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), 1);
-    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), -1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &quick), 1);
+    CU_ASSERT_TRUE(quick.is_partial && quick.count == 1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &quick), -1);
     ENCODE(session_close, &body, .session = allowed.id);
     CU_ASSERT_EQUAL(ask(MSG_session_close, &body)->status, 0);
-    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), 0);
-    CU_ASSERT_EQUAL(lists(allowed.id, &term, &index), -1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &quick), 0);
+    CU_ASSERT_TRUE(quick.is_partial && quick.count == 1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &quick), -1);
+    CU_ASSERT_EQUAL(lists(allowed.id, &late), 0);
+    CU_ASSERT_TRUE(late.is_partial && late.count == 2);
     daemons_change_leader();
-    CU_ASSERT_EQUAL(lists(user.id, &term, &index), 1);
+    CU_ASSERT_EQUAL(lists(user.id, &quick), 1);
+    CU_ASSERT_FALSE(quick.is_partial);
     beat_for(1500, true, true);
 }
 

@@ -61,6 +61,38 @@ static void late_lists_are_ignored(void)
     allowlist_release(&g);
 }
 
+static void told_changes(struct allowlist *g, uint64_t index, uint32_t count)
+{
+    struct rec_allowed events[] = {{.session = 10, .owner = web1},
+                                   {.session = 9, .has_ended = 1},
+                                   {.session = 10, .has_ended = 1}};
+    struct bytes body = {0};
+    struct msg_heartbeat_r m = {.term = 1,
+                                .index = index,
+                                .allowlist_end = 11,
+                                .allowlist = {.count = count, .items = events},
+                                .is_partial = 1};
+    encode_heartbeat_r(&body, &m);
+    CU_ASSERT_EQUAL_FATAL(decode_heartbeat_r(bytes_slice(&body), &m), 0);
+    allowlist_take(g, &m);
+    bytes_release(&body);
+}
+
+/* S12: answers to heartbeats that were sent together repeat events, and may come in any order. */
+static void changes_add_up(void)
+{
+    struct allowlist g = {.end = 0};
+    told(&g, 1, 100, 2, 10);
+    told_changes(&g, 102, 2);
+    CU_ASSERT_EQUAL(allowlist_check(&g, 10, &web1, IN, true), 0);
+    CU_ASSERT_EQUAL(allowlist_check(&g, 9, &web2, IN, false), -ERR_NO_SESSION);
+    told_changes(&g, 103, 3);
+    told_changes(&g, 101, 1);
+    CU_ASSERT_EQUAL(allowlist_check(&g, 10, &web1, IN, true), -ERR_NO_SESSION);
+    CU_ASSERT_EQUAL(allowlist_check(&g, 5, &web1, IN, true), 0);
+    allowlist_release(&g);
+}
+
 /* S12: the session ends while its write waits for the chunk. It gets no place any more; but what
  * has one is answered again. */
 static void ended_sessions_write_no_more(void)
@@ -90,5 +122,6 @@ static void ended_sessions_write_no_more(void)
 extern CU_TestInfo allowlist_tests[];
 CU_TestInfo allowlist_tests[] = {{"each_may_do_what_is_its_own", each_may_do_what_is_its_own},
                                  {"late_lists_are_ignored", late_lists_are_ignored},
+                                 {"changes_add_up", changes_add_up},
                                  {"ended_sessions_write_no_more", ended_sessions_write_no_more},
                                  CU_TEST_INFO_NULL};
