@@ -1,6 +1,7 @@
-/* Chunks that no file has: once an hour, spread over it, all chunks that this target holds in sync
- * are offered to the leader, a thousand at a time. What it calls dead twice, some time apart, goes
- * into the quarantine through the core, like a chunk of a delete batch.
+/* Chunks that no file has: all chunks that this target holds in sync are offered to the leader, a
+ * thousand at a time. A round takes an hour, or longer if the leader says so. What it calls dead
+ * twice, some time apart, goes into the quarantine through the core, like a chunk of a delete
+ * batch.
  *
  * An answer counts only while we have a lease, and only of a leader that is not behind (D4); and
  * only chunks of shards count that are whole now, so that no resync brings back what goes. What was
@@ -28,7 +29,8 @@ struct doubt {
 
 static uint64_t every_ms(const struct chunkserver *cs)
 {
-    return cs->config.inventory_ms ? cs->config.inventory_ms : EVERY_DEFAULT_MS;
+    uint64_t own_ms = cs->config.inventory_ms ? cs->config.inventory_ms : EVERY_DEFAULT_MS;
+    return cs->dead_chunks.round_ms > own_ms ? cs->dead_chunks.round_ms : own_ms;
 }
 
 /* In sync here, and all of its copies are. */
@@ -122,6 +124,8 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (status == 0)
         status = decode_inventory_check_r(reply->body, &r);
+    if (status == 0)
+        v->round_ms = r.round_ms;
     struct store_position heard = {.term = r.term, .index = r.index};
     if (status == 0 && chunkserver_has_lease(cs) && stray_position_is_good(cs, heard))
         take_answer(cs, &r);

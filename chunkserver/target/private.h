@@ -210,6 +210,7 @@ struct dead_chunks {
     struct work work; /* the next batch is listed */
     bool listing, asking;
     uint64_t due_ms;
+    uint64_t round_ms; /* as the leader said last */
     uint32_t round;
     struct store_cursor cursor;
     struct store_entry *rows;

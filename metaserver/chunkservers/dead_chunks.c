@@ -8,8 +8,12 @@
 #include "metaserver/node/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/chunkservers/targets.h"
 
-enum { CHUNKS_MAX = 4096 }; /* of one request; about 10 ms of the loop */
+enum {
+    CHUNKS_MAX = 4096, /* of one request; about 10 ms of the loop */
+    CHUNKS_PER_MS = 5, /* of all targets together; about 1 % of the loop */
+};
 
 struct waiting_check {
     struct metaserver *m;
@@ -43,6 +47,17 @@ static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask
     return status;
 }
 
+static uint64_t round_ms(const struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    uint64_t chunks = 0;
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        chunks += h && t->targets[i].state == TARGET_UP ? h->figures.chunks : 0;
+    }
+    return chunks / CHUNKS_PER_MS;
+}
+
 static void answer(struct metaserver *m, struct rpc_request *take_request, bool is_confirmed)
 {
     struct msg_inventory_check ask;
@@ -60,6 +75,7 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
         dead = xcalloc(ask.chunks.count + 1, sizeof *dead);
         status = find_dead(m, &ask, dead, &r.dead.count);
         r.dead.items = dead;
+        r.round_ms = round_ms(m);
     }
     if (!is_confirmed && !raft_driver_may_read(m->driver)) {
         meta_refuse(m, take_request); /* the lease ran out while the answer was built (R16) */

@@ -157,6 +157,7 @@ static void on_inventory(struct leader *l, struct rpc_request *q)
     struct rec_chunk_ref row, dead[DELETES_MAX];
     struct msg_inventory_check_r r = {.term = l->inventory_term ? l->inventory_term : l->term,
                                       .index = l->table.version + l->index_ahead,
+                                      .round_ms = l->inventory_round_ms,
                                       .dead.items = dead};
     CHECK(decode_inventory_check(q->body, &m) == 0 && m.target <= SERVERS_MAX);
     struct slice at = m.chunks.raw;

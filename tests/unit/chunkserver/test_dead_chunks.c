@@ -124,7 +124,19 @@ static void only_when_all_is_well(void)
     CU_ASSERT_TRUE(run_until(the_dead_are_gone, 20000));
 }
 
+/* By itself each server would ask ten times a second. */
+static void leader_sets_the_pace(void)
+{
+    begin(1);
+    f.leader.inventory_round_ms = 600;
+    ask_more(2); /* the time of the second was set before the first was answered */
+    uint64_t begun_ms = loop_now_ms();
+    ask_more(3);
+    CU_ASSERT_TRUE(loop_now_ms() - begun_ms >= 2 * 600);
+}
+
 CU_TestInfo dead_chunks_tests[] = {{"dead_twice_is_quarantined", dead_twice_is_quarantined},
                                    {"doubt_is_forgotten", doubt_is_forgotten},
+                                   {"leader_sets_the_pace", leader_sets_the_pace},
                                    {"only_when_all_is_well", only_when_all_is_well},
                                    CU_TEST_INFO_NULL};

@@ -312,6 +312,26 @@ static void deletes_can_be_held(void)
     CU_ASSERT_EQUAL(status_now().deletes_pending, 0);
 }
 
+/* All targets together offer 5,000 chunks a second. */
+static void inventory_has_a_pace(void)
+{
+    const struct test_target *both[] = {&a, &b};
+    struct bytes body = {0};
+    struct msg_inventory_check_r r;
+    for (unsigned i = 0; i < 2; i++) {
+        body = (struct bytes){0};
+        ENCODE(heartbeat, &body, .target = both[i]->id, .incarnation = both[i]->incarnation,
+               .figures = {.chunks = 100000000});
+        CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_heartbeat, &body)->status, 0);
+    }
+    body = (struct bytes){0};
+    ENCODE(inventory_check, &body, .target = a.id, .incarnation = a.incarnation);
+    struct answer *answer = ask_as_chunkserver(MSG_inventory_check, &body);
+    CU_ASSERT_TRUE_FATAL(answer->status == 0 && DECODE(inventory_check_r, answer, &r) == 0);
+    CU_ASSERT_EQUAL(r.round_ms, 40000 * 1000);
+    beat_for(100, true, true);
+}
+
 /* A silent target is offline when its lease has run out, and not before; the other one goes on. */
 static void silence(void)
 {
@@ -488,6 +508,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"garbage", garbage},
     {"inventory_names_the_dead", inventory_names_the_dead},
     {"deletes_can_be_held", deletes_can_be_held},
+    {"inventory_has_a_pace", inventory_has_a_pace},
     {"silence", silence},
     {"garbage_waits_for_resync", garbage_waits_for_resync},
     {"goodbye", goodbye},
