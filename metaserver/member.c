@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "metaserver/node/checkpoint_due.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 
@@ -44,7 +45,7 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
         .checkpoint_index = checkpoint.index,
         .checkpoint_age_ms = checkpoint.age_ms,
         .checkpoint_ms = checkpoint.took_ms,
-        .checkpoint_every_ms = m->options.checkpoint_every,
+        .checkpoint_every_ms = checkpoint_due_ms(m->options.checkpoint_every, checkpoint.took_ms),
         .checkpoint_error = slice_str(checkpoint.error),
     };
     r.metas =

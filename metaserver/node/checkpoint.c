@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
+#include "metaserver/node/checkpoint_due.h"
 #include "metaserver/node/metaserver.h"
 
 enum {
@@ -42,6 +43,7 @@ struct checkpointer {
     bool has_one;    /* a good one is on the disk */
     int64_t done_ms; /* on the clock of loop_now_ms; below 0 when the machine was booted since */
     uint32_t took_ms;
+    uint64_t size_bytes; /* of the newest one */
 };
 
 static int produce(void *arg, struct checkpoint_writer *writer)
@@ -158,13 +160,14 @@ static void done(struct work *work)
     c->is_forced = false;
     c->has_one = true;
     c->done_ms = (int64_t)loop_now_ms();
-    c->next_ms = loop_now_ms() + m->options.checkpoint_every;
+    c->next_ms = loop_now_ms() + checkpoint_due_ms(m->options.checkpoint_every, c->took_ms);
     m->checkpoint = c->id;
     int count = checkpoint_store_list(m->checkpoints, infos);
+    c->size_bytes = count > 0 ? infos[0].size_bytes : 0;
     /* The older of the two kept must still be followed by its log. */
     uint64_t trim = count >= 2 ? infos[1].id.index : 0;
     log_info("checkpoint.done", "index=%llu ms=%u bytes=%llu", (unsigned long long)c->id.index,
-             c->took_ms, count > 0 ? (unsigned long long)infos[0].size_bytes : 0);
+             c->took_ms, (unsigned long long)c->size_bytes);
     raft_driver_compact(m->driver, c->id, trim);
     struct raft_status status;
     raft_driver_status(m->driver, &status);
@@ -179,6 +182,7 @@ static void find_written(struct checkpointer *c)
     int count = checkpoint_store_list(c->m->checkpoints, infos);
     int64_t age_s = count > 0 ? (int64_t)time(NULL) - infos[0].written_s : 0;
     c->has_one = count > 0;
+    c->size_bytes = count > 0 ? infos[0].size_bytes : 0;
     c->done_ms = (int64_t)loop_now_ms() - (age_s > 0 ? age_s * 1000 : 0);
 }
 
@@ -236,7 +240,8 @@ void checkpointer_tick(struct metaserver *m)
     raft_driver_status(m->driver, &status);
     if (status.log_bytes < c->kept_bytes)
         c->kept_bytes = status.log_bytes;
-    bool is_full = status.log_bytes - c->kept_bytes >= m->options.checkpoint_log;
+    bool is_full = status.log_bytes - c->kept_bytes >=
+                   checkpoint_due_bytes(m->options.checkpoint_log, c->size_bytes);
     bool is_due = loop_now_ms() >= c->next_ms || c->waiting_count > 0;
     if (c->error[0] ? !is_due : !is_full && !is_due && !c->is_forced)
         return;

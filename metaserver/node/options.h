@@ -46,12 +46,12 @@
     X(raft, catch_up_log, SIZE, "1GiB", 1 << 20, UINT64_MAX,                                       \
       "most log that the leader keeps in memory for a metaserver that catches up")                 \
     X(store, checkpoint_log, SIZE, "64MiB", 1 << 20, UINT64_MAX,                                   \
-      "write a checkpoint after this much log")                                                    \
+      "write a checkpoint after this much log; up to 8 times more if it is large")                 \
     X(store, checkpoint_every, TIME, "10m", 1000, UINT64_MAX,                                      \
-      "write a checkpoint at least this often")                                                    \
+      "write a checkpoint this often; less often if it takes long")                                \
     X(store, reserve, SIZE, "64MiB", 0, UINT64_MAX,                                                \
       "refuse new files below this much free space; 0 = do not check")                             \
-    X(store, database_max, SIZE, "64GiB", 16 << 20, UINT64_MAX,                                    \
+    X(store, database_max, SIZE, "1TiB", 16 << 20, UINT64_MAX,                                     \
       "maximum database size; takes address space, not memory")
 
 struct metaserver_options {

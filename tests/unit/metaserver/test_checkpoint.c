@@ -10,6 +10,8 @@
 
 #include "common/base/check.h"
 #include "tests/unit/metaserver/store_fixture.h"
+
+#include "metaserver/node/checkpoint_due.h"
 #include "common/base/banned.h"
 
 /* A stream that follows from its seed, half of it compressible. */
@@ -266,7 +268,21 @@ static void unlisted(void)
     checkpoint_store_close(store);
 }
 
-CU_TestInfo checkpoint_tests[] = {{"round trips", round_trips},
+/* A small state follows the options. A large one is written less often, but the log stays bounded.
+ */
+static void large_ones_are_rarer(void)
+{
+    const uint64_t mib = 1 << 20;
+    CU_ASSERT_EQUAL(checkpoint_due_bytes(64 * mib, mib), 64 * mib);
+    CU_ASSERT_EQUAL(checkpoint_due_bytes(64 * mib, 200 * mib), 200 * mib);
+    CU_ASSERT_EQUAL(checkpoint_due_bytes(64 * mib, 9000 * mib), 512 * mib);
+    CU_ASSERT_EQUAL(checkpoint_due_bytes(UINT64_MAX, 9000 * mib), UINT64_MAX);
+    CU_ASSERT_EQUAL(checkpoint_due_ms(600000, 11600), 600000);
+    CU_ASSERT_EQUAL(checkpoint_due_ms(600000, 120000), 2400000);
+}
+
+CU_TestInfo checkpoint_tests[] = {{"large_ones_are_rarer", large_ones_are_rarer},
+                                  {"round trips", round_trips},
                                   {"damage", damage},
                                   {"transfer", transfer},
                                   {"foreign", foreign},
