@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/leasing.h"
@@ -160,25 +161,50 @@ static void answer_table(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- reports of chunkservers: logged only when they would change something ---- */
 
-static void on_shard_report(struct metaserver *m, struct rpc_request *take_request)
+static void on_reports_done(struct metaserver *m, void *take_request, int status)
 {
-    struct msg_shard_report report;
-    struct msg_done_r done = {.index = 0};
     struct bytes out = {0};
-    int status = decode_shard_report(take_request->body, &report);
-    const struct shard *s =
-        status == 0 ? shard_table_shard(fs_shard_table(m->fs), report.copies, report.shard) : NULL;
-    if (s && s->epoch == report.epoch &&
-        (report.kind != REPORT_SILENT || slow_may_accuse(m, report.reporter, report.target))) {
-        meta_propose_request(m, take_request);
-        return;
-    }
-    encode_done_r(&out, &done); /* of an epoch that has passed, or too early: nothing to do */
+    encode_done_r(&out, &(struct msg_done_r){.index = 0});
     if (status == 0)
         rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
+    else if (status == -ERR_NOT_LEADER || status == -ERR_CLOSED)
+        meta_refuse(m, take_request);
     else
         rpc_reply_error(take_request, status, NULL, NULL);
     bytes_release(&out);
+}
+
+/* False: it is of an epoch that has passed, or too early. */
+static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
+{
+    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->copies, report->shard);
+    return s && s->epoch == report->epoch &&
+           (report->kind != REPORT_SILENT || slow_may_accuse(m, report->reporter, report->target));
+}
+
+static void on_shard_reports(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_shard_reports ask;
+    struct bytes body = {0};
+    int status = decode_shard_reports(take_request->body, &ask);
+    if (status != 0 || ask.reports.count > SHARD_REPORTS_MAX) {
+        rpc_reply_error(take_request, status ? status : -ERR_INVALID, NULL, NULL);
+        return;
+    }
+    struct rec_shard_report *kept = xcalloc(ask.reports.count + 1, sizeof *kept);
+    struct slice cursor = ask.reports.raw;
+    uint32_t count = 0;
+    while (rec_shard_report_next(&cursor, &kept[count]))
+        count += may_count(m, &kept[count]);
+    encode_shard_reports(&body,
+                         &(struct msg_shard_reports){.reports = {.count = count, .items = kept}});
+    if (count > 0)
+        meta_propose_command(m, MSG_shard_reports, bytes_slice(&body), on_reports_done,
+                             take_request);
+    else
+        on_reports_done(m, take_request, 0);
+    bytes_release(&body);
+    free(kept);
 }
 
 /* ---- dispatch ---- */
@@ -250,8 +276,8 @@ static void dispatch_leader(struct metaserver *m, struct rpc_request *take_reque
         if (targets_may_register(m, take_request))
             meta_propose_request(m, take_request);
         return;
-    case MSG_shard_report:
-        on_shard_report(m, take_request);
+    case MSG_shard_reports:
+        on_shard_reports(m, take_request);
         return;
     case MSG_job_plan:
         jobs_on_plan(m, take_request);

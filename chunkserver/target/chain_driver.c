@@ -35,7 +35,7 @@ void driver_start(struct chunkserver *cs, uint32_t target)
 
 static void report(struct chunkserver *cs, const struct chain_work *w)
 {
-    struct msg_shard_report m = {.copies = w->copies,
+    struct rec_shard_report m = {.copies = w->copies,
                                  .shard = w->shard,
                                  .epoch = w->epoch,
                                  .target = w->target,

@@ -294,6 +294,7 @@ static void release_network(struct chunkserver *cs)
     loop_timer_stop(&cs->tick);
     heartbeat_stop(cs);
     table_stop(cs);
+    reports_stop(cs);
     peers_release(cs);
     if (cs->leader)
         rpc_leader_destroy(cs->leader);
@@ -348,6 +349,7 @@ static struct chunkserver *prepare(struct loop *loop, const struct chunkserver_c
     loop_timer_init(&cs->tick, loop, on_tick, cs);
     loop_timer_init(&cs->heartbeat.timer, loop, on_tick, cs);
     table_start(cs);
+    reports_start(cs);
     cs->ended = ended;
     cs->arg = arg;
     cs->pool = work_pool_create(loop, config->worker_count ? config->worker_count : WORKERS_DEFAULT,

@@ -1,4 +1,4 @@
-/* Life with the metadata leader: registration, heartbeats, the lease, reports, goodbye. */
+/* Life with the metadata leader: registration, heartbeats, the lease, goodbye. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "common/net/sock.h"
 #include "common/base/banned.h"
 
-enum { REGISTER_DEADLINE_MS = 3000, REPORT_DEADLINE_MS = 2000, GOODBYE_MS = 1000 };
+enum { REGISTER_DEADLINE_MS = 3000, GOODBYE_MS = 1000 };
 enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, RELAYS_MAX = 256 };
 
 struct beat {
@@ -424,27 +424,6 @@ void heartbeat_fail(struct chunkserver *cs)
         beat_send(cs, true);
     else
         chunkserver_end(cs, CHUNKSERVER_FAILED);
-}
-
-/* ---- reports ---- */
-
-static void on_report(void *arg, struct rpc_reply *reply)
-{
-    struct chunkserver *cs = arg;
-    if (!cs->closing && reply->status == 0)
-        table_refresh(cs);
-}
-
-void report_send(struct chunkserver *cs, const struct msg_shard_report *report)
-{
-    /* cs->body may hold a request that is being built: a buffer of its own. */
-    struct bytes body = {0};
-    encode_shard_report(&body, report);
-    struct rpc_call_options options = {.code = MSG_shard_report,
-                                       .body = bytes_slice(&body),
-                                       .deadline_ms = loop_now_ms() + REPORT_DEADLINE_MS};
-    (void)rpc_leader_call(cs->leader, &options, on_report, cs);
-    bytes_release(&body);
 }
 
 /* ---- start and end ---- */

@@ -15,6 +15,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/private.h \
     %D%/repair.c \
     %D%/scrub.c \
+    %D%/reports.c \
     %D%/server.c \
     %D%/store_actions.c \
     %D%/strangers.c \

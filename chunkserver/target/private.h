@@ -159,6 +159,15 @@ struct copy_tasks {
     struct bucket bucket;
 };
 
+/* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the
+ * core repeats them. */
+struct reports {
+    struct bytes rows; /* struct rec_shard_report */
+    bool is_sending, is_urgent;
+    uint64_t sent_ms;
+    struct loop_timer timer;
+};
+
 struct table_fetch {
     bool fetching, again;
     uint32_t changed; /* shards, since the last log line */
@@ -296,6 +305,7 @@ struct chunkserver {
     struct copy_tasks copy_tasks;
     struct table_fetch table_fetch;
     struct kept_table kept_table;
+    struct reports reports;
     struct lacking lacking;
     struct rot rot;
     struct scrub *scrub;
@@ -391,7 +401,6 @@ void heartbeat_table_taken(struct chunkserver *cs); /* a lease may have waited f
 void heartbeat_fail(struct chunkserver *cs);        /* the store has failed: tell, then end */
 void heartbeat_goodbye(struct chunkserver *cs);
 void heartbeat_stop(struct chunkserver *cs);
-void report_send(struct chunkserver *cs, const struct msg_shard_report *report);
 
 /* ---- deletes.c ---- */
 
@@ -432,6 +441,11 @@ void stray_release(struct chunkserver *cs); /* after */
 void table_refresh(struct chunkserver *cs);
 void table_start(struct chunkserver *cs);
 void table_stop(struct chunkserver *cs);
+
+/* ---- reports.c ---- */
+void reports_start(struct chunkserver *cs);
+void reports_stop(struct chunkserver *cs);
+void report_send(struct chunkserver *cs, const struct rec_shard_report *report);
 /* Takes over an answer and tells the core. Exposed for tests. */
 int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */

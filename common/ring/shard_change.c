@@ -441,7 +441,7 @@ struct shard *shard_at_epoch(struct shard_table *t, unsigned copies, uint32_t sh
 }
 
 static bool synced(const struct shard_table *t, struct shard *s, struct slot *slot,
-                   const struct msg_shard_report *report)
+                   const struct rec_shard_report *report)
 {
     struct chain_view chain = shard_table_chain(t, report->copies, report->shard);
     CHECK(chain.insync_count > 0);
@@ -462,7 +462,7 @@ static bool synced(const struct shard_table *t, struct shard *s, struct slot *sl
 }
 
 static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slot *slot,
-                        const struct msg_shard_report *report)
+                        const struct rec_shard_report *report)
 {
     if (slot->state != SLOT_INSYNC ||
         shard_best_other(t, s, report->copies, report->target) == RANK_DOWN)
@@ -472,7 +472,7 @@ static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slo
 }
 
 bool shard_table_report(struct shard_table *t, uint64_t version,
-                        const struct msg_shard_report *report)
+                        const struct rec_shard_report *report)
 {
     struct shard *s = shard_at_epoch(t, report->copies, report->shard, report->epoch);
     struct slot *slot = s ? shard_slot_of(s, report->copies, report->target) : NULL;

@@ -130,7 +130,7 @@ bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned 
 }
 
 bool move_report(const struct shard_table *t, struct shard *s,
-                 const struct msg_shard_report *report)
+                 const struct rec_shard_report *report)
 {
     bool is_incoming = s->move.incoming && s->move.incoming == report->target;
     bool is_leaving =

@@ -88,6 +88,6 @@ bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned co
 bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned copies);
 /* A report about the incoming target, or about a leaving one. */
 bool move_report(const struct shard_table *t, struct shard *s,
-                 const struct msg_shard_report *report);
+                 const struct rec_shard_report *report);
 
 #endif

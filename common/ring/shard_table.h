@@ -26,7 +26,8 @@ enum {
     SHARD_COUNT_MAX = 65536,
     TARGET_COUNT_MAX = 4096,
     TARGET_TEXT_MAX = 80,
-    SLOT_PACKED_SIZE = 5, /* u32 target, u8 state and marks, in rec_shard_slots.slots */
+    SHARD_REPORTS_MAX = 4096, /* in one message: 160 KiB */
+    SLOT_PACKED_SIZE = 5,     /* u32 target, u8 state and marks, in rec_shard_slots.slots */
     MOVE_PACKED_SIZE = 9, /* u32 incoming, u32 outgoing, u8 state, behind them when there is one */
     FORGOT_PACKED_SIZE = 8, /* u64 forgot_epoch, last, when it is not 0 */
     SLOTS_PACKED_MAX = COPIES_MAX * SLOT_PACKED_SIZE + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE,
@@ -252,7 +253,7 @@ bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies
  * REPORT_OUT_OF_SYNC and REPORT_SILENT by anyone in sync, REPORT_LEFT by a leaving target about
  * itself, REPORT_WRITES by anyone in sync and REPORT_COMPARED by the authority about the shard. */
 bool shard_table_report(struct shard_table *t, uint64_t version,
-                        const struct msg_shard_report *report);
+                        const struct rec_shard_report *report);
 /* An in-sync slot whose target is up shall go to `incoming`, which is up and has no slot of the
  * shard. It is filled first; the slot is as good as before until then. No fence is ever needed: the
  * outgoing target stays a member that every write reaches until it says itself that it reads no

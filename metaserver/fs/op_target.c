@@ -351,11 +351,16 @@ int op_target_accept(struct op *o, const struct msg_target_accept *m)
     return table_done(o, changed);
 }
 
-int op_shard_report(struct op *o, const struct msg_shard_report *m)
+int op_shard_reports(struct op *o, const struct msg_shard_reports *m)
 {
+    struct rec_shard_report report;
+    struct slice cursor = m->reports.raw;
+    bool changed = false;
     if (o->check_only)
         return 0;
-    return table_done(o, shard_table_report(&o->fs->table, o->index, m));
+    while (rec_shard_report_next(&cursor, &report))
+        changed |= shard_table_report(&o->fs->table, o->index, &report);
+    return table_done(o, changed);
 }
 
 int op_shards_form(struct op *o, const struct msg_shards_form *m)

@@ -35,7 +35,7 @@ struct command {
     uint32_t target; /* or, to register, the server */
     uint64_t incarnation;
     enum target_admin admin;
-    struct msg_shard_report report;
+    struct rec_shard_report report;
     unsigned count; /* of one of those below */
     uint32_t aside[SERVERS_MAX];
     bool is_over; /* they are slow no longer */

@@ -32,7 +32,7 @@ struct leader {
     uint64_t inventory_term; /* in these answers; 0 = its own */
     uint64_t inventory_round_ms;
     unsigned inventories[SERVERS_MAX + 1];
-    struct msg_shard_report synced; /* the last such report */
+    struct rec_shard_report synced; /* the last such report */
     uint64_t delete_batch;
     struct rec_chunk_ref deletes[DELETES_MAX];
     uint32_t delete_count;

@@ -110,13 +110,17 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
 
 static void on_report(struct leader *l, struct rpc_request *q)
 {
-    struct msg_shard_report m;
+    struct msg_shard_reports all;
+    struct rec_shard_report m;
     struct msg_done_r r = {0};
-    CHECK(decode_shard_report(q->body, &m) == 0);
-    l->reports++;
-    if (m.kind == REPORT_SYNCED)
-        l->synced = m;
-    (void)shard_table_report(&l->table, l->table.version + 1, &m);
+    CHECK(decode_shard_reports(q->body, &all) == 0);
+    uint64_t version = l->table.version + 1;
+    while (rec_shard_report_next(&all.reports.raw, &m)) {
+        l->reports++;
+        if (m.kind == REPORT_SYNCED)
+            l->synced = m;
+        (void)shard_table_report(&l->table, version, &m);
+    }
     REPLY(q, done_r, &r);
 }
 
@@ -180,7 +184,7 @@ static void dispatch(void *arg, struct rpc_request *take_request)
     case MSG_heartbeat:
         on_heartbeat(l, q);
         break;
-    case MSG_shard_report:
+    case MSG_shard_reports:
         on_report(l, q);
         break;
     case MSG_target_goodbye:

@@ -57,7 +57,7 @@ static void fence_only_for_the_living(void)
     make(3);
     uint32_t head = member(3, 0), second = member(3, 1), last = member(3, 2);
     view_remember(&table, 3, 0, &before);
-    struct msg_shard_report report = {.copies = 3,
+    struct rec_shard_report report = {.copies = 3,
                                       .epoch = before.shard.epoch,
                                       .target = second,
                                       .kind = REPORT_OUT_OF_SYNC,
@@ -117,7 +117,7 @@ static void others_give_none(void)
 
 static bool reported(uint8_t kind, uint32_t target, uint32_t reporter)
 {
-    struct msg_shard_report report = {.copies = 2,
+    struct rec_shard_report report = {.copies = 2,
                                       .epoch = shard_table_shard(&table, 2, 0)->epoch,
                                       .target = target,
                                       .kind = kind,

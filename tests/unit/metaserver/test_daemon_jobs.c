@@ -110,10 +110,16 @@ static void beat_all(void)
 static void report(uint32_t n, uint32_t target, enum shard_report_kind kind, uint32_t reporter)
 {
     struct bytes body = {0};
-    ENCODE(shard_report, &body, .copies = 2, .shard = n, .epoch = table.shards[2][n].epoch,
-           .target = target, .kind = (uint8_t)kind, .reporter = reporter, .chunks = SLOT_CHUNKS,
-           .bytes = SLOT_BYTES);
-    (void)ask_as_chunkserver(MSG_shard_report, &body);
+    struct rec_shard_report row = {.copies = 2,
+                                   .shard = n,
+                                   .epoch = table.shards[2][n].epoch,
+                                   .target = target,
+                                   .kind = (uint8_t)kind,
+                                   .reporter = reporter,
+                                   .chunks = SLOT_CHUNKS,
+                                   .bytes = SLOT_BYTES};
+    ENCODE(shard_reports, &body, .reports = {.count = 1, .items = &row});
+    (void)ask_as_chunkserver(MSG_shard_reports, &body);
 }
 
 /* Ends what is under way in the table as it is known: at most `most` shards. */

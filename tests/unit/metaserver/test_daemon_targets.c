@@ -167,9 +167,14 @@ static void who_accuses_is_not_believed(void)
     struct slice cursor = table.shards.raw;
     CU_ASSERT_TRUE_FATAL(rec_shard_slots_next(&cursor, &shard));
     body = (struct bytes){0};
-    ENCODE(shard_report, &body, .copies = shard.copies, .shard = shard.shard, .epoch = shard.epoch,
-           .target = b.id, .kind = REPORT_SILENT, .reporter = a.id);
-    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_shard_report, &body)->status, 0);
+    struct rec_shard_report row = {.copies = shard.copies,
+                                   .shard = shard.shard,
+                                   .epoch = shard.epoch,
+                                   .target = b.id,
+                                   .kind = REPORT_SILENT,
+                                   .reporter = a.id};
+    ENCODE(shard_reports, &body, .reports = {.count = 1, .items = &row});
+    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_shard_reports, &body)->status, 0);
     CU_ASSERT_EQUAL(status_now().shards_under, 0);
 }
 

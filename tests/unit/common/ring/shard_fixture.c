@@ -82,7 +82,7 @@ bool fixture_aside(struct fixture *f, uint32_t a, uint32_t b, bool aside)
 bool fixture_report(struct fixture *f, unsigned copies, uint32_t shard, uint64_t epoch,
                     uint32_t target, enum shard_report_kind kind, uint32_t reporter)
 {
-    struct msg_shard_report report = {
+    struct rec_shard_report report = {
         .copies = (uint8_t)copies,
         .shard = shard,
         .epoch = epoch,

@@ -54,9 +54,15 @@ int change(uint32_t shard, uint32_t from, uint32_t to)
 int report_at(uint32_t shard, uint64_t epoch, uint32_t target, enum shard_report_kind kind,
               uint32_t reporter, uint64_t chunks)
 {
-    return APPLY(&m, shard_report, .copies = COPIES, .shard = shard, .epoch = epoch,
-                 .target = target, .kind = (uint8_t)kind, .reporter = reporter, .chunks = chunks,
-                 .bytes = chunks << 20);
+    struct rec_shard_report row = {.copies = COPIES,
+                                   .shard = shard,
+                                   .epoch = epoch,
+                                   .target = target,
+                                   .kind = (uint8_t)kind,
+                                   .reporter = reporter,
+                                   .chunks = chunks,
+                                   .bytes = chunks << 20};
+    return APPLY(&m, shard_reports, .reports = {.count = 1, .items = &row});
 }
 
 /* By the source, for the present epoch. */
