@@ -244,7 +244,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
 
 static struct plan_options plan_options_of(const struct metaserver *m)
 {
-    struct plan_options o = plan_options_default();
+    struct plan_options o = plan_options_for(fs_shard_table(m->fs)->shard_count);
     struct fs_status counts;
     fs_get_status(m->fs, &counts);
     o.lease_ms = (uint32_t)m->options.lease;

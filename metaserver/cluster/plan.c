@@ -30,6 +30,17 @@ struct plan_options plan_options_default(void)
     };
 }
 
+/* A round of moves takes some heartbeats, however little they carry. A nearly empty disk shall need
+ * no more rounds with 16,384 shards than with 1,024. */
+struct plan_options plan_options_for(uint32_t shard_count)
+{
+    struct plan_options o = plan_options_default();
+    uint32_t times = shard_count > 1024 ? shard_count / 1024 : 1;
+    o.small_max *= times;
+    o.replacements_max *= times;
+    return o;
+}
+
 struct planner *planner_create(void)
 {
     return xcalloc(1, sizeof(struct planner));

@@ -67,11 +67,13 @@ struct plan_options {
     bool ignore_storm;        /* an operator says that those that vanished will not return */
 };
 
-enum { PLAN_REPLACEMENTS_MAX = 256, PLAN_BLOCKED_MAX = 1024 };
+enum { PLAN_REPLACEMENTS_MAX = 1024, PLAN_BLOCKED_MAX = 1024 };
 
 /* 3 s lease, 500 ms margin, 10 min until a slot is given away, a table with 2 copies; 2 shards at a
  * time, up to 16 when together they hold no more than 64 MiB. */
 struct plan_options plan_options_default(void);
+/* The same, but with more shards each is smaller, and more of them go at a time. */
+struct plan_options plan_options_for(uint32_t shard_count);
 
 /* Slots that must go and cannot now. What only waits for its turn is not blocked, nor is what an
  * operator has paused. While a plan is full (replacements_max) or declares targets dead not all are
@@ -83,7 +85,7 @@ struct plan_blocked {
     uint32_t slots;
 };
 
-/* Large (190 KiB): keep it on the heap. Each part is one Raft command, in this order. */
+/* Large (210 KiB): keep it on the heap. Each part is one Raft command, in this order. */
 struct plan {
     unsigned failed_count; /* target_failed each */
     uint32_t failed[TARGET_COUNT_MAX];

@@ -16,7 +16,12 @@
 
 #include "common/base/banned.h"
 
-enum { SHORT_ID = 8 };
+enum {
+    SHORT_ID = 8,
+    SHARDS_DEFAULT = 16384, /* enough for 2,000 disks; the number can never be changed */
+    SHARDS_MIN = 64,
+    SHARDS_MAX = 65536, /* what the disk formats have room for */
+};
 
 /* ---- what all of them need ---- */
 
@@ -109,9 +114,15 @@ static int run_cluster_init(const struct arguments *a)
     struct key key;
     struct client_cluster cluster;
     struct err_text why = {""};
+    unsigned shards;
+    if (option_number(a, "shards", SHARDS_DEFAULT, SHARDS_MIN, SHARDS_MAX, &shards, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    if ((shards & (shards - 1)) != 0)
+        return complain_text(EXIT_USAGE, "--shards: %u is not a power of two", shards);
     int code = find_host(a, NULL, disks, &h);
     if (code != EXIT_GOOD)
         return code;
+    h.shard_count = shards;
     int status = host_key(&key, &why);
     if (status == 0 && !was_founded_here(&h))
         return refuse_member(&key);
@@ -139,10 +150,12 @@ static int run_cluster_init(const struct arguments *a)
 const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
-    .usage = "[--disk DIRECTORY]... [--address HOST]",
+    .usage = "[--disk DIRECTORY]... [--address HOST] [--shards N]",
     .summary = "make this machine the first server of a new cluster; print how others join",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
-    .options = {HOST_OPTIONS},
+    .options = {HOST_OPTIONS,
+                {"shards", 0, OPTION_VALUE, "N",
+                 "a power of two; fixed for ever (default 16384, for up to 2,000 disks)"}},
 };
 
 static int run_token(const struct arguments *a)

@@ -222,17 +222,19 @@ unsigned host_meta_number(void)
 
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why)
 {
-    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE];
+    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], shards[32] = "";
     bool joined;
     if (joins && read_meta(&joined) == number && joined)
         return 0; /* somebody may have added options to it since */
     host_at(h, HOST_META_PORT, listen);
+    if (h->shard_count)
+        (void)snprintf(shards, sizeof shards, "shards = %u\n", h->shard_count);
     /* One disk more than here: the first write waits for another server. */
     (void)snprintf(text, sizeof text,
                    "; see cairn-metaserver --help\n[node]\nid = %u\ndata = " DATA
-                   "/m%u\njoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n",
+                   "/m%u\njoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n%s",
                    number, number, joins ? "yes" : "no", listen,
-                   (h->disk_count ? h->disk_count : 1) + 1);
+                   (h->disk_count ? h->disk_count : 1) + 1, shards);
     int status = make_dir(h, DATA, 0755, why);
     return status ? status : put_config(DEV_META, text, why);
 }

@@ -19,7 +19,8 @@ struct host {
     bool is_named;                   /* by --address: it is listened on alone */
     const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
     unsigned disk_count;
-    uid_t user; /* who runs the daemons: "cairn" when there is such a user, else root */
+    unsigned shard_count; /* of the cluster that it founds; else 0 */
+    uid_t user;           /* who runs the daemons: "cairn" when there is such a user, else root */
     gid_t group;
 };
 

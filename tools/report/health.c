@@ -522,6 +522,19 @@ static void judge_backup(const struct msg_status_r *s, struct health_report *r)
             (unsigned long long)(backup.age_ms / DAY_MS));
 }
 
+/* No alarm: nothing can end it, since the number of shards is fixed. Tests make a few disks with a
+ * few shards on purpose. */
+static void judge_shard_count(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { SLOTS_LEAST = 10, DISKS_LEAST = 32 };
+    if (r->targets_up >= DISKS_LEAST &&
+        (uint64_t)s->shard_count * s->copies < (uint64_t)r->targets_up * SLOTS_LEAST)
+        add(r, HEALTH_OK,
+            "FEW_SHARDS  %u shards are too few for %u disks, which will fill unevenly; add larger "
+            "disks, not more",
+            s->shard_count, r->targets_up);
+}
+
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
@@ -530,6 +543,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_new_leader(s, r);
     count_servers(s, r);
     bool is_on_purpose = sum_targets(s, r);
+    judge_shard_count(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
             "KEY_CHANGES  the old key stays valid until this command has finished: sudo cairn key "

@@ -269,6 +269,20 @@ static void checkpoints_of_members(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "cairn meta checkpoint --node m2"));
 }
 
+static void few_shards_are_told(void)
+{
+    healthy();
+    for (; target_count < TARGETS_MAX; target_count++) {
+        targets[target_count] = targets[0];
+        targets[target_count].target = target_count + 1;
+    }
+    status.copies = 2;
+    status.shard_count = 256;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.shard_count = 128;
+    expect_one(HEALTH_OK, "FEW_SHARDS  128 shards are too few for 40 disks");
+}
+
 /* What an operator asked for is no alarm: it is told, and the state stays OK. Somebody else who is
  * away at the same time is one. */
 static void orders_are_no_alarm(void)
@@ -429,6 +443,7 @@ static void old_backups_warn(void)
     T(new_leader_does_not_know)    \
     T(lost_copies_and_checkpoints) \
     T(orders_are_no_alarm)         \
+    T(few_shards_are_told)         \
     T(blocked_jobs_warn)           \
     T(checks_of_files_are_judged)  \
     T(old_backups_warn)            \
