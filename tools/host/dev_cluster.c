@@ -26,7 +26,7 @@
     X(cluster, targets, NUMBER, "1", 1, DEV_TARGETS_MAX, "targets of each chunkserver") \
     X(cluster, metas, TEXT, "", 0, 0, "their numbers and ports")                        \
     X(cluster, meta_last, NUMBER, "0", 0, 1000, "highest number")                       \
-    X(cluster, chunks, TEXT, "", 0, 0, "their numbers and ports")                       \
+    X(chunks, chunks, LIST, "", 0, 0, "number = port")                                  \
     X(cluster, chunk_last, NUMBER, "0", 0, 1000000, "highest number")                   \
     X(cluster, meta_port, NUMBER, "7001", 1, 65000, "port of m1")                       \
     X(cluster, chunk_port, NUMBER, "7101", 1, 65000, "port of c1")                      \
@@ -68,29 +68,29 @@ static void path_in(const struct dev_cluster *c, char ret_path[DEV_PATH_MAX + 64
 
 /* ---- cluster.ini ---- */
 
-static void list_seats(const struct dev_seat *seats, unsigned count,
-                       char ret_text[DEV_CHUNK_MAX * 16])
+/* `between` number and port, `behind` each but the last. */
+static void list_seats(const struct dev_seat *seats, unsigned count, const char *between,
+                       const char *behind, char ret_text[DEV_CHUNK_MAX * 16])
 {
     ret_text[0] = '\0';
     for (unsigned i = 0, at = 0; i < count; i++)
-        at += (unsigned)snprintf(ret_text + at, DEV_CHUNK_MAX * 16 - at, "%s%u:%u", i ? " " : "",
-                                 seats[i].number, seats[i].port);
+        at += (unsigned)snprintf(ret_text + at, DEV_CHUNK_MAX * 16 - at, "%s%u%s%u",
+                                 i ? behind : "", seats[i].number, between, seats[i].port);
 }
 
 static int save(const struct dev_cluster *c, struct err_text *why)
 {
     char path[DEV_PATH_MAX + 64], text[DEV_PATH_MAX + 1024 + 2 * DEV_CHUNK_MAX * 16];
     char metas[DEV_CHUNK_MAX * 16], chunks[DEV_CHUNK_MAX * 16];
-    list_seats(c->metas, c->meta_count, metas);
-    list_seats(c->chunks, c->chunk_count, chunks);
-    (void)snprintf(
-        text, sizeof text,
-        "; made by `cairn dev up`\n[cluster]\nreplicas = %u\nmeta = %u\n"
-        "metas = %s\nmeta_last = %u\nchunk = %u\ntargets = %u\nchunks = %s\nchunk_last = "
-        "%u\nmeta_port = %u\nchunk_port = %u\n"
-        "mount = %s\n",
-        c->copies, c->meta_count, metas, c->meta_last, c->chunk_count, c->target_count, chunks,
-        c->chunk_last, c->meta_port, c->chunk_port, c->mount);
+    list_seats(c->metas, c->meta_count, ":", " ", metas);
+    list_seats(c->chunks, c->chunk_count, "=", "\n", chunks); /* inih reads 200 bytes of a line */
+    (void)snprintf(text, sizeof text,
+                   "; made by `cairn dev up`\n[cluster]\nreplicas = %u\nmeta = %u\n"
+                   "metas = %s\nmeta_last = %u\nchunk = %u\ntargets = %u\nchunk_last = "
+                   "%u\nmeta_port = %u\nchunk_port = %u\n"
+                   "mount = %s\n[chunks]\n%s\n",
+                   c->copies, c->meta_count, metas, c->meta_last, c->chunk_count, c->target_count,
+                   c->chunk_last, c->meta_port, c->chunk_port, c->mount, chunks);
     path_in(c, path, "cluster.ini", "");
     return write_text(path, text, why);
 }
@@ -110,13 +110,13 @@ static bool parse_seats(struct dev_seat *seats, unsigned count, const char *text
     for (unsigned i = 0; i < count; i++) {
         char *end;
         seats[i].number = (unsigned)strtoul(text, &end, 10);
-        if (end == text || *end != ':' || seats[i].number == 0)
+        if (end == text || (*end != ':' && *end != '=') || seats[i].number == 0)
             return false;
         text = end + 1;
         seats[i].port = (unsigned)strtoul(text, &end, 10);
         if (end == text || seats[i].port == 0 || seats[i].port > 65535)
             return false;
-        text = end + strspn(end, " ");
+        text = end + strspn(end, " \n");
         if (*text == '\0' && i + 1 < count)
             return false;
     }

@@ -190,8 +190,28 @@ static void targets_have_dirs_and_ports(void)
     clean();
 }
 
+/* The reader of such files takes 200 bytes of a line. */
+static void largest_is_read_back(void)
+{
+    struct dev_cluster read, wanted = {.meta_count = 3, .chunk_count = DEV_CHUNK_MAX, .copies = 2};
+    char path[160];
+    (void)snprintf(dir, sizeof dir, "/tmp/test-tools-XXXXXX");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_make(dir, &wanted, &made, &why), 0);
+    CU_ASSERT_EQUAL_FATAL(dev_cluster_load(dir, &read, &why), 0);
+    CU_ASSERT_EQUAL(memcmp(read.chunks, made.chunks, sizeof read.chunks), 0);
+    for (unsigned n = 1; n <= DEV_CHUNK_MAX; n++) {
+        (void)snprintf(path, sizeof path, "%s/c%u/chunkserver.conf", dir, n);
+        (void)remove(path);
+        *strrchr(path, '/') = '\0';
+        (void)remove(path);
+    }
+    clean();
+}
+
 #define TESTS(T)                   \
     T(made_is_read_back)           \
+    T(largest_is_read_back)        \
     T(targets_have_dirs_and_ports) \
     T(chosen_ports_are_taken)      \
     T(no_cluster_is_told)          \
