@@ -11,6 +11,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/member.c \
     %D%/recover.c \
     %D%/restore.c \
+    %D%/restore_chunks.c \
     %D%/restore_survey.c \
     %D%/server.c \
     %D%/start.c \

@@ -115,12 +115,17 @@ static void on_reply(void *arg, struct rpc_reply *reply)
 
 /* ---- requests ---- */
 
-static void ask(struct survey *s, struct place *p)
+static struct rpc_peer *peer_create(struct survey *s, const struct place *p)
 {
-    struct bytes body = {0};
     struct rpc_peer_options options = {.address = p->address,
                                        .identity = &s->identity,
                                        .role = p->is_metaserver ? ROLE_META : ROLE_CHUNK};
+    return rpc_peer_create(s->m->loop, &options);
+}
+
+static void ask(struct survey *s, struct place *p)
+{
+    struct bytes body = {0};
     if (p->is_metaserver)
         encode_meta_member(&body, &(struct msg_meta_member){0});
     else
@@ -130,7 +135,7 @@ static void ask(struct survey *s, struct place *p)
                                     .deadline_ms = loop_now_ms() +
                                                    (p->is_metaserver ? METASERVER_MS : TARGET_MS)};
     p->is_asked = true;
-    p->peer = rpc_peer_create(s->m->loop, &options);
+    p->peer = peer_create(s, p);
     s->under_way++;
     (void)rpc_call(p->peer, &call, on_reply, p);
     bytes_release(&body);
@@ -168,19 +173,24 @@ static void add_first_places(struct survey *s, const struct raft_config *metaser
 
 /* ---- the verdict ---- */
 
-/* NULL: it has replied, at whatever address. */
-static const char *why_silent(const struct survey *s, const struct target *t)
+static bool is_at(const struct target *t, const struct place *p)
 {
-    const char *why = "";
+    return p && p->has_replied && memcmp(&p->uuid, &t->uuid, sizeof t->uuid) == 0;
+}
+
+/* Where it has replied, at whatever address. Else where it was asked in vain, or NULL. */
+static const struct place *place_of(const struct survey *s, const struct target *t)
+{
+    const struct place *asked = NULL;
     LIST_EACH(node, &s->places)
     {
         const struct place *p = CONTAINER_OF(node, struct place, node);
-        if (!p->is_metaserver && p->has_replied && memcmp(&p->uuid, &t->uuid, sizeof t->uuid) == 0)
-            return NULL;
+        if (!p->is_metaserver && is_at(t, p))
+            return p;
         if (!p->is_metaserver && strcmp(p->address, t->address) == 0)
-            why = p->why.text;
+            asked = p;
     }
-    return why;
+    return asked;
 }
 
 /* A silent disk may have a newer table. One that was down and empty has none. */
@@ -199,7 +209,8 @@ static int judge(const struct survey *s, struct err_text *why)
         if (one->state == TARGET_OUT ||
             (one->state != TARGET_UP && !shard_table_holds(t, &one->id, 1)))
             continue;
-        const char *reason = why_silent(s, one);
+        const struct place *p = place_of(s, one);
+        const char *reason = is_at(one, p) ? NULL : p ? p->why.text : "";
         if (reason)
             (void)printf("%s at %s does not reply: %s\n", one->name, one->address, reason);
         *(reason ? &silent : &replied) += 1;
@@ -212,6 +223,23 @@ static int judge(const struct survey *s, struct err_text *why)
                    "a silent disk may know better where the copies are. Start its chunkserver. If "
                    "the addresses have changed, name one: --ask HOST:PORT.%s",
                    replied > 0 ? " If it is gone for ever: --allow-silent" : "");
+}
+
+static int list_chunks(struct survey *s, struct err_text *why)
+{
+    const struct shard_table *t = s->newest;
+    struct rpc_peer **peers = xcalloc(t->target_count + 1, sizeof(struct rpc_peer *));
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct place *p = place_of(s, &t->targets[i]);
+        if (is_at(&t->targets[i], p))
+            peers[i] = peer_create(s, p);
+    }
+    int status = restore_list_chunks(s->m, t, peers, s->seen, why);
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (peers[i])
+            rpc_peer_destroy(peers[i]);
+    free(peers);
+    return status;
 }
 
 int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
@@ -232,6 +260,8 @@ int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
         exit(1);
     loop_defer_cancel(&s.next);
     int status = judge(&s, why);
+    if (status == 0)
+        status = list_chunks(&s, why);
     while (!list_empty(&s.places)) {
         struct place *p = CONTAINER_OF(s.places.next, struct place, node);
         list_remove(&p->node);

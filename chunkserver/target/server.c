@@ -416,6 +416,8 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         kept_table_on_survey(cs, q);
         return;
     }
+    if (q->code == MSG_chunk_list && cs->life != LIFE_ENDED && survey_dispatch(cs, q))
+        return; /* a restore asks for it, too, when there is no leader to register with */
     if (q->table_version > cs->table.version)
         table_refresh(cs);
     if (!cs->driver.chain || cs->life == LIFE_ENDED) {

@@ -33,7 +33,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_xattr.c \
     %D%/ops.tbl \
     %D%/query.c \
-    %D%/restore.c %D%/restore.h \
+    %D%/restore.c %D%/restore.h %D%/restore_moved.c \
     %D%/rows.c \
     %D%/session.c \
     %D%/snapshot.c \

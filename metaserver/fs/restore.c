@@ -132,6 +132,21 @@ static int renew_files(struct fs *fs, uint32_t generation, int64_t *ret_changed_
     return 0;
 }
 
+static int follow_moves(struct op *o, struct fs_found *chunks, size_t count)
+{
+    int status = 0;
+    restore_sort_moves(chunks, count);
+    for (size_t at = 0; status == 0 && at < count;) {
+        status = fs_begin_batch(o->fs);
+        if (status != 0)
+            return status;
+        for (size_t end = at + BATCH_INODES; at < count && at < end;)
+            at += restore_follow_move(o, chunks + at, count - at);
+        status = fs_commit_batch(o->fs);
+    }
+    return status;
+}
+
 /* ---- all of it ---- */
 
 int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
@@ -162,5 +177,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
+    if (status == 0)
+        status = follow_moves(&o, seen->newer, seen->newer_count);
     return status != 0 ? status : renew_files(fs, (uint32_t)generation, ret_changed_ns);
 }

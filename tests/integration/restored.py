@@ -5,11 +5,17 @@ step, mount, work = sys.argv[1:4]
 COUNT = int(os.environ.get('FILES', 120))
 names = [f'{"one" if i % 4 == 3 else "two"}/f{i}' for i in range(COUNT)]
 removed, appended, replaced = names[0:8], names[8:16], names[16:24]
+moved = [f'{top}/f{i}' for top in ('more', 'back') for i in range(6)]
 
 
 def content(name, life=0):
     chance = random.Random(f'{name} {life}')
     return chance.randbytes(chance.choice([100, 5000, 70000, 300000]))
+
+
+def rewritten(name):
+    """With its old size, a restore would take it for a file that has moved."""
+    return content(name, 1) + b'.'
 
 
 def write(name, data, mode='wb'):
@@ -31,6 +37,13 @@ def make():
     for name in names:
         write(name, content(name))
     write('empty', b'')
+    for name in moved:
+        os.makedirs(os.path.dirname(f'{mount}/{name}'), exist_ok=True)
+        write(name, content(name))
+    with open(f'{mount}/more/sparse', 'wb') as file:
+        for offset in (5, 130 << 20):
+            os.pwrite(file.fileno(), b'piece', offset)
+        file.truncate(200 << 20)
 
 
 def change():
@@ -39,14 +52,20 @@ def change():
     for name in appended:
         write(name, content(name, 1), 'ab')
     for name in replaced:
-        write(name, content(name, 1))
+        write(name, rewritten(name))
     write('empty', content('empty', 1), 'ab')
     write('later', content('later'))
+    for count, top in (('1', 'more'), ('1', 'back'), ('2', 'back'), ('3', 'more')):
+        subprocess.run([sys.argv[4], 'replicas', 'set', '-r', '--wait', count, f'{mount}/{top}'], check=True, capture_output=True)
 
 
 def of_first_backup():
     for name in set(names) - set(removed) - set(replaced):
         assert read(name) == content(name), name
+    for name in moved:
+        assert read(name) == content(name), name
+        assert os.getxattr(f'{mount}/{name}', 'user.cairn.replicas') == (b'3' if 'more' in name else b'2'), name
+    assert read('more/sparse') == b'\0' * 5 + b'piece' + bytes((130 << 20) - 10) + b'piece' + bytes((70 << 20) - 5)
     assert not os.path.exists(f'{mount}/later')
     for name in removed + replaced:
         assert isinstance(read(name), OSError), name
@@ -54,7 +73,7 @@ def of_first_backup():
 
 def of_second_backup():
     for name in set(names) - set(removed):
-        wanted = content(name, int(name in replaced)) if name not in appended else content(name) + content(name, 1)
+        wanted = rewritten(name) if name in replaced else content(name) + (content(name, 1) if name in appended else b'')
         assert read(name) == wanted, name
     assert read('later') == content('later')
 

@@ -32,7 +32,7 @@ wait_for 60 has_written 10
 cp "$work/manifest" "$work/manifest.first"
 check "a backup while files are written" backup first
 
-check "files are removed, changed and made" step change
+check "files are removed, changed, made, and given other numbers of replicas" step change
 later=$(stat -c %i "$M/later")
 check "two servers are added" sh -c "'$cairn' dev add-chunk && '$cairn' dev add-chunk"
 check "two are drained" timeout 600 "$cairn" server drain c1 c2 --wait --yes

@@ -100,6 +100,62 @@ static void the_newest_table_starts_cold(void)
     machine_stop(&m);
 }
 
-CU_TestInfo restore_tests[] = {{"lost_chunks_are_dead", lost_chunks_are_dead},
+/* A file of two chunks, of generation 1. Returns the generation that it has after a restore. */
+static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
+{
+    struct rec_chunk_slot slots[] = {{0, 1, 1, 4096}, {1, 1, 1, 10}};
+    struct fs_found chunks[8];
+    struct chunk_id id = {0};
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, CHUNK_SIZE + 10, INT64_MIN,
+                          {.count = 2, .items = slots}),
+                    0);
+    for (size_t i = 0; i < count; i++) {
+        chunks[i] = on_disks[i];
+        chunks[i].id.inode = file;
+    }
+    CHECK(fs_view_renew(m.view) == 0 && fs_keep_newer(m.view, chunks, &count) == 0);
+    struct shard_table table = kept_table();
+    restore(&table, &(struct fs_seen){.newer = chunks, .newer_count = count, .generation = 9});
+    CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 1, &id), 0);
+    machine_stop(&m);
+    return id.generation;
+}
+
+#define OLD(index, length)                   \
+    {                                        \
+        {0, index, 1}, length, 1, false \
+    }
+#define NEW(index, generation, length)           \
+    {                                            \
+        {0, index, generation}, length, COPIES, false \
+    }
+#define AFTER(...)                                     \
+    generation_after((struct fs_found[]){__VA_ARGS__}, \
+                     sizeof((struct fs_found[]){__VA_ARGS__}) / sizeof(struct fs_found))
+
+static void moved_files_are_found(void)
+{
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10)), 2);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), OLD(1, 10)), 2);      /* half deleted */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(0, 5, 4096)), 2); /* moves again */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(0, 5, 4096), NEW(1, 5, 10)), 5);
+}
+
+static void other_chunks_are_not_taken(void)
+{
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), OLD(0, 4096), OLD(1, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 9)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 11)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(1, 2, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 3, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(2, 2, 10)), 1);
+}
+
+CU_TestInfo restore_tests[] = {{"moved_files_are_found", moved_files_are_found},
+                               {"other_chunks_are_not_taken", other_chunks_are_not_taken},
+                               {"lost_chunks_are_dead", lost_chunks_are_dead},
                                {"the_newest_table_starts_cold", the_newest_table_starts_cold},
                                CU_TEST_INFO_NULL};

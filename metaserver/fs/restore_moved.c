@@ -1,0 +1,119 @@
+/* A file that got another number of replicas after the backup has the same bytes under other chunk
+ * ids. A restore finds them by their shape (docs/internals/backup.md, "Files that have moved"). */
+#include <stdlib.h>
+
+#include "metaserver/fs/restore.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+static int by_slot(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    return a->id.inode != b->id.inode ? ORDER(a->id.inode, b->id.inode)
+                                      : ORDER(a->id.index, b->id.index);
+}
+
+/* All that one move of a file has made are neighbours. Its last move comes first. */
+static int by_move(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    if (a->id.inode != b->id.inode)
+        return ORDER(a->id.inode, b->id.inode);
+    return a->id.generation != b->id.generation ? ORDER(b->id.generation, a->id.generation)
+                                                : ORDER(a->copies, b->copies);
+}
+
+static size_t run_length(const struct fs_found *first, size_t count,
+                         int (*compare)(const void *, const void *))
+{
+    size_t n = 1;
+    while (n < count && compare(first, first + n) == 0)
+        n++;
+    return n;
+}
+
+/* ---- which chunks are newer than the backup ---- */
+
+/* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
+static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t count,
+                     struct fs_found *kept, size_t *kept_count)
+{
+    struct inode i;
+    struct rec_chunk_slot slot = {.generation = 0};
+    int status = inode_get(v, chunks->id.inode, &i);
+    if (status != 0 || !S_ISREG(i.mode))
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    status = chunk_get(v, &i, chunks->id.index, &slot);
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        return status;
+    bool has_old = false;
+    for (size_t n = 0; n < count; n++)
+        has_old |= chunks[n].id.generation == slot.generation && chunks[n].copies == i.copies;
+    for (size_t n = 0; n < count; n++) {
+        struct fs_found one = chunks[n];
+        one.has_old = has_old;
+        if (one.id.generation != slot.generation &&
+            one.id.generation + (i.moving_copies ? 1ull : 0) >= i.chunk_generation)
+            kept[(*kept_count)++] = one;
+    }
+    return 0;
+}
+
+int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
+{
+    size_t kept = 0;
+    int status = 0;
+    if (*count > 0)
+        qsort(chunks, *count, sizeof *chunks, by_slot);
+    for (size_t at = 0, n; status == 0 && at < *count; at += n) {
+        n = run_length(chunks + at, *count - at, by_slot);
+        status = sift_slot(v, chunks + at, n, chunks, &kept);
+    }
+    *count = kept;
+    return status;
+}
+
+/* ---- which files take them ---- */
+
+/* D4: true if these chunks are what a move makes of the file, and the file's own are not all there.
+ * A move that was under way has too few or too short ones, and has deleted nothing. */
+static bool replaces(struct fs_view *v, const struct inode *i, const struct fs_found *chunks,
+                     size_t count)
+{
+    bool is_needed = false;
+    if (count != i->chunk_total)
+        return false;
+    for (size_t n = 0; n < count; n++) {
+        struct rec_chunk_slot slot;
+        if (chunk_get(v, i, chunks[n].id.index, &slot) != 0 || chunks[n].length < slot.length ||
+            chunks[n].length > chunk_part(i, slot.index))
+            return false;
+        is_needed |= !chunks[n].has_old;
+    }
+    return is_needed;
+}
+
+void restore_sort_moves(struct fs_found *chunks, size_t count)
+{
+    if (count > 0)
+        qsort(chunks, count, sizeof *chunks, by_move);
+}
+
+size_t restore_follow_move(struct op *o, const struct fs_found *chunks, size_t count)
+{
+    struct inode i;
+    size_t n = run_length(chunks, count, by_move);
+    if (inode_get(o->view, chunks->id.inode, &i) != 0 || !replaces(o->view, &i, chunks, n))
+        return n;
+    chunks_replace(o, &i, chunks->id.generation);
+    copies_set(o->fs, &i, chunks->copies);
+    i.chunk_generation = chunks->id.generation;
+    i.data_version = o->index;
+    inode_put(o->fs, &i);
+    while (n < count && chunks[n].id.inode == i.number)
+        n++;
+    return n;
+}

@@ -1,0 +1,134 @@
+/* A restore lists the chunks on the disks, and keeps those that are newer than the backup
+ * (docs/internals/backup.md, "Files that have moved"). A slot of a file has the same shard number
+ * in every table, so one shard number at a time is enough. */
+#include <stdlib.h>
+
+#include "common/net/rpc_client.h"
+#include "metaserver/daemon.h"
+
+enum { LANES = 32, LIST_MS = 60000 };
+
+/* Goes through one shard number after the other. */
+struct lane {
+    struct listing *listing;
+    struct msg_chunk_list ask;
+    const struct target *target;
+    struct bytes found; /* struct fs_found */
+};
+
+struct listing {
+    struct metaserver *m;
+    const struct shard_table *table;
+    struct rpc_peer *const *peers;
+    struct bytes newer; /* struct fs_found */
+    uint32_t shard_next;
+    unsigned under_way;
+    int status;
+    struct err_text *why;
+};
+
+static struct rpc_peer *peer_of(const struct listing *l, const struct target *target)
+{
+    return l->peers[target - l->table->targets];
+}
+
+/* NULL: there is no such table, or none of those that have all of the shard replies. */
+static const struct target *complete_member(const struct listing *l, unsigned copies,
+                                            uint32_t shard)
+{
+    const struct shard *s = shard_table_shard(l->table, copies, shard);
+    for (unsigned i = 0; s && i < copies; i++) {
+        const struct target *target = shard_table_target(l->table, s->slot[i].target);
+        if ((s->slot[i].state == SLOT_INSYNC || s->slot[i].marks & SLOT_COMPLETE) && target &&
+            peer_of(l, target))
+            return target;
+    }
+    return NULL;
+}
+
+static void end_shard(struct lane *lane)
+{
+    struct listing *l = lane->listing;
+    size_t count = lane->found.size / sizeof(struct fs_found);
+    int status = fs_keep_newer(l->m->view, (void *)lane->found.data, &count);
+    if (status != 0)
+        l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
+                            err_text(status));
+    bytes_append(&l->newer, lane->found.data, count * sizeof(struct fs_found));
+    bytes_clear(&lane->found);
+}
+
+/* Goes on to the next table, or the next shard number. False: there is none. */
+static bool advance(struct lane *lane)
+{
+    struct listing *l = lane->listing;
+    lane->ask.after = (struct chunk_id){0};
+    for (lane->target = NULL; !lane->target;) {
+        if (lane->ask.copies == COPIES_MAX) {
+            end_shard(lane);
+            if (l->shard_next == l->table->shard_count)
+                return false;
+            lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
+        }
+        lane->target = complete_member(l, ++lane->ask.copies, lane->ask.shard);
+    }
+    return true;
+}
+
+static void ask(struct lane *lane);
+
+static void on_list(void *arg, struct rpc_reply *reply)
+{
+    struct lane *lane = arg;
+    struct listing *l = lane->listing;
+    struct msg_resync_inventory_r r = {.end = 0};
+    struct rec_chunk_inventory row;
+    int status = reply->status ? reply->status : decode_resync_inventory_r(reply->body, &r);
+    while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
+        struct fs_found one = {.id = row.id, .length = row.length, .copies = lane->ask.copies};
+        bytes_append(&lane->found, &one, sizeof one);
+        lane->ask.after = row.id;
+    }
+    if (status != 0)
+        l->status = err_set((enum err) - status, l->why,
+                            "%.80s does not list its chunks (%s); see its log, and try again",
+                            lane->target->name, err_text(status));
+    if (l->status == 0 && (!r.end || advance(lane)))
+        ask(lane);
+    if (--l->under_way == 0)
+        loop_stop(l->m->loop);
+}
+
+static void ask(struct lane *lane)
+{
+    struct bytes body = {0};
+    encode_chunk_list(&body, &lane->ask);
+    struct rpc_call_options call = {
+        .code = MSG_chunk_list, .body = bytes_slice(&body), .deadline_ms = loop_now_ms() + LIST_MS};
+    lane->listing->under_way++;
+    (void)rpc_call(peer_of(lane->listing, lane->target), &call, on_list, lane);
+    bytes_release(&body);
+}
+
+int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
+                        struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why)
+{
+    struct listing l = {.m = m, .table = table, .peers = peers, .why = why};
+    struct lane lanes[LANES];
+    for (unsigned i = 0; i < LANES; i++) {
+        lanes[i] = (struct lane){.listing = &l, .ask.copies = COPIES_MAX};
+        if (advance(&lanes[i]))
+            ask(&lanes[i]);
+    }
+    if (l.under_way > 0)
+        loop_run(m->loop);
+    if (l.under_way > 0) /* a signal */
+        exit(1);
+    for (unsigned i = 0; i < LANES; i++)
+        bytes_release(&lanes[i].found);
+    if (l.status != 0)
+        bytes_release(&l.newer);
+    seen->newer = (void *)l.newer.data;
+    seen->newer_count = l.newer.size / sizeof *seen->newer;
+    return l.status;
+}
