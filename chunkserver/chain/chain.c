@@ -45,6 +45,7 @@ struct chain *chain_create(const struct chain_options *options)
     list_init(&c->idle);
     list_init(&c->dead);
     list_init(&c->rerun);
+    list_init(&c->queued_jobs);
     list_init(&c->graveyard);
     list_init(&c->pace.waiting);
     return c;
@@ -266,6 +267,7 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
         target_request(c, event);
         break;
     }
+    resync_begin_queued(c);
     pace_serve(c);
     while (!list_empty(&c->rerun)) {
         struct chunk_state *k = CONTAINER_OF(c->rerun.next, struct chunk_state, rerun_node);

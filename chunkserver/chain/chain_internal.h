@@ -203,6 +203,7 @@ struct chain {
     struct list rerun;     /* chunk_state.rerun_node */
     struct list graveyard; /* ops freed at the next step: work items may borrow from them */
     struct pace pace;
+    struct list queued_jobs; /* resyncs that wait for a place among resync_jobs_max */
     unsigned held_count, read_count, job_count;
     size_t op_count;
     struct chain_work_list *work; /* during a step */
@@ -354,6 +355,7 @@ struct resync {
     bool is_compared; /* that has ended; the job waits for the next epoch */
     uint64_t serial;  /* changes with each start: answers of earlier starts are ignored */
     enum resync_state state;
+    struct list queue_node; /* in chain.queued_jobs; only while WAITING */
     int64_t retry_at_ms;
     bool walked;            /* the inventories are through */
     bool started;           /* `cursor` is valid: chunks up to it are covered */
@@ -377,6 +379,7 @@ void resync_stop_jobs(struct chain *c, struct shard *s);
 void resync_restart(struct chain *c, struct resync *job);
 void resync_run(struct chain *c, struct resync *job);
 void resync_go_on(struct chain *c, struct shard *s); /* all jobs that can */
+void resync_begin_queued(struct chain *c); /* as far as there are places */
 void resync_tick(struct chain *c, struct shard *s);
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);

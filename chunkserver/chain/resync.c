@@ -86,6 +86,7 @@ void resync_stop_jobs(struct chain *c, struct shard *s)
         if (!job)
             continue;
         job_reset(c, job);
+        list_remove(&job->queue_node);
         map_release(&job->redo_map);
         free(job->own);
         free(job->peer);
@@ -106,10 +107,9 @@ void resync_start_jobs(struct chain *c, struct shard *s)
         job->member = i;
         job->compares = proof_asks(s);
         job->retry_at_ms = c->now_ms;
+        list_init(&job->queue_node);
         list_init(&job->redo);
         map_init(&job->redo_map, c->options.incarnation);
-        job->own = xcalloc(BATCH_MAX, sizeof *job->own);
-        job->peer = xcalloc(BATCH_MAX, sizeof *job->peer);
         s->members[i].job = job;
         resync_run(c, job);
     }
@@ -228,11 +228,30 @@ static void list_next(struct chain *c, struct resync *job)
 static void job_begin(struct chain *c, struct resync *job)
 {
     bool has_place = c->job_count < c->options.resync_jobs_max || proof_is_urgent(job->shard);
-    if (c->now_ms < job->retry_at_ms || job->is_compared || !has_place)
+    if (c->now_ms < job->retry_at_ms || job->is_compared)
         return;
+    if (!has_place) {
+        if (list_empty(&job->queue_node))
+            list_append(&c->queued_jobs, &job->queue_node);
+        return;
+    }
+    list_remove(&job->queue_node);
+    if (!job->own) { /* only now: thousands of jobs may be queued */
+        job->own = xcalloc(BATCH_MAX, sizeof *job->own);
+        job->peer = xcalloc(BATCH_MAX, sizeof *job->peer);
+    }
     c->job_count++;
     job->serial = chain_next_id(c);
     list_next(c, job);
+}
+
+void resync_begin_queued(struct chain *c)
+{
+    while (c->job_count < c->options.resync_jobs_max && !list_empty(&c->queued_jobs)) {
+        struct resync *job = CONTAINER_OF(c->queued_jobs.next, struct resync, queue_node);
+        list_remove(&job->queue_node);
+        job_begin(c, job);
+    }
 }
 
 /* Both lists are complete up to the window. */

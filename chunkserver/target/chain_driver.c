@@ -57,9 +57,6 @@ static void report(struct chunkserver *cs, const struct chain_work *w)
         log_info(w->report == REPORT_SILENT ? "member.silent" : "member.out_of_sync",
                  "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard, w->target,
                  (unsigned long long)w->epoch);
-    /* A place among the resync jobs is free; the next one begins with a tick. */
-    if (w->report == REPORT_SYNCED || w->report == REPORT_COMPARED)
-        loop_timer_start_ms(&cs->tick, 1);
     report_send(cs, &m);
 }
 
