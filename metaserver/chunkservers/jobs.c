@@ -171,7 +171,8 @@ static void end_maintenances(struct metaserver *m)
     if (count == 0)
         return;
     for (unsigned i = 0; i < count; i++)
-        log_info("maintenance.end", "target=%u: its maintenance time has expired", over[i].target);
+        log_info("maintenance.end", "target=%u name=%s: its maintenance time has expired",
+                 over[i].target, targets_name(m, over[i].target));
     struct bytes body = {0};
     struct msg_target_admin active = {.targets = {.count = count, .items = over},
                                       .admin = TARGET_ACTIVE};

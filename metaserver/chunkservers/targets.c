@@ -280,20 +280,27 @@ static void command(struct metaserver *m, uint16_t code, struct bytes *body)
     bytes_clear(body);
 }
 
+const char *targets_name(const struct metaserver *m, uint32_t target)
+{
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
+    return t ? t->name : "?";
+}
+
 static void log_offline(const struct metaserver *m, uint32_t target)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
     if (t && t->admin == TARGET_MAINTENANCE)
-        log_info("target.offline", "target=%u: it is in maintenance", target);
+        log_info("target.offline", "target=%u name=%s: it is in maintenance", target, t->name);
     else
-        log_warn("target.offline", "target=%u: no heartbeat within its lease", target);
+        log_warn("target.offline", "target=%u name=%s: no heartbeat within its lease", target,
+                 targets_name(m, target));
 }
 
 static void log_weight(const struct metaserver *m, const struct rec_target_weight *w)
 {
-    const struct target *t = shard_table_target(fs_shard_table(m->fs), w->target);
-    log_info("target.weight", "target=%u name=%s weight=%u %s%s", w->target, t ? t->name : "?",
-             w->weight, w->rebalance ? "its load shall change" : "its load fits",
+    log_info("target.weight", "target=%u name=%s weight=%u %s%s", w->target,
+             targets_name(m, w->target), w->weight,
+             w->rebalance ? "its load shall change" : "its load fits",
              w->full ? "; full: new files begin elsewhere" : "");
 }
 
@@ -324,8 +331,8 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
     for (unsigned i = 0; i < plan->failed_count; i++) {
         struct msg_target_failed failed = {.target = plan->failed[i]};
         log_error("target.failed",
-                  "target=%u: its disk has failed, its copies are rebuilt elsewhere",
-                  plan->failed[i]);
+                  "target=%u name=%s: its disk has failed, its copies are rebuilt elsewhere",
+                  plan->failed[i], targets_name(m, plan->failed[i]));
         encode_target_failed(&body, &failed);
         command(m, MSG_target_failed, &body);
     }

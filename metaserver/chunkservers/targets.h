@@ -41,6 +41,8 @@ struct target_heard {
     bool failed;
 };
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target);
+/* For the log; "?" if there is no such target. Valid until the table changes. */
+const char *targets_name(const struct metaserver *m, uint32_t target);
 /* It is up, and was heard a moment ago; one that has just died is up until its lease is over. */
 bool targets_is_heard(const struct metaserver *m, const struct target *t);
 /* All that the planners of metaserver/cluster look at, as it is now. Borrows the shard table. */
