@@ -179,3 +179,11 @@ const char *target_state_name(uint8_t state)
     static const char *const names[] = {"?", "up", "down", "out", "failed"};
     return state <= TARGET_FAILED ? names[state] : "?";
 }
+
+/* Only cairn dev puts metaservers on the loopback interface. */
+const char *text_start_metaserver(struct slice address)
+{
+    return address.size > 4 && memcmp(address.data, "127.", 4) == 0
+               ? "start it: cairn dev start"
+               : "on its machine run: sudo systemctl start cairn-metaserver";
+}

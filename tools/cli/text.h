@@ -5,6 +5,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "common/base/slice.h"
+
 enum { TEXT_SIZE = 40, TABLE_COLUMNS_MAX = 16, TABLE_CELL_MAX = 64 };
 
 /* "0 B", "512 B", "1.5 KiB", "64.0 MiB"; three to four digits, rounded down. */
@@ -17,6 +19,8 @@ const char *text_duration(uint64_t ms, char ret_text[TEXT_SIZE]);
 const char *text_count(uint64_t number, char ret_text[TEXT_SIZE]);
 /* The words that go with a count: `one` for 1, else `many`. "file has", "files have". */
 const char *text_plural(uint64_t count, const char *one, const char *many);
+/* The advice for a metaserver at this address that is down. Static. */
+const char *text_start_metaserver(struct slice address);
 
 /* Columns of the terminal that `fd` is, 80 when it does not say; 0: it is no terminal. */
 unsigned text_terminal_width(int fd);

@@ -60,7 +60,9 @@ static int start_client(const struct client_options *options, struct blocking_cl
         return EXIT_GOOD;
     if (status == -ERR_REFUSED)
         return complain_text(EXIT_REFUSED, "%s", why);
-    bool is_dir = strchr(options->cluster, '/') != NULL; /* of cairn dev */
+    char path[CLUSTER_TEXT_MAX + 16];
+    (void)snprintf(path, sizeof path, "%s/cluster.ini", options->cluster);
+    bool is_dir = access(path, F_OK) == 0; /* of cairn dev */
     return complain_text((enum exit_code)exit_of(status),
                          "cannot reach the cluster %s: %s\n  %s\n  try: cairn meta ls --cluster "
                          "%s%s%s%s",

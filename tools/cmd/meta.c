@@ -139,10 +139,8 @@ static int judge(const struct members *all)
         const struct member *m = &all->items[i];
         down += m->status != 0;
         if (m->status != 0)
-            (void)fprintf(stderr,
-                          "cairn: m%u does not answer (%s); start it: cairn dev start, or "
-                          "its service\n",
-                          m->node, m->why.text);
+            (void)fprintf(stderr, "cairn: m%u does not answer (%s); %s\n", m->node, m->why.text,
+                          text_start_metaserver(slice_str(m->address)));
     }
     if (!all->leader)
         return complain_text(EXIT_NO_LEADER, "there is no leader: %u of %u %s, more than half must",

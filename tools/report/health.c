@@ -141,9 +141,9 @@ static void judge_metas(const struct msg_status_r *s, struct health_report *r)
         if (!m.up && m.in_maintenance)
             add(r, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
         else if (!m.up)
-            add(r, HEALTH_WARN,
-                "META_DOWN  m%u (%.*s) does not answer; start it: cairn dev start, or its service",
-                m.node, (int)m.address.size, (const char *)m.address.data);
+            add(r, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", m.node,
+                (int)m.address.size, (const char *)m.address.data,
+                text_start_metaserver(m.address));
         judge_space(s, &m, r);
     }
     if (s->checkpoint_error.size)

@@ -124,12 +124,12 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
     return id.generation;
 }
 
-#define OLD(index, length)                   \
-    {                                        \
+#define OLD(index, length)              \
+    {                                   \
         {0, index, 1}, length, 1, false \
     }
-#define NEW(index, generation, length)           \
-    {                                            \
+#define NEW(index, generation, length)                \
+    {                                                 \
         {0, index, generation}, length, COPIES, false \
     }
 #define AFTER(...)                                     \
