@@ -217,7 +217,7 @@ for host in n4 n1 n2 n3 n6; do
     check "$host joins again" join $host "$(line_of "$work/restore.out")"
 done
 check "three metaservers vote again" wait_for 60 votes
-check "all shards serve" wait_for 120 holds 's["replicas"]["unavailable"] == 0'
+check "all 16,384 shards serve" wait_for 120 holds 's["replicas"]["unavailable"] == 0 and s["replicas"]["shards"] == 16384'
 check "the client mounts again by itself" wait_for 60 on web2 test -e /mnt/cairn/removed
 check "each file of the backup is equal" python3 "$here/manifest_check.py" "$(seen web2)" "$work/manifest.saved"
 check "the one that was removed since is listed" test "$(on n1 cairn damage ls -0 | tr '\0' ' ')" = "/removed "
