@@ -58,12 +58,11 @@ meta_start $late --snapshot-rate 1MiB
 check "refilled over connections that break" wait_for 90 grep -aq snapshot.installed "$work/m$late.log"
 grep -ao 'snapshot.installed.*' "$work/m$late.log" | sed 's/^/# /'
 wait $breaker
-# From the start again after the last break it would have taken four seconds longer.
 if grep -q ESTAB "$work/broken"; then
     check "it went on at the offset" python3 -c "
 import re
-bytes, ms = map(int, re.search(r'bytes=(\d+) ms=(\d+)', open('$work/m$late.log', errors='replace').read()).groups())
-assert ms < bytes / 1048.576 + 3500, (bytes, ms)"
+offsets = [int(one) for one in re.findall(r'snapshot.resume .* offset=(\d+)', open('$work/m$late.log', errors='replace').read())]
+assert offsets and offsets[-1] > 0 and offsets == sorted(offsets), offsets"
 else
     skip "going on at the offset" "this kernel breaks no connections (ss -K)"
 fi

@@ -9,8 +9,10 @@ begin t0048-slow-servers
 export REPLICAS=3
 
 aside() { cat "$work"/m?.log | grep -o 'target\.aside.* name=c[0-9]' | sed 's/.*=//' | sort -u | tr '\n' ' '; }
-# goes_on NAME: without a second stall
+# goes_on NAME: the first stall ends, and there is no second one. The leader logs its decision before the others have acted on it.
 goes_on() {
+    check "$1: the work goes on" wait_for 60 has_made $(($(calls) + 300))
+    load_end
     load "$1, no second stall" 3
     check "$1, no second stall: the work goes on" wait_for 60 has_made 2000
     load_end
@@ -24,7 +26,6 @@ rig_up
 load "slow disk"
 set_disk 3
 check "slow disk: it is put aside" wait_for 60 told "target.aside.* name=c3:"
-load_end
 goes_on "slow disk"
 check "slow disk: nobody else is aside" test "$(aside)" = "c3 "
 set_disk 0
@@ -37,7 +38,6 @@ leads=$(leader)
 cut "$leads" c1; cut c1 "$leads"
 rate c2 1mbit
 check "slow witness: it is put aside itself" wait_for 60 told "target.aside.* name=c2:"
-load_end
 goes_on "slow witness"
 check "slow witness: nobody else is aside" test "$(aside)" = "c2 "
 
