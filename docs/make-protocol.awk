@@ -38,6 +38,8 @@ BEGIN {
     print "| blob | u32 size, then the bytes |"
     print "| chunk | u64 inode, u32 index, u32 generation |"
     print "| shardref | u8 copies, u32 shard, u64 epoch |"
+    print "| latency | 12 x u64 count, u64 sum_us; `common/wire/load.h` has the limits |"
+    print "| load | u64 read_bytes, u64 write_bytes, u64 errors, latency |"
     print "| figures | u64 bytes_total, bytes_used, bytes_reserve, inodes_total, inodes_free, chunks, chunk_bytes, lost_chunks, stray_chunks, stray_bytes, read_bytes, write_bytes, resync_bytes, resync_chunks, crc_errors, blocks_repaired |"
     print "| session | u64 |"
     print "| caller | u64 session, u64 sequence, u64 lowest_unanswered, u32 uid, u32 gid, blob groups (u32 each), u8 flags |"

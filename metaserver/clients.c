@@ -208,7 +208,8 @@ void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
                                               .name = slice_str(row.name),
                                               .mount = slice_str(row.mount),
                                               .release = slice_str(program ? program->release : ""),
-                                              .level_max = program ? program->level_max : 0});
+                                              .level_max = program ? program->level_max : 0,
+                                              .heard_ms = UINT32_MAX});
     }
     encode_session_list_r(&out, &(struct msg_session_list_r){
                                     .sessions = {.count = count, .raw = bytes_slice(&rows)}});

@@ -85,7 +85,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/job_wait.c %D%/report/job_wait.h \
     %D%/report/plan_text.c \
     %D%/report/progress.c %D%/report/progress.h \
-    %D%/report/server_text.c %D%/report/server_text.h
+    %D%/report/server_text.c %D%/report/server_text.h \
+    %D%/report/sessions.c %D%/report/sessions.h
 TOOLS_LIBS = %D%/libtools.a $(CLIENT_LIBS) $(JANSSON_LIBS)
 
 bin_PROGRAMS += %D%/cairn

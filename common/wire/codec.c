@@ -169,6 +169,8 @@ enum {
     NAMES_chunk = 0,
     NAMES_shardref = 0,
     NAMES_figures = 0,
+    NAMES_latency = 0,
+    NAMES_load = 0,
     NAMES_inode = 0,
     NAMES_session = 1,
     NAMES_caller = 2,
@@ -202,6 +204,8 @@ enum {
 #define EACH_chunk(field)
 #define EACH_shardref(field)
 #define EACH_figures(field)
+#define EACH_latency(field)
+#define EACH_load(field)
 #define EACH_session(field)
 #define EACH_caller(field)
 #define EACH_inode(field) is_good = is_good && fn(arg, &(field));

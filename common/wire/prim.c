@@ -136,6 +136,21 @@ void put_figures(struct bytes *out, struct wire_figures v)
     tail_put_end_record(out, &tail);
 }
 
+void put_latency(struct bytes *out, struct wire_latency v)
+{
+    for (unsigned i = 0; i < LATENCY_BUCKETS; i++)
+        put_u64(out, v.counts[i]);
+    put_u64(out, v.sum_us);
+}
+
+void put_load(struct bytes *out, struct wire_load v)
+{
+    put_u64(out, v.read_bytes);
+    put_u64(out, v.write_bytes);
+    put_u64(out, v.errors);
+    put_latency(out, v.latency);
+}
+
 static const uint8_t *take(struct wire_in *in, size_t size)
 {
     if ((size_t)(in->end - in->at) < size)
@@ -277,6 +292,20 @@ bool get_figures(struct wire_in *in, struct wire_figures *ret)
     TARGET_FIGURES(X)
 #undef X
     return tail_get_end(in, &tail);
+}
+
+bool get_latency(struct wire_in *in, struct wire_latency *ret)
+{
+    for (unsigned i = 0; i < LATENCY_BUCKETS; i++)
+        if (!get_u64(in, &ret->counts[i]))
+            return false;
+    return get_u64(in, &ret->sum_us);
+}
+
+bool get_load(struct wire_in *in, struct wire_load *ret)
+{
+    return get_u64(in, &ret->read_bytes) && get_u64(in, &ret->write_bytes) &&
+           get_u64(in, &ret->errors) && get_latency(in, &ret->latency);
 }
 
 void figures_add(struct wire_figures *sum, const struct wire_figures *more)

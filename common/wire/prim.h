@@ -76,6 +76,8 @@ void put_caller(struct bytes *out, struct wire_caller v);
 void put_attr(struct bytes *out, struct wire_attr v);
 void put_shardref(struct bytes *out, struct wire_shardref v);
 void put_figures(struct bytes *out, struct wire_figures v);
+void put_latency(struct bytes *out, struct wire_latency v);
+void put_load(struct bytes *out, struct wire_load v);
 
 /* False when the input ends early or a length is out of bounds; then `in` is spoiled. */
 bool get_u8(struct wire_in *in, uint8_t *ret);
@@ -93,6 +95,8 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret);
 bool get_attr(struct wire_in *in, struct wire_attr *ret);
 bool get_shardref(struct wire_in *in, struct wire_shardref *ret);
 bool get_figures(struct wire_in *in, struct wire_figures *ret);
+bool get_latency(struct wire_in *in, struct wire_latency *ret);
+bool get_load(struct wire_in *in, struct wire_load *ret);
 
 /* ---- fields of later levels (docs/internals/upgrades.md) ----
  *

@@ -139,6 +139,24 @@ static inline unsigned figures_inodes_percent(const struct wire_figures *f)
     return (unsigned)((double)(f->inodes_total - f->inodes_free) * 100 / (double)f->inodes_total);
 }
 
+/* A histogram of durations. Each is counted in one bucket: common/wire/load.h has the limits. */
+enum { LATENCY_BUCKETS = 12 };
+struct wire_latency {
+    uint64_t counts[LATENCY_BUCKETS];
+    uint64_t sum_us;
+};
+typedef struct wire_latency wire_latency;
+
+/* What a client has done. All figures only grow (docs/internals/figures.md).
+ *   read_bytes, write_bytes   of file contents, between the client and its users
+ *   errors                    calls that failed by a fault of the cluster, not of the caller
+ *   latency                   of all calls; its count is their number */
+struct wire_load {
+    uint64_t read_bytes, write_bytes, errors;
+    struct wire_latency latency;
+};
+typedef struct wire_load wire_load;
+
 /* A list of records. To encode: point `items` at an array of the record's struct. After decoding:
  * items is NULL and the *_next function of the record walks `raw`, which is already validated. */
 struct wire_list {

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/conf.h"
+#include "common/wire/load.h"
 #include "tools/cli/text.h"
 
 #include "common/base/banned.h"
@@ -395,6 +396,9 @@ static void add_to_server(struct server_row *row, const struct rec_target_status
     if (strcmp(row->condition, target_condition(t)) != 0)
         row->condition = "mixed";
     figures_add(&sum->figures, &t->figures);
+    latency_add(&sum->disk_latency, &t->disk_latency);
+    if (sum->skew_ms == 0) /* one host has one clock */
+        sum->skew_ms = t->skew_ms;
     sum->slots += t->slots;
     sum->slots_in_sync += t->slots_in_sync;
     sum->slots_moving += t->slots_moving;

@@ -8,6 +8,7 @@
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/report/health.h"
+#include "tools/report/sessions.h"
 
 #include "common/base/banned.h"
 
@@ -153,6 +154,9 @@ static json_t *numbers_json(const struct rec_target_status *t)
 #define X(name, since) json_object_set_new(row, #name, json_of_number(t->figures.name));
     TARGET_FIGURES(X)
 #undef X
+    json_object_set_new(row, "disk_latency", latency_json(&t->disk_latency));
+    json_object_set_new(row, "skew_ms",
+                        t->heard_ms == UINT32_MAX ? json_null() : json_integer(t->skew_ms));
     json_object_set_new(row, "slots", json_of_number(t->slots));
     json_object_set_new(row, "slots_in_sync", json_of_number(t->slots_in_sync));
     json_object_set_new(row, "slots_moving", json_of_number(t->slots_moving));

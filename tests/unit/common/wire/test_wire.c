@@ -88,6 +88,14 @@ static struct wire_figures make_figures(void)
 {
     return (struct wire_figures){.bytes_total = make_u64(), .blocks_repaired = make_u64()};
 }
+static struct wire_latency make_latency(void)
+{
+    return (struct wire_latency){{make_u64(), [LATENCY_BUCKETS - 1] = make_u64()}, make_u64()};
+}
+static struct wire_load make_load(void)
+{
+    return (struct wire_load){make_u64(), make_u64(), make_u64(), make_latency()};
+}
 
 /* ---- one maker per record and message: first what they are called, then how they are filled ----
  */
