@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/descriptors.c %D%/descriptors.h \
     %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/dir.c %D%/dir.h \
+    %D%/escape.c %D%/escape.h \
     %D%/level.c %D%/level.h \
     %D%/list.h \
     %D%/lmdb_lock.c %D%/lmdb_lock.h \
@@ -20,5 +21,6 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/metrics.h \
     %D%/prng.c %D%/prng.h \
     %D%/slice.h \
+    %D%/wall.c %D%/wall.h \
     %D%/write_out.c %D%/write_out.h \
     %D%/xalloc.h
