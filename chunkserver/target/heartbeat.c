@@ -5,6 +5,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/net/sock.h"
 #include "common/base/banned.h"
@@ -331,7 +332,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .copied = {.count = copy_tasks_tell(cs, copied), .items = copied},
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
-                              .disk_ms = housekeeping_work_ms(cs),
+                              .wall_ns = wall_now_ns(),
                               .silent_ms = disk_silent_ms(cs),
                               .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
@@ -339,6 +340,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
     scrub_tell(cs, &m.figures);
+    housekeeping_tell_work(cs, &m);
     bytes_clear(&cs->body);
     encode_heartbeat(&cs->body, &m);
     *b = (struct beat){.cs = cs,

@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "chunkserver/target/private.h"
+#include "common/wire/load.h"
 #include "common/base/banned.h"
 
 enum {
@@ -37,25 +38,31 @@ static int purge(struct chunkserver *cs)
     return status;
 }
 
-void housekeeping_worked(struct chunkserver *cs, uint64_t since_ms)
+void housekeeping_worked(struct chunkserver *cs, uint64_t since_us)
 {
-    atomic_fetch_add(&cs->housekeeping.work_ms, loop_now_ms() - since_ms);
-    atomic_fetch_add(&cs->housekeeping.work_count, 1);
+    uint64_t took_us = loop_now_us() - since_us;
+    metric_add(&cs->housekeeping.work_us, took_us);
+    metric_add(&cs->housekeeping.work_counts[latency_bucket(took_us)], 1);
 }
 
-uint32_t housekeeping_work_ms(struct chunkserver *cs)
+void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m)
 {
-    uint64_t count = atomic_exchange(&cs->housekeeping.work_count, 0);
-    uint64_t ms = atomic_exchange(&cs->housekeeping.work_ms, 0);
-    return count ? (uint32_t)(ms / count) + 1 : 0;
+    struct housekeeping *h = &cs->housekeeping;
+    for (unsigned i = 0; i < LATENCY_BUCKETS; i++)
+        m->disk_latency.counts[i] = metric_get(&h->work_counts[i]);
+    m->disk_latency.sum_us = metric_get(&h->work_us);
+    uint64_t count = latency_count(&m->disk_latency) - latency_count(&h->work_told);
+    uint64_t took_us = m->disk_latency.sum_us - h->work_told.sum_us;
+    m->disk_ms = count ? (uint32_t)(took_us / count / 1000) + 1 : 0;
+    h->work_told = m->disk_latency;
 }
 
 static void sync_run(struct work *work)
 {
     struct chunkserver *cs = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
-    uint64_t began_ms = loop_now_ms();
+    uint64_t began_us = loop_now_us();
     if (cs->housekeeping.is_aside && store_probe(cs->store, false) == 0)
-        housekeeping_worked(cs, began_ms);
+        housekeeping_worked(cs, began_us);
     work->status = store_sync_some(cs->store, loop_now_ms());
     if (work->status == 0 && cs->housekeeping.purge)
         (void)purge(cs);

@@ -241,8 +241,9 @@ struct housekeeping {
     atomic_uint_fast64_t asked_ms;     /* since when the disk has been asked; 0 = it is not */
     bool probe_running, is_unanswered; /* the second: by the last one */
     bool is_aside;                     /* nothing else tells how quick the disk is */
-    /* Work of clients on the disk since the last heartbeat (B5). */
-    atomic_uint_fast64_t work_ms, work_count;
+    /* Work of clients on the disk (B5): all of it, and as the last heartbeat told it. */
+    metric work_counts[LATENCY_BUCKETS], work_us;
+    struct wire_latency work_told;
 };
 
 #define CHUNKSERVER_METRICS(C)                                  \
@@ -512,9 +513,9 @@ bool survey_dispatch(struct chunkserver *cs, struct rpc_request *q);
 int housekeeping_start(struct chunkserver *cs);
 void housekeeping_tick(struct chunkserver *cs);
 /* Something has ended on the disk that began then. Any thread. */
-void housekeeping_worked(struct chunkserver *cs, uint64_t since_ms);
-/* The mean since it was last asked, at least 1; 0 = nothing was done. */
-uint32_t housekeeping_work_ms(struct chunkserver *cs);
+void housekeeping_worked(struct chunkserver *cs, uint64_t since_us);
+/* Fills in disk_latency and disk_ms. */
+void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */
 uint64_t housekeeping_silent_ms(const struct chunkserver *cs);
 bool housekeeping_is_crowded(const struct chunkserver *cs); /* less than a tenth is free */

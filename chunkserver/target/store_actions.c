@@ -499,10 +499,10 @@ static bool is_behind(enum chain_work_kind kind)
 static void on_worker(struct work *work)
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
-    uint64_t began_ms = loop_now_ms();
+    uint64_t began_us = loop_now_us();
     work->status = run(a);
     if (!is_behind(a->item.kind))
-        housekeeping_worked(a->cs, began_ms);
+        housekeeping_worked(a->cs, began_us);
     if (work->status == 0 && changes_chunk(a->item.kind))
         a->action.done.blocks = store_placed_blocks(a->cs->store, &a->item.chunk);
 }
