@@ -69,12 +69,13 @@ static bool keeps_list(const struct client *c)
            S_ISREG(st.st_mode);
 }
 
-static char *default_name(void)
+/* The mount point tells the mounts of a host apart, and the process id its tools. */
+static char *default_name(const char *mount)
 {
     char host[64] = "", name[96];
     (void)gethostname(host, sizeof host - 1);
     snprintf(name, sizeof name, "%s.%ld", host, (long)getpid());
-    return xstrdup(name);
+    return xstrdup(*mount ? host : name);
 }
 
 static void make_leader(struct client *c)
@@ -116,9 +117,9 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->loop = loop;
     c->cluster = *cluster;
     c->cluster_text = xstrdup(options->cluster);
-    c->name = options->name ? xstrdup(options->name) : default_name();
     c->source = options->source ? xstrdup(options->source) : NULL;
     c->mount = xstrdup(options->mount ? options->mount : "");
+    c->name = options->name ? xstrdup(options->name) : default_name(c->mount);
     c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
     c->no_cache = options->no_cache;
     c->waits = options->waits;
@@ -295,7 +296,8 @@ static void say_goodbye(struct client_end *closing)
         return;
     c->session.is_leaving = true;
     struct bytes body = {0};
-    encode_session_close(&body, &(struct msg_session_close){.session = c->session.id});
+    encode_session_close(
+        &body, &(struct msg_session_close){.session = c->session.id, .load = c->load.sum});
     client_leader_call(c, MSG_session_close, bytes_slice(&body), on_goodbye, closing);
     bytes_release(&body);
 }

@@ -16,6 +16,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
     %D%/chunk/chunk_peer.c \
     %D%/core/clock.c %D%/core/clock.h \
+    %D%/core/load.c %D%/core/load.h \
     %D%/core/meta_call.c %D%/core/meta_call.h \
     %D%/core/meta_op.c %D%/core/meta_op.h \
     %D%/core/queue.c %D%/core/queue.h \
@@ -49,5 +50,6 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/write_behind.c %D%/ops/write_behind.h \
     %D%/ops/xattr.c \
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
+    %D%/pure/busiest.c %D%/pure/busiest.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
     %D%/pure/op.c %D%/pure/op.h

@@ -1,6 +1,7 @@
 /* The session with the metaservers: open, keep alive, reclaim, replace when it is lost. */
 #include <stdlib.h>
 
+#include "client/core/load.h"
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
 #include "client/file/deleg_driver.h"
@@ -18,7 +19,7 @@
 
 enum {
     ALIVE_MS_MIN = 200,
-    ALIVE_MS_MAX = 5000,
+    ALIVE_MS_MAX = 1000,  /* `cairn top` needs new figures so often */
     ALIVE_PARTS = 6,      /* keep-alives per session timeout: five may be lost */
     REOPEN_MS = 200,      /* pause before the next try to open */
     GIVE_BACK_MS = 20,    /* between keep-alives during a recall */
@@ -95,6 +96,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     s->timeout_ms = r.timeout_ms;
     s->rights = r.rights;
     s->root = r.root;
+    client_load_begin(c);
     client_heard_time(c, r.time_ns);
     c->copies = r.copies;
     c->shard_count = r.shard_count;
@@ -264,6 +266,7 @@ static void send_alive(struct client *c)
         .bytes_written = c->counters.bytes_written,
     };
     struct rec_inode_ref *set = NULL;
+    client_load_tell(c, &alive);
     if (reclaims) {
         set = open_set(c, &alive.open.count);
         alive.open.items = set;

@@ -17,6 +17,7 @@
 #include "fuse/ops.h"
 #include "fuse/raw.h"
 #include "fuse/remount.h"
+#include "fuse/timing.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
@@ -94,8 +95,11 @@ const struct fuse_lowlevel_ops mount_ops = {
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
+    struct client_call call;
     if (!m->init_done)
         m->init_done = raw_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
+    if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
+        client_count_call(m->client, &call);
     return writev(fd, iov, count);
 }
 
@@ -141,6 +145,7 @@ static bool handle_one(struct mount *m)
     struct fuse_buf buffer = {.mem = at, .size = (size_t)size};
     m->request = at;
     m->request_size = (size_t)size;
+    timing_begin(&m->calls, at, (size_t)size);
     fuse_session_process_buf(m->session, &buffer);
     m->request = NULL;
     m->request_size = 0;
@@ -295,6 +300,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     }
     m->groups = xmalloc(GROUPS_MAX * sizeof *m->groups);
     map_init(&m->acls, 0);
+    map_init(&m->calls, 0);
     map_init(&m->names, 0);
     list_init(&m->drops);
     m->mount_point = options->mount_point;
@@ -344,6 +350,7 @@ void mount_destroy(struct mount *m)
     buf_unref(m->block);
     free(m->groups);
     map_release(&m->acls);
+    timing_release(&m->calls);
     moved_release(&m->names);
     free(m);
 }

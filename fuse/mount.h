@@ -45,6 +45,7 @@ struct mount {
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map acls;          /* inodes of which the kernel has cached an ACL */
+    struct map calls;         /* requests without a reply: timing.h */
     struct map names;         /* of directories: moved.h */
     struct list drops;        /* struct drop (ops_meta.c): old entries to invalidate */
     unsigned renames;         /* under way */

@@ -32,7 +32,7 @@ const char options_usage[] =
     "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
     "  -o log=FILE             log to FILE\n"
     "  -o log_level=info       error, warn, info or debug\n"
-    "  -o name=TEXT            name of the session (default: host name and process id)\n"
+    "  -o name=TEXT            name of the session (default: the host name)\n"
     "  -o nonempty             allow a mount point that is not empty\n"
     "  -o allow_other          allow other users (default for root; opposite: no_allow_other)\n"
     "  -o suid, dev            honour set-id bits, device files\n"

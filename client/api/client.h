@@ -46,7 +46,7 @@ enum {
 
 struct client_options {
     const char *cluster;  /* see client_cluster_parse */
-    const char *name;     /* shown in `cairn status`; NULL = host name and process id */
+    const char *name;     /* shown in `cairn top`; NULL = host name, for a tool with process id */
     const char *mount;    /* the mount point; NULL or "" for tools */
     unsigned deadline_ms; /* 0 = CLIENT_DEADLINE_MS; likewise for connect_ms */
     unsigned connect_ms;
@@ -420,6 +420,17 @@ typedef void client_reply_fn(void *arg, int status, uint16_t code, struct slice 
                              const char *detail);
 void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
                         void *arg);
+
+/* One call that has ended, for `cairn top` (docs/internals/figures.md). */
+struct client_call {
+    uint64_t inode; /* of the file or directory; 0 = none */
+    uint32_t uid;
+    uint64_t duration_us;
+    uint32_t read_bytes, write_bytes;
+    int error; /* an errno value, or 0 */
+};
+/* A mount reports each request of the kernel. The client counts the requests of a tool itself. */
+void client_count_call(struct client *c, const struct client_call *call);
 
 struct client_counters {
     uint64_t metadata_calls, metadata_repeats; /* rpcs sent; rpcs sent again */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/load.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
 
@@ -51,6 +52,12 @@ static int final_status(int status)
 
 static void end(struct chunk_io *io, int status)
 {
+    struct client_call call = {.inode = io->id.inode};
+    if (status == 0 && io->kind == CHUNK_IO_WRITE)
+        call.write_bytes = io->length;
+    else if (status == 0 && load_bytes(io) > 0)
+        call.read_bytes = io->data_size;
+    client_load_request(io->c, call, io->began_us, status);
     io->state = CHUNK_IO_ENDED;
     bytes_release(&io->crcs);
     io->done(io, status);
@@ -384,6 +391,7 @@ static void attempt(struct chunk_io *io)
 
 void chunk_io_start(struct chunk_io *io)
 {
+    io->began_us = loop_now_us();
     struct client *c = io->c;
     CHECK(io->state == CHUNK_IO_IDLE && io->length <= CHUNK_SIZE &&
           io->offset <= CHUNK_SIZE - io->length);

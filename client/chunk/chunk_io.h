@@ -59,9 +59,9 @@ struct chunk_io {
     uint32_t data_size;
 
     enum chunk_io_state state;
-    struct list node; /* in chunk_peers.calling */
-    uint64_t called_ms;
-    struct bytes crcs; /* WRITE */
+    struct list node;             /* in chunk_peers.calling */
+    uint64_t began_us, called_ms; /* the operation; its present try */
+    struct bytes crcs;            /* WRITE */
     uint64_t session, op;
     uint64_t pause_ms;
     uint64_t rpc_id;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/load.h"
 #include "client/core/queue.h"
 #include "common/base/xalloc.h"
 #include "common/wire/codec.h"
@@ -168,6 +169,8 @@ static void finish(struct meta_call *call, struct rpc_reply *reply)
     if (call->started)
         c->calls.count[call->kind]--;
     bytes_release(&call->body);
+    if (kind == META_READ || kind == META_CHANGE) /* the others may wait on purpose */
+        client_load_request(c, (struct client_call){0}, call->began_us, call->op.status);
     call->fn(call, c->session.over ? c->session.over : call->op.status, reply);
     (void)start_next(c, kind);
 }
@@ -286,6 +289,7 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
     call->rpc_id = call->session = call->sequence = 0;
     call->asked_in = c->session.id;
     call->started = false;
+    call->began_us = loop_now_us();
     list_init(&call->node);
     loop_timer_init(&call->timer, c->loop, on_timer, call);
     /* Without a session to come there is nothing to wait for. */

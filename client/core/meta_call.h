@@ -30,6 +30,7 @@ struct meta_call {
     uint64_t leader_changes;    /* of the session struct, when it was sent */
     bool leader_known;          /* when it was sent */
     bool started;
+    uint64_t began_us;
     /* The call waits until this many queued changes have a reply. UINT64_MAX = some of them are
      * lost, and the call fails. */
     uint64_t after;

@@ -6,6 +6,7 @@
 #include "client/api/client.h"
 #include "client/api/page_cache.h"
 #include "client/pure/attr_cache.h"
+#include "client/pure/busiest.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
@@ -70,6 +71,17 @@ struct client_session {
      * meanwhile. */
     unsigned nameless;
     struct loop_timer timer; /* keep-alive, and the next try to open */
+};
+
+/* ---- core/load.c ---- */
+struct client_load {
+    struct wire_load sum; /* of this session */
+    uint64_t began_ms, faded_ms;
+    struct busiest inodes, uids;
+    uint64_t calls_seen,
+        busy_ms; /* the number of calls at the last keep-alive; when it had risen */
+    uint64_t named_inode, named_ms; /* whose path is in `path`, and since when */
+    char path[BUSIEST_FILE_MAX + 1];
 };
 
 /* ---- core/table.c ---- */
@@ -178,6 +190,7 @@ struct client {
     client_news_fn *news;
     void *news_arg;
     struct client_session session;
+    struct client_load load;
     struct client_table table;
     struct client_calls calls;
     struct client_reads reads;

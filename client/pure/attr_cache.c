@@ -358,6 +358,22 @@ void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice
         name_set(cache, dir, key, inode);
 }
 
+bool attr_cache_name_of(const struct attr_cache *cache, uint64_t inode, unsigned *budget,
+                        uint64_t *ret_parent, struct slice *ret_name)
+{
+    const struct list *all = &cache->names_used;
+    for (struct list *node = all->next; node != all && *budget > 0; node = node->next) {
+        const struct name_entry *e = CONTAINER_OF(node, struct name_entry, node);
+        (*budget)--;
+        if (e->inode == inode) {
+            memcpy(ret_parent, e->key, sizeof *ret_parent);
+            *ret_name = slice_of(e->key + sizeof *ret_parent, e->key_size - sizeof *ret_parent);
+            return true;
+        }
+    }
+    return false;
+}
+
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name)
 {
     uint8_t space[NAME_KEY_MAX];

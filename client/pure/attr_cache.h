@@ -83,6 +83,11 @@ enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struc
  * client has sent a change of an entry in `parent` since the request. */
 void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
                          uint64_t inode, uint64_t leased_at);
+/* Finds an entry of `inode`, for people: it may be stale. Looks at the entries in the order of
+ * their last use, and lowers `*budget` by one for each, until that is 0. The cache owns the name.
+ */
+bool attr_cache_name_of(const struct attr_cache *cache, uint64_t inode, unsigned *budget,
+                        uint64_t *ret_parent, struct slice *ret_name);
 /* Records that the client sends a change of this entry, which becomes unknown. */
 void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name);
 /* Marks a new directory as empty, if it is leased and no entry has changed since the request. The

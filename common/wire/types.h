@@ -49,6 +49,7 @@ enum client_rights {
     CLIENT_READ_ONLY = 1,   /* change nothing */
     CLIENT_ADMIN = 2,       /* change the cluster, too */
     CLIENT_SQUASH_ROOT = 4, /* its root is nobody */
+    CLIENT_WATCH = 8,       /* ask how the cluster is, and nothing else; never with the others */
 };
 
 enum inode_type { /* the S_IFMT bits of mode say it; this is its short form */
@@ -156,6 +157,7 @@ struct wire_load {
     struct wire_latency latency;
 };
 typedef struct wire_load wire_load;
+enum { BUSIEST_FILE_MAX = 255 }; /* bytes of the path in a keep-alive */
 
 /* A list of records. To encode: point `items` at an array of the record's struct. After decoding:
  * items is NULL and the *_next function of the record walks `raw`, which is already validated. */

@@ -82,6 +82,11 @@ uint64_t loop_now_ms(void)
     return loop.now_ms;
 }
 
+uint64_t loop_now_us(void)
+{
+    return loop_now_ms() * 1000;
+}
+
 void loop_timer_init(struct loop_timer *timer, struct loop *of, loop_fn *fn, void *arg)
 {
     *timer = (struct loop_timer){.loop = of, .fn = fn, .arg = arg};
