@@ -82,6 +82,25 @@ static bool changes_files(const struct rpc_request *request)
            request->code != MSG_session_open && request->code != MSG_session_close;
 }
 
+/* S27: all that a key may ask that only watches. A request that is added later is closed to it.
+ * Without a session it reaches no chunk. */
+static int check_watcher(const struct rpc_request *request, struct err_text *why)
+{
+    switch (request->code) {
+    case MSG_status:
+    case MSG_shard_table:
+    case MSG_meta_member:
+    case MSG_job_list:
+    case MSG_client_list:
+    case MSG_session_list:
+        return 0;
+    default:
+        return err_set(
+            ERR_REFUSED, why,
+            "this key may only watch the cluster (--watch): run the command on a server");
+    }
+}
+
 /* S20: root of this host is nobody. Before anybody reads who asks. */
 static int squash_root(const struct rpc_request *request, struct err_text *why)
 {
@@ -115,6 +134,8 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
     if (request->code == MSG_client_add)
         return err_set(ERR_REFUSED, why, "only a server can make keys; " ON_A_SERVER);
     int status = find_rights(m, request, &rights, &root, why);
+    if (status == 0 && (rights & CLIENT_WATCH))
+        return check_watcher(request, why);
     if (status == 0 && !(rights & CLIENT_ADMIN) && changes_cluster(request))
         return err_set(ERR_REFUSED, why,
                        "this host's key has no admin rights: run the command on a server, or on a "
@@ -201,18 +222,21 @@ void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
     struct bytes rows = {0}, out = {0};
     uint32_t count = 0;
     for (; fs_next_session(meta_view(m), row.id, &row) == 0; count++) {
-        const struct program_info *program = sessions_program(m, row.id);
-        put_rec_session_info(
-            &rows, &(struct rec_session_info){.session = row.id,
-                                              .owner = row.owner,
-                                              .name = slice_str(row.name),
-                                              .mount = slice_str(row.mount),
-                                              .release = slice_str(program ? program->release : ""),
-                                              .level_max = program ? program->level_max : 0,
-                                              .heard_ms = UINT32_MAX});
+        struct fs_client client;
+        bool has_key = fs_find_client(meta_view(m), &row.owner, &client) == 0;
+        struct rec_session_info info = {.session = row.id,
+                                        .owner = row.owner,
+                                        .name = slice_str(row.name),
+                                        .mount = slice_str(row.mount),
+                                        .client = slice_str(has_key ? client.name : ""),
+                                        .heard_ms = UINT32_MAX};
+        sessions_describe(m, &info);
+        put_rec_session_info(&rows, &info);
     }
-    encode_session_list_r(&out, &(struct msg_session_list_r){
-                                    .sessions = {.count = count, .raw = bytes_slice(&rows)}});
+    encode_session_list_r(
+        &out, &(struct msg_session_list_r){.sessions = {.count = count, .raw = bytes_slice(&rows)},
+                                           .term = m->leader_term,
+                                           .total = m->client_load});
     rpc_reply(take_request, MSG_session_list_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);
     bytes_release(&rows);

@@ -219,6 +219,8 @@ static void change(struct metaserver *m, struct rpc_request *take_request)
         status = targets_suffice(m, set.copies, &why);
     else if (take_request->code == MSG_level_raise)
         status = upgrade_refusal(m, take_request->body, &why);
+    else if (take_request->code == MSG_session_close)
+        sessions_on_close(m, take_request->body);
     if (status != 0)
         meta_refuse_change(m, take_request, status, why.text);
     else if (take_request->code == MSG_meta_lock)

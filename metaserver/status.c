@@ -75,6 +75,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
     if (!h)
         return;
     ret->figures = h->figures;
+    ret->disk_latency = h->disk_latency;
+    ret->skew_ms = h->skew_ms;
     ret->release = slice_str(h->program.release);
     ret->level_max = h->program.level_max;
     ret->faults |= h->rotted ? DISK_ROTTED : 0; /* on its way into the log */
@@ -162,6 +164,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
     };
+    sessions_tell_skew(m, &r);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++)

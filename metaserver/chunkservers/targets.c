@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/allowlist.h"
 #include "metaserver/chunkservers/copies.h"
@@ -163,6 +164,8 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->incarnation = ask->incarnation;
     h->heard_ms = loop_now_ms();
     h->figures = ask->figures;
+    h->disk_latency = ask->disk_latency;
+    h->skew_ms = wall_skew_ms(ask->wall_ns);
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
     h->silent_ms = ask->silent_ms;

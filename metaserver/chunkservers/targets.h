@@ -19,6 +19,8 @@ struct target_heard {
     uint64_t incarnation, heard_ms, up_since_ms;
     uint64_t deleted_batch;
     struct wire_figures figures;
+    struct wire_latency disk_latency;
+    int64_t skew_ms; /* its wall clock minus ours */
     struct program_info program;
     uint64_t table_version; /* of the shard table that these figures are by */
     uint64_t index_seen;    /* it knows the sessions that lived at this entry */

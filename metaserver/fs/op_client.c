@@ -97,6 +97,14 @@ static bool is_name(struct slice name)
     return name.size > 0 && name.size <= FS_CLIENT_NAME_MAX;
 }
 
+static bool are_rights(uint8_t rights, bool has_export)
+{
+    if (rights & CLIENT_WATCH)
+        return rights == CLIENT_WATCH && !has_export;
+    return (rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) == 0 &&
+           !(has_export && (rights & CLIENT_ADMIN));
+}
+
 static int answer(struct op *o, const struct fs_client *c)
 {
     encode_client_add_r(o->reply, &(struct msg_client_add_r){.client = c->id,
@@ -111,8 +119,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     unsigned count = 0;
     int status;
     if (!is_name(m->name) || !uuid_is_custom(&m->client) ||
-        (m->rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) != 0 ||
-        (m->path.size && (m->rights & CLIENT_ADMIN)))
+        !are_rights(m->rights, m->path.size > 0))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))

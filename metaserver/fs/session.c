@@ -224,6 +224,11 @@ int op_session_expire(struct op *o, const struct msg_session_expire *m)
     return reply_done(o);
 }
 
+int op_session_evict(struct op *o, const struct msg_session_evict *m)
+{
+    return op_session_expire(o, &(struct msg_session_expire){.session = m->evicted});
+}
+
 int op_orphan_release(struct op *o, const struct msg_orphan_release *m)
 {
     struct rec_inode_ref ref;

@@ -14,6 +14,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/propose.c \
     %D%/queries.c \
     %D%/queries.h \
+    %D%/session_figures.c %D%/session_figures.h \
     %D%/sessions.c \
     %D%/space.c \
     %D%/state_hash.c \

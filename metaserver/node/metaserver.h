@@ -110,6 +110,7 @@ struct metaserver {
     struct leases *leases; /* leader: what clients keep; NULL = not ready */
     struct loop_defer leasing_hook;
     struct map sessions;            /* leader: id -> struct session_state */
+    struct wire_load client_load;   /* leader: of all sessions in this term */
     uint64_t allowlist_index;       /* leader: the last entry by which a session began or ended */
     struct allowed_list *allowlist; /* leader: of allowlist.c; NULL until it is needed */
     struct list lock_waits;         /* leader: of locks.c */
@@ -260,8 +261,13 @@ void sessions_orphaned(struct metaserver *m);
  * by the operation itself. */
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request);
 bool sessions_exists(const struct metaserver *m, uint64_t session);
-/* What its client runs; all zero before its first keep-alive. NULL: there is no such session. */
-const struct program_info *sessions_program(const struct metaserver *m, uint64_t session);
+/* Fills in what the keep-alives of `info->session` have told. Texts are borrowed from the session.
+ */
+void sessions_describe(const struct metaserver *m, struct rec_session_info *info);
+/* Fills in the client whose clock is farthest from ours. */
+void sessions_tell_skew(const struct metaserver *m, struct msg_status_r *status);
+/* Takes the last figures from a session_close, before it is proposed. */
+void sessions_on_close(struct metaserver *m, struct slice body);
 /* What private_inodes.c knows of it; NULL: there is none. */
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* What its client may do, of the session that the request names. False: there is none. */

@@ -13,6 +13,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
 #include "metaserver/node/delegs.h"
+#include "metaserver/node/session_figures.h"
 
 enum {
     RECONCILE_MAX = 1024,
@@ -38,6 +39,7 @@ struct session_state {
     struct rpc_request *alive;   /* its keep-alive, to be answered with the next recall; or NULL */
     struct program_info program; /* of its last keep-alive */
     struct private_block privates;
+    struct session_figures figures;
 };
 
 static struct session_state *find(const struct metaserver *m, uint64_t id)
@@ -55,6 +57,7 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     s->heard_ms = loop_now_ms();
     s->reclaimed = reclaimed;
     s->keeps = row->keeps;
+    session_figures_init(&s->figures, row, reclaimed);
     (void)map_put(&m->sessions, row->id, s);
     s->may_hold = row->keeps && !reclaimed;
     if (row->keeps)
@@ -63,15 +66,32 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     return s;
 }
 
-const struct program_info *sessions_program(const struct metaserver *m, uint64_t session)
+void sessions_describe(const struct metaserver *m, struct rec_session_info *info)
 {
-    const struct session_state *s = find(m, session);
-    return s ? &s->program : NULL;
+    const struct session_state *s = find(m, info->session);
+    if (!s)
+        return;
+    info->release = slice_str(s->program.release);
+    info->level_max = s->program.level_max;
+    session_figures_fill(&s->figures, info);
+}
+
+void sessions_tell_skew(const struct metaserver *m, struct msg_status_r *status)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+        const struct session_figures *f = &((const struct session_state *)e->value)->figures;
+        if (llabs(f->skew_ms) > llabs(status->client_skew_ms)) {
+            status->client_skew_ms = f->skew_ms;
+            status->skewed_client = slice_str(f->row.name);
+        }
+    }
 }
 
 void sessions_start(struct metaserver *m)
 {
     struct fs_session known = {.id = 0};
+    m->client_load = (struct wire_load){0};
     leasing_start(m);
     while (fs_next_session(meta_view(m), known.id, &known) == 0)
         (void)add(m, &known, false);
@@ -117,6 +137,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
         rpc_reply_error(s->alive, -ERR_NO_SESSION, NULL, NULL);
     s->alive = NULL;
     bool may_hold = s->may_hold;
+    session_figures_end(&s->figures, is_lost);
     private_ended(m, &s->privates);
     destroy(m, s);
     leases_session_ended(m->leases, session);
@@ -467,6 +488,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         return;
     }
     struct session_state *s = find(m, ask.session);
+    session_figures_take(&s->figures, &ask, &m->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
     if (ask.bytes_written != s->bytes_written)
@@ -500,4 +522,12 @@ void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)
         on_alive_sure(m, take_request);
     else
         meta_await_sure(m, take_request, on_alive_sure);
+}
+
+void sessions_on_close(struct metaserver *m, struct slice body)
+{
+    struct msg_session_close ask;
+    struct session_state *s = decode_session_close(body, &ask) == 0 ? find(m, ask.session) : NULL;
+    if (s)
+        session_figures_take_load(&s->figures, &ask.load, &m->client_load);
 }

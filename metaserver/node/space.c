@@ -13,6 +13,7 @@
 #include <sys/statvfs.h>
 
 #include "common/base/log.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "metaserver/node/metaserver.h"
@@ -35,6 +36,7 @@ struct space_peer {
     char place[PLACE_SIZE];
     struct program_info program;
     uint64_t heard_ms;
+    int64_t skew_ms; /* its wall clock minus ours */
 };
 
 struct space {
@@ -132,7 +134,8 @@ static void tell(struct space *s)
     struct msg_meta_space said = {.node = (uint32_t)s->m->options.id,
                                   .level = (uint8_t)s->level,
                                   .bytes_free = s->left,
-                                  .place = slice_str(s->place)};
+                                  .place = slice_str(s->place),
+                                  .wall_ns = wall_now_ns()};
     encode_meta_space(&body, &said);
     raft_driver_tell_peers(s->m->driver, MSG_meta_space, bytes_slice(&body));
     bytes_release(&body);
@@ -247,7 +250,8 @@ void space_on_told(struct metaserver *m, struct rpc_request *take_request)
                                     .level = (enum space_level)said.level,
                                     .bytes_free = said.bytes_free,
                                     .program = take_request->remote->program,
-                                    .heard_ms = loop_now_ms()};
+                                    .heard_ms = loop_now_ms(),
+                                    .skew_ms = wall_skew_ms(said.wall_ns)};
         size_t size = said.place.size < PLACE_SIZE ? said.place.size : PLACE_SIZE - 1;
         memcpy(peer->place, said.place.data, size);
     }
@@ -312,6 +316,7 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
         ret->space_level = (uint8_t)peer->level;
         ret->space_free = peer->bytes_free;
         ret->space_place = slice_str(peer->place);
+        ret->skew_ms = peer->skew_ms;
     }
 }
 

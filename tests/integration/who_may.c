@@ -15,7 +15,7 @@
 #include "common/net/tls.h"
 #include "common/wire/codec.h"
 
-enum { BODY_SIZE = 256, CALL_MS = 5000, LINE_S = 3600, ALIVE_MS = 5000 };
+enum { BODY_SIZE = 512, CALL_MS = 5000, LINE_S = 3600, ALIVE_MS = 5000 };
 
 static struct client_cluster cluster;
 static const char *chunkserver;
@@ -261,12 +261,14 @@ int main(int argc, char **argv)
                         {.name = "export", .key = add_client("export", 0, "one")},
                         {.name = "read-only", .key = add_client("read-only", CLIENT_READ_ONLY, "")},
                         {.name = "client", .key = add_client("client", 0, "")},
-                        {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")}};
-    for (unsigned i = 1; i < sizeof all / sizeof all[0]; i++) {
+                        {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")},
+                        {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")}};
+    for (unsigned i = 1; i <= 6; i++) { /* "watch" gets no session */
         all[i].session = open_session(&all[i].key);
         all[i].is_own = i > 2; /* not "foreign" */
     }
     all[0].session = all[2].session = all[5].session; /* another's */
+    all[7].session = all[6].session;
     DO(&a, &cluster.key, ROLE_ADMIN, client_remove, .client = all[1].key.client);
     bytes_release(&a.body);
     print_strangers();

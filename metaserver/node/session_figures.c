@@ -1,0 +1,73 @@
+/* What the leader knows of a session for people only. */
+#include "metaserver/node/session_figures.h"
+
+#include <stdio.h>
+
+#include "common/base/escape.h"
+#include "common/base/log.h"
+#include "common/base/wall.h"
+#include "common/net/loop.h"
+#include "common/wire/load.h"
+
+#include "common/base/banned.h"
+
+/* Tools come and go too often for the log. */
+static void log_mount(const struct fs_session *row, const char *event, const char *more)
+{
+    char name[sizeof row->name], mount[sizeof row->mount];
+    if (row->mount[0] != '\0')
+        log_info(event, "session=%llu name=\"%s\" mount=\"%s\"%s", (unsigned long long)row->id,
+                 escape_text(slice_str(row->name), name, sizeof name),
+                 escape_text(slice_str(row->mount), mount, sizeof mount), more);
+}
+
+void session_figures_init(struct session_figures *f, const struct fs_session *row, bool is_new)
+{
+    *f = (struct session_figures){.row = *row, .has_base = is_new};
+    if (is_new)
+        log_mount(row, "session.begun", "");
+}
+
+void session_figures_end(const struct session_figures *f, bool is_lost)
+{
+    log_mount(&f->row, "session.ended", is_lost ? " by=leader" : " by=client");
+}
+
+/* What an inherited session did under earlier leaders is left out. Else the total would leap after
+ * each election, and look like a burst of load. */
+void session_figures_take_load(struct session_figures *f, const struct wire_load *load,
+                               struct wire_load *total)
+{
+    struct wire_load more = load_since(load, &f->load);
+    load_add(&f->load, &more);
+    if (f->has_base)
+        load_add(total, &more);
+    f->has_base = true;
+}
+
+void session_figures_take(struct session_figures *f, const struct msg_session_alive *alive,
+                          struct wire_load *total)
+{
+    if (f->heard_ms != 0 && alive->age_ms <= f->age_ms)
+        return;
+    session_figures_take_load(f, &alive->load, total);
+    f->heard_ms = loop_now_ms();
+    f->age_ms = alive->age_ms;
+    f->busiest_uid = alive->busiest_uid;
+    (void)snprintf(f->busiest_file, sizeof f->busiest_file, "%.*s", (int)alive->busiest_file.size,
+                   alive->busiest_file.size ? (const char *)alive->busiest_file.data : "");
+    f->skew_ms = wall_skew_ms(alive->wall_ns);
+}
+
+void session_figures_fill(const struct session_figures *f, struct rec_session_info *info)
+{
+    info->heard_ms = UINT32_MAX;
+    if (f->heard_ms == 0)
+        return;
+    info->heard_ms = (uint32_t)(loop_now_ms() - f->heard_ms);
+    info->age_ms = f->age_ms;
+    info->load = f->load;
+    info->busiest_uid = f->busiest_uid;
+    info->busiest_file = slice_str(f->busiest_file);
+    info->skew_ms = f->skew_ms;
+}
