@@ -45,6 +45,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/scrub.c \
     %D%/cmd/server.c \
     %D%/cmd/status.c \
+    %D%/cmd/top.c \
     %D%/cmd/upgrade.c \
     %D%/copy/attributes.c \
     %D%/copy/cluster.c \
@@ -78,8 +79,10 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/join_line.c %D%/host/join_line.h \
     %D%/host/launch.c %D%/host/launch.h \
     %D%/host/recover.c %D%/host/recover.h \
+    %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/health.c %D%/report/health.h \
+    %D%/report/health_note.c \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
     %D%/report/job_wait.c %D%/report/job_wait.h \

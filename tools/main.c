@@ -62,10 +62,7 @@ static const struct command *const cluster_commands[] = {
 };
 
 static const struct command *const client_commands[] = {
-    &command_client_add,
-    &command_client_ls,
-    &command_client_rm,
-    NULL,
+    &command_client_add, &command_client_ls, &command_client_rm, &command_client_evict, NULL,
 };
 
 static const struct command *const key_commands[] = {
@@ -98,7 +95,7 @@ static const struct command cluster_group = {
 
 static const struct command client_group = {
     .name = "client",
-    .summary = "manage client hosts and their keys",
+    .summary = "manage client hosts, their keys and their sessions",
     .subcommands = client_commands,
 };
 
@@ -157,12 +154,37 @@ static const struct command file_group = {
 };
 
 static const struct command *const commands[] = {
-    &dev_group,     &cluster_group,  &command_token,  &command_join,    &client_group,
-    &key_group,     &command_status, &command_health, &server_group,    &target_group,
-    &job_group,     &config_group,   &meta_group,     &command_upgrade, &command_fsck,
-    &command_scrub, &damage_group,   &file_group,     &command_mount,   &command_umount,
-    &command_ls,    &command_stat,   &command_cat,    &command_mkdir,   &command_rm,
-    &command_mv,    &replicas_group, &command_cp,     &command_sync,    NULL,
+    &dev_group,
+    &cluster_group,
+    &command_token,
+    &command_join,
+    &client_group,
+    &key_group,
+    &command_status,
+    &command_health,
+    &command_top,
+    &server_group,
+    &target_group,
+    &job_group,
+    &config_group,
+    &meta_group,
+    &command_upgrade,
+    &command_fsck,
+    &command_scrub,
+    &damage_group,
+    &file_group,
+    &command_mount,
+    &command_umount,
+    &command_ls,
+    &command_stat,
+    &command_cat,
+    &command_mkdir,
+    &command_rm,
+    &command_mv,
+    &replicas_group,
+    &command_cp,
+    &command_sync,
+    NULL,
 };
 
 int main(int argc, char **argv)

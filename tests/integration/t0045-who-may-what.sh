@@ -31,6 +31,16 @@ refuse "for every program" 1 "Read-only" touch "$work/reader.mnt/x"
 check "an admin changes the cluster" "$as" boss config set background_bandwidth 500MiB
 refuse "but makes no keys" 7 "only a server can make keys" "$as" boss client add friend
 
+# S27: one that may only watch.
+check "a key that may only watch" add eye --watch
+refuse "it has no other rights besides" 2 "excludes" "$cairn" client add eye2 --watch --admin --cluster "$D"
+for words in status health "server ls" "target ls" "meta ls" "job ls" top "client ls" upgrade; do
+    check "it may ask: $words" "$as" eye $words
+done
+for words in "cat cairn:/secret" "ls cairn:/" "mkdir cairn:/x" "meta dump" "config set background_bandwidth 1MiB" "client rm web" "client evict $M --yes"; do
+    refuse "but not: ${words/$M/MOUNT}" 7 "may only watch" "$as" eye $words
+done
+
 # S20: one whose root is nobody.
 mkdir -m 777 "$M/all" && echo private > "$M/private" && chmod 600 "$M/private" && sync "$M/private"
 check "a client whose root is nobody" add slip --squash-root

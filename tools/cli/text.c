@@ -15,7 +15,7 @@
 #include "common/base/banned.h"
 #include "common/wire/types.h"
 
-enum { COLUMNS_DEFAULT = 80 };
+enum { COLUMNS_DEFAULT = 80, LINES_DEFAULT = 24 };
 
 const char *text_bytes(uint64_t bytes, char ret_text[TEXT_SIZE])
 {
@@ -161,6 +161,14 @@ unsigned text_terminal_width(int fd)
     if (!isatty(fd))
         return 0;
     return ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_col > 0 ? size.ws_col : COLUMNS_DEFAULT;
+}
+
+unsigned text_terminal_height(int fd)
+{
+    struct winsize size = {0};
+    if (!isatty(fd))
+        return 0;
+    return ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : LINES_DEFAULT;
 }
 
 void text_table_print(const struct text_table *t)

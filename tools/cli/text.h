@@ -24,6 +24,8 @@ const char *text_start_metaserver(struct slice address);
 
 /* Columns of the terminal that `fd` is, 80 when it does not say; 0: it is no terminal. */
 unsigned text_terminal_width(int fd);
+/* The same of its lines; 24 when it does not say. */
+unsigned text_terminal_height(int fd);
 
 /* Rows of cells, the heads first; widths follow the longest cell. */
 struct text_table {

@@ -168,6 +168,7 @@ static void find_leader(struct members *m)
                 m->items[i].is_voter = row.voter;
                 m->items[i].is_joining = row.joining;
                 m->items[i].match_index = row.match_index;
+                m->items[i].skew_ms = row.skew_ms;
             }
 }
 

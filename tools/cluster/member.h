@@ -42,6 +42,7 @@ struct member {
     /* What the leader knows. */
     bool is_up, is_voter, is_joining;
     uint64_t match_index;
+    int64_t skew_ms;
 };
 
 /* A checked piece of one of its checkpoint files replaces what is in `piece`. */

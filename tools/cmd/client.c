@@ -1,4 +1,4 @@
-/* cairn client: hosts with a key of their own. */
+/* cairn client: hosts with a key of their own, and the sessions of all clients. */
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
@@ -6,8 +6,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/escape.h"
 #include "common/base/level.h"
 #include "common/net/loop.h"
+#include "tools/cli/confirm.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
@@ -15,6 +17,7 @@
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/join_line.h"
+#include "tools/report/sessions.h"
 
 enum { KNOWN_MS = 5000, POLL_US = 50000 };
 
@@ -23,7 +26,7 @@ struct clients {
     struct blocking_client *client;
     struct bytes bytes; /* what `list` points into */
     struct msg_client_list_r list;
-    struct bytes session_bytes; /* only `ls` fetches these */
+    struct bytes session_bytes; /* only `ls` and `evict` fetch these */
     struct msg_session_list_r sessions;
 };
 
@@ -69,7 +72,8 @@ static bool find(const struct clients *c, const char *name, struct rec_client_in
 
 static const char *rights_text(uint8_t rights, char ret_text[TABLE_CELL_MAX])
 {
-    (void)snprintf(ret_text, TABLE_CELL_MAX, "files%s%s%s",
+    (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%s%s%s",
+                   rights & CLIENT_WATCH ? "status only" : "files",
                    rights & CLIENT_READ_ONLY ? " for reading" : "",
                    rights & CLIENT_ADMIN ? " and cluster" : "",
                    rights & CLIENT_SQUASH_ROOT ? ", root is nobody" : "");
@@ -148,7 +152,8 @@ static int add(const struct arguments *a, struct clients *c)
     const char *name = a->words[0], *only = option_text(a, "only");
     uint8_t rights = (option_given(a, "read-only") ? CLIENT_READ_ONLY : 0) |
                      (option_given(a, "admin") ? CLIENT_ADMIN : 0) |
-                     (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0);
+                     (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
+                     (option_given(a, "watch") ? CLIENT_WATCH : 0);
     char texts[TABLE_CELL_MAX], path[PATH_MAX]; /* as the cluster has them */
     struct bytes body = {0}, out = {0};
     struct msg_client_add_r r;
@@ -160,6 +165,8 @@ static int add(const struct arguments *a, struct clients *c)
     if (only && (rights & CLIENT_ADMIN))
         return complain_text(
             EXIT_USAGE, "--only and --admin exclude each other: an admin has access to all files");
+    if ((rights & CLIENT_WATCH) && (only || rights != CLIENT_WATCH))
+        return complain_text(EXIT_USAGE, "--watch excludes other rights: such a key opens no file");
     int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
@@ -195,11 +202,13 @@ static int run_client_add(const struct arguments *a)
 const struct command command_client_add = {
     .name = "add",
     .run = run_client_add,
-    .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--print-key]",
+    .usage = "NAME [--only DIRECTORY] [--read-only] [--squash-root] [--admin] [--watch] "
+             "[--print-key]",
     .summary = "admit a client host with its own key; print the command to run there",
     .examples = "sudo cairn client add web1\n"
                 "sudo cairn client add nas --only /backup\n"
-                "sudo cairn client add ci --read-only --print-key\n",
+                "sudo cairn client add ci --read-only --print-key\n"
+                "sudo cairn client add monitor --watch --print-key\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
@@ -209,6 +218,7 @@ const struct command command_client_add = {
                 {"squash-root", 0, OPTION_SWITCH, NULL,
                  "map the client's root to user and group 65534"},
                 {"admin", 0, OPTION_SWITCH, NULL, "the client can also administer the cluster"},
+                {"watch", 0, OPTION_SWITCH, NULL, "the client can only see how the cluster is"},
                 {"print-key", 0, OPTION_SWITCH, NULL,
                  "print only the key, for CAIRN_KEY (e.g. in a container)"}},
 };
@@ -302,7 +312,9 @@ static void print_table(const struct clients *c)
         struct program_info runs = program_of_client(c, &one.client);
         const char *row[] = {name,
                              rights_text(one.rights, rights),
-                             one.path.size ? path : "all",
+                             one.path.size               ? path
+                             : one.rights & CLIENT_WATCH ? "none"
+                                                         : "all",
                              text_count(one.sessions, sessions),
                              seen,
                              runs.release[0] ? runs.release : "-"};
@@ -322,32 +334,43 @@ static json_t *as_json(const struct clients *c)
         struct program_info runs = program_of_client(c, &one.client);
         uuid_format(&one.client, id);
         json_array_append_new(
-            list, json_pack("{s:s? s:o s:s s:o s:b s:b s:b s:i s:o s:o}", "release",
+            list, json_pack("{s:s? s:o s:s s:o s:b s:b s:b s:b s:i s:o s:o}", "release",
                             runs.release[0] ? runs.release : NULL, "name", json_of_slice(one.name),
                             "id", id, "only", json_of_slice(one.path), "read_only",
                             (one.rights & CLIENT_READ_ONLY) != 0, "admin",
                             (one.rights & CLIENT_ADMIN) != 0, "squash_root",
-                            (one.rights & CLIENT_SQUASH_ROOT) != 0, "sessions", (int)one.sessions,
+                            (one.rights & CLIENT_SQUASH_ROOT) != 0, "watch",
+                            (one.rights & CLIENT_WATCH) != 0, "sessions", (int)one.sessions,
                             "added_s", json_of_number((uint64_t)one.added_ns / 1000000000),
                             "seen_s", json_of_number((uint64_t)one.seen_ns / 1000000000)));
     }
     return list;
 }
 
+static int begin_with_sessions(const struct arguments *a, struct clients *c)
+{
+    struct err_text why = {""};
+    int code = begin(a, c);
+    int status =
+        code == EXIT_GOOD ? admin_sessions(c->client, &c->session_bytes, &c->sessions, &why) : 0;
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : code;
+}
+
 static int run_client_ls(const struct arguments *a)
 {
     struct clients c;
-    bool json = a->is_json;
-    struct err_text why = {""};
-    int code = begin(a, &c);
-    int status =
-        code == EXIT_GOOD ? admin_sessions(c.client, &c.session_bytes, &c.sessions, &why) : 0;
-    if (status != 0)
-        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (code == EXIT_GOOD && json)
-        json_print(as_json(&c));
-    else if (code == EXIT_GOOD)
-        print_table(&c);
+    int code = begin_with_sessions(a, &c);
+    if (code == EXIT_GOOD && a->is_json) {
+        json_t *all = json_pack("{s:o}", "clients", as_json(&c));
+        json_object_update_new(all, sessions_json(&c.sessions));
+        json_print(all);
+    } else if (code == EXIT_GOOD) {
+        if (c.list.clients.count > 0) {
+            print_table(&c);
+            (void)putchar('\n');
+        }
+        sessions_print(&c.sessions);
+    }
     return end(&c, code);
 }
 
@@ -355,7 +378,90 @@ const struct command command_client_ls = {
     .name = "ls",
     .run = run_client_ls,
     .usage = "[--cluster X] [-o json]",
-    .summary = "list clients with their rights and sessions",
+    .summary = "list clients with their rights, and all sessions",
     .examples = "sudo cairn client ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
+
+/* ---- evict ---- */
+
+static bool is_called(const struct rec_session_info *s, const char *word)
+{
+    char label[TABLE_CELL_MAX];
+    return strcmp(session_label(s, label), word) == 0 || slice_equal(s->name, slice_str(word)) ||
+           (s->mount.size > 0 && slice_equal(s->mount, slice_str(word)));
+}
+
+/* A number wins, so a client cannot shield itself by the name that it chooses. Returns how many
+ * sessions fit. */
+static unsigned find_session(const struct clients *c, const char *word,
+                             struct rec_session_info *ret_session)
+{
+    struct rec_session_info one;
+    unsigned count = 0;
+    for (struct slice at = c->sessions.sessions.raw; rec_session_info_next(&at, &one);) {
+        char number[TEXT_SIZE];
+        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)one.session);
+        bool is_number = strcmp(number, word) == 0;
+        if (is_number || is_called(&one, word)) {
+            *ret_session = one;
+            count++;
+        }
+        if (is_number)
+            return 1;
+    }
+    return count;
+}
+
+static int evict(const struct arguments *a, struct clients *c)
+{
+    const char *word = a->words[0];
+    struct rec_session_info one;
+    struct bytes body = {0};
+    struct err_text why = {""};
+    char label[TABLE_CELL_MAX], question[4 * TABLE_CELL_MAX];
+    unsigned count = find_session(c, word, &one);
+    if (count == 0)
+        return complain_text(EXIT_NOT_FOUND, "no session is called %s\n  try: cairn client ls",
+                             word);
+    if (count > 1)
+        return complain_text(EXIT_USAGE,
+                             "%u sessions are called %s\n  name one by its number: cairn client ls",
+                             count, word);
+    (void)snprintf(question, sizeof question,
+                   "%s loses its locks, and all writes and changes that it has not synced. End its "
+                   "session?",
+                   session_label(&one, label));
+    int code = confirm_or_refuse(option_given(a, "yes"), question);
+    if (code != EXIT_GOOD)
+        return code;
+    encode_session_evict(&body, &(struct msg_session_evict){.evicted = one.session});
+    int status = admin_do(c->client, MSG_session_evict, &body, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", label, why.text);
+    (void)printf("session %llu of %s has ended; a mount that still runs begins a new one\n",
+                 (unsigned long long)one.session, label);
+    if (one.client.size > 0)
+        (void)printf("  to keep the host out: cairn client rm %s\n",
+                     escape_text(one.client, label, sizeof label));
+    return EXIT_GOOD;
+}
+
+static int run_client_evict(const struct arguments *a)
+{
+    struct clients c;
+    int code = begin_with_sessions(a, &c);
+    return end(&c, code == EXIT_GOOD ? evict(a, &c) : code);
+}
+
+const struct command command_client_evict = {
+    .name = "evict",
+    .run = run_client_evict,
+    .usage = "NUMBER|NAME|NAME:MOUNT [--yes]",
+    .summary = "end one session and free its locks; what it has not synced is lost",
+    .examples = "sudo cairn client evict web1:/mnt/cairn\n"
+                "sudo cairn client evict 17 --yes\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
 };

@@ -4,7 +4,8 @@
 
 #include "tools/cli/command.h"
 
-extern const struct command command_client_add, command_client_ls, command_client_rm;
+extern const struct command command_client_add, command_client_ls, command_client_rm,
+    command_client_evict;
 extern const struct command command_cluster_init, command_token, command_join;
 extern const struct command command_config_show, command_config_get, command_config_set;
 extern const struct command command_cp, command_sync;
@@ -31,6 +32,7 @@ extern const struct command command_server_maintenance, command_server_activate,
     command_server_remove, command_server_forget, command_target_remove, command_target_forget,
     command_target_accept;
 extern const struct command command_server_ls, command_target_ls, command_status, command_health;
+extern const struct command command_top;
 extern const struct command command_upgrade;
 
 /* ---- options that several commands share ---- */

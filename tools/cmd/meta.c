@@ -11,6 +11,7 @@
 #include "tools/cluster/connect.h"
 #include "tools/cluster/member.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/clocks.h"
 #include "tools/report/health.h"
 
 enum {
@@ -52,6 +53,8 @@ static json_t *member_json(const struct members *all, const struct member *m)
     json_object_set_new(row, "match_index",
                         all->leader ? json_of_number(m->match_index) : json_null());
     json_object_set_new(row, "lag", has_lag ? json_of_number(lag) : json_null());
+    json_object_set_new(row, "skew_ms",
+                        all->leader && m->is_up ? json_integer(m->skew_ms) : json_null());
     if (m->status != 0) {
         json_object_set_new(row, "error", json_of_text(m->why.text));
         return row;
@@ -85,17 +88,17 @@ static void print_members_json(const struct members *all)
 static void print_members(const struct members *all)
 {
     static const char *const head[] = {"ID",  "ADDRESS",    "UP",  "ROLE",  "MATCH", "APPLIED",
-                                       "LAG", "CHECKPOINT", "AGE", "SPACE", "FREE"};
+                                       "LAG", "CHECKPOINT", "AGE", "SPACE", "FREE",  "CLOCK"};
     enum { COLUMNS = sizeof head / sizeof head[0] };
     struct text_table table;
     text_table_init(&table, COLUMNS);
-    table.spare = "CHECKPOINT MATCH APPLIED FREE";
+    table.spare = "CHECKPOINT MATCH CLOCK APPLIED FREE";
     text_table_row(&table, head);
     for (unsigned i = 0; i < all->count; i++) {
         const struct member *m = &all->items[i];
         char id[16], match[TEXT_SIZE] = "-", applied[TEXT_SIZE] = "-", lag[TEXT_SIZE] = "-";
         char checkpoint[TEXT_SIZE] = "-", age[TEXT_SIZE] = "-";
-        char left[TEXT_SIZE] = "-";
+        char left[TEXT_SIZE] = "-", clock[TEXT_SIZE];
         uint64_t behind;
         bool up = m->status == 0;
         (void)snprintf(id, sizeof id, "m%u", m->node);
@@ -124,7 +127,8 @@ static void print_members(const struct members *all)
             checkpoint,
             age,
             up && m->space_level < SPACE_UNHEARD ? space_level_name(m->space_level) : "-",
-            left};
+            left,
+            all->leader && m->is_up ? skew_text(m->skew_ms, clock) : "-"};
         text_table_row(&table, row);
     }
     text_table_print(&table);

@@ -19,10 +19,11 @@ static json_t *metas_json(const struct msg_status_r *s)
     struct rec_meta_status m;
     while (rec_meta_status_next(&cursor, &m))
         json_array_append_new(
-            list, json_pack("{s:o s:o s:i s:b s:o s:o}", "release",
+            list, json_pack("{s:o s:o s:i s:b s:o s:o s:o}", "release",
                             m.release.size ? json_of_slice(m.release) : json_null(), "address",
                             json_of_slice(m.address), "id", (int)m.node, "up", m.up, "match_index",
-                            json_of_number(m.match_index), "space",
+                            json_of_number(m.match_index), "skew_ms",
+                            m.up ? json_integer(m.skew_ms) : json_null(), "space",
                             json_of_space(m.space_level, m.space_free, m.space_place)));
     return list;
 }

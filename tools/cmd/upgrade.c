@@ -10,6 +10,7 @@
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/sessions.h"
 
 enum { NAMED_MAX = 20 }; /* programs in one line */
 
@@ -49,22 +50,14 @@ static void add_servers(struct survey *s, const struct msg_status_r *status)
     free(rows);
 }
 
-/* A session's name is "host.pid". Tools have no mount point, and end soon. */
+/* Tools have no mount point, and end soon. */
 static void add_mounts(struct survey *s, struct slice sessions)
 {
     struct rec_session_info one;
     while (rec_session_info_next(&sessions, &one)) {
-        char name[2 * TABLE_CELL_MAX];
-        int host = (int)one.name.size;
-        while (host > 0 && one.name.data[--host] != '.')
-            ;
-        (void)snprintf(name, sizeof name, "%.*s:%.*s", host ? host : (int)one.name.size,
-                       (const char *)one.name.data, (int)one.mount.size,
-                       (const char *)one.mount.data);
-        for (char *c = name; *c; c++) /* any client may choose these bytes */
-            *c = (char)((unsigned char)*c < ' ' || *c == 0x7f ? '?' : *c);
+        char label[TABLE_CELL_MAX];
         if (one.mount.size != 0)
-            add(s, name, false, one.release, one.level_max);
+            add(s, session_label(&one, label), false, one.release, one.level_max);
     }
 }
 

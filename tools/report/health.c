@@ -7,26 +7,13 @@
 #include <string.h>
 
 #include "tools/cli/text.h"
+#include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
 
 const char *health_name(enum health health)
 {
     static const char *const names[] = {"HEALTH_OK", "HEALTH_WARN", "HEALTH_ERR"};
     return names[health];
-}
-
-struct health_note health_note(const struct msg_status_r *s, enum note_kind kind)
-{
-    struct slice cursor = s->notes.raw;
-    struct rec_note note, found = {.time_ns = s->time_ns};
-    while (rec_note_next(&cursor, &note))
-        if (note.kind == kind || (note.kind == NOTE_FOUNDED && found.kind != kind))
-            found = note;
-    uint64_t age_ns = (uint64_t)s->time_ns - (uint64_t)found.time_ns;
-    return (struct health_note){.is_written = found.kind == kind,
-                                .age_ms = found.time_ns < s->time_ns ? age_ns / 1000000 : 0,
-                                .count = found.count,
-                                .table_version = found.table_version};
 }
 
 static bool has_forgotten(const struct msg_status_r *s)
@@ -535,6 +522,16 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
             s->shard_count, r->targets_up);
 }
 
+static void judge_clocks(const struct msg_status_r *s, struct health_report *r)
+{
+    struct skewed_clock clock;
+    char skew[TEXT_SIZE];
+    if (clocks_find_skewed(s, &clock))
+        add(r, HEALTH_WARN,
+            "CLOCK_SKEW  the clock of %s is %s from that of the leader m%u; run NTP on both",
+            clock.who, skew_text(clock.skew_ms, skew), s->leader);
+}
+
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
@@ -591,5 +588,6 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
     judge_backup(s, r);
+    judge_clocks(s, r);
     judge_targets(s, r);
 }

@@ -7,6 +7,7 @@
 
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
+#include "tools/report/clocks.h"
 #include "tools/report/health.h"
 #include "tools/report/sessions.h"
 
@@ -70,13 +71,14 @@ static void add_cells(struct text_table *table, char (*cells)[CELL_SIZE])
 
 void servers_print(const struct msg_status_r *s)
 {
-    static const char *const head[] = {"ID",    "ADDRESS", "ZONE", "STATE", "DISKS",   "CHUNKS",
-                                       "BYTES", "FREE",    "FULL", "RING",  "RELEASE", "HEARD"};
+    static const char *const head[] = {"ID",      "ADDRESS", "ZONE", "STATE", "DISKS",
+                                       "CHUNKS",  "BYTES",   "FREE", "FULL",  "RING",
+                                       "RELEASE", "CLOCK",   "HEARD"};
     struct text_table table;
     unsigned count;
     struct server_row *rows = servers_of(s, &count);
     text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "RING CHUNKS ZONE RELEASE DISKS";
+    table.spare = "RING CLOCK CHUNKS ZONE RELEASE DISKS";
     text_table_row(&table, head);
     for (unsigned i = 0; i < count; i++) {
         const struct rec_target_status *sum = &rows[i].sum;
@@ -92,7 +94,11 @@ void servers_print(const struct msg_status_r *s)
         full_text(sum, cell[8]);
         weight_text(sum->weight, cell[9]);
         slice_text(sum->release.size ? sum->release : slice_str("-"), cell[10]);
-        heard_text(sum, cell[11]);
+        if (sum->heard_ms == UINT32_MAX)
+            slice_text(slice_str("-"), cell[11]);
+        else
+            (void)skew_text(sum->skew_ms, cell[11]);
+        heard_text(sum, cell[12]);
         add_cells(&table, cell);
     }
     text_table_print(&table);

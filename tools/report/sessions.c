@@ -1,10 +1,57 @@
-/* The sessions of a cluster with their figures, as JSON. */
+/* The sessions of a cluster with their figures, as text and JSON. */
 #include "tools/report/sessions.h"
 
+#include <string.h>
+
+#include "common/base/escape.h"
 #include "common/wire/load.h"
 #include "tools/cli/json.h"
+#include "tools/report/clocks.h"
 
 #include "common/base/banned.h"
+
+const char *session_label(const struct rec_session_info *s, char ret_text[TABLE_CELL_MAX])
+{
+    if (s->mount.size == 0)
+        return escape_text(s->name, ret_text, TABLE_CELL_MAX);
+    size_t used = strlen(escape_text(s->name, ret_text, TABLE_CELL_MAX * 2 / 3));
+    ret_text[used++] = ':';
+    (void)escape_text(s->mount, ret_text + used, TABLE_CELL_MAX - used);
+    return ret_text;
+}
+
+static void add_row(struct text_table *table, const struct rec_session_info *s)
+{
+    char number[TEXT_SIZE], label[TABLE_CELL_MAX], key[TABLE_CELL_MAX], release[TEXT_SIZE];
+    char age[TEXT_SIZE], read[TEXT_SIZE], written[TEXT_SIZE], clock[TEXT_SIZE], heard[TEXT_SIZE];
+    bool is_heard = s->heard_ms != UINT32_MAX;
+    (void)snprintf(number, sizeof number, "%llu", (unsigned long long)s->session);
+    const char *row[] = {number,
+                         session_label(s, label),
+                         s->client.size ? escape_text(s->client, key, sizeof key) : "(server)",
+                         is_heard ? text_duration(s->age_ms, age) : "-",
+                         is_heard ? text_bytes(s->load.read_bytes, read) : "-",
+                         is_heard ? text_bytes(s->load.write_bytes, written) : "-",
+                         is_heard ? skew_text(s->skew_ms, clock) : "-",
+                         s->release.size ? escape_text(s->release, release, sizeof release) : "-",
+                         is_heard ? text_duration(s->heard_ms, heard) : "never"};
+    text_table_row(table, row);
+}
+
+void sessions_print(const struct msg_session_list_r *list)
+{
+    static const char *const head[] = {"SESSION", "MOUNT", "KEY",     "AGE",  "READ",
+                                       "WRITTEN", "CLOCK", "RELEASE", "HEARD"};
+    struct text_table table;
+    struct rec_session_info one;
+    text_table_init(&table, sizeof head / sizeof head[0]);
+    table.spare = "RELEASE READ WRITTEN AGE";
+    text_table_row(&table, head);
+    for (struct slice at = list->sessions.raw; rec_session_info_next(&at, &one);)
+        add_row(&table, &one);
+    text_table_print(&table);
+    text_table_release(&table);
+}
 
 json_t *latency_json(const struct wire_latency *l)
 {

@@ -1,14 +1,20 @@
-/* The sessions of a cluster with their figures, as JSON. One thread.
+/* The sessions of a cluster with their figures, as text and JSON. One thread.
  *
  * admin_sessions (tools/cluster/admin.h) fetches the list. It may be called again and again with
  * the same client and buffer. All figures are cumulative: a rate needs two samples.
- * common/wire/load.h has the arithmetic. The caller owns each result. */
+ * common/wire/load.h has the arithmetic. The caller owns each JSON value. */
 #ifndef CAIRN_TOOLS_REPORT_SESSIONS_H
 #define CAIRN_TOOLS_REPORT_SESSIONS_H
 
 #include <jansson.h>
 
 #include "common/wire/codec.h"
+#include "tools/cli/text.h"
+
+/* "web1:/mnt/cairn", or a tool's name. It is harmless on a terminal. */
+const char *session_label(const struct rec_session_info *s, char ret_text[TABLE_CELL_MAX]);
+/* A table, to standard output. */
+void sessions_print(const struct msg_session_list_r *list);
 
 /* {count, sum_us, buckets: [{limit_us, count}]}. A duration is in one bucket only. The limit of the
  * last bucket is null. */

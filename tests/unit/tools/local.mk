@@ -7,6 +7,7 @@ check_PROGRAMS += %D%/test-tools
     %D%/test_copy_filter.c %D%/test_copy_rules.c %D%/test_copy_tree.c \
     %D%/test_dev_cluster.c \
     %D%/test_examine.c \
+    %D%/test_figures.c \
     %D%/test_health.c \
     %D%/test_job_text.c \
     %D%/test_job_wait.c \

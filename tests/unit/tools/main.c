@@ -9,6 +9,7 @@ int main(int argc, char **argv)
                              {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
                              {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
                              {"tools/examine", NULL, NULL, NULL, NULL, tests_examine},
+                             {"tools/figures", NULL, NULL, NULL, NULL, tests_figures},
                              {"tools/health", NULL, NULL, NULL, NULL, tests_health},
                              {"tools/job_text", NULL, NULL, NULL, NULL, tests_job_text},
                              {"tools/job_wait", NULL, NULL, NULL, NULL, tests_job_wait},

@@ -1,0 +1,51 @@
+/* How far the wall clocks of hosts are from the leader's. */
+#include "tools/report/clocks.h"
+
+#include <string.h>
+
+#include "common/base/escape.h"
+
+#include "common/base/banned.h"
+
+static uint64_t distance_ms(int64_t skew_ms)
+{
+    return skew_ms < 0 ? -(uint64_t)skew_ms : (uint64_t)skew_ms;
+}
+
+const char *skew_text(int64_t skew_ms, char ret_text[TEXT_SIZE])
+{
+    char duration[TEXT_SIZE];
+    const char *sign = distance_ms(skew_ms) < 100 ? "" : skew_ms < 0 ? "-" : "+";
+    (void)snprintf(ret_text, TEXT_SIZE, "%s%.30s", sign,
+                   text_duration(distance_ms(skew_ms), duration));
+    return ret_text;
+}
+
+static void compare(struct skewed_clock *worst, const char *kind, struct slice name,
+                    int64_t skew_ms)
+{
+    if (distance_ms(skew_ms) <= distance_ms(worst->skew_ms))
+        return;
+    size_t used = strlen(kind);
+    memcpy(worst->who, kind, used);
+    (void)escape_text(name, worst->who + used, sizeof worst->who - used);
+    worst->skew_ms = skew_ms;
+}
+
+bool clocks_find_skewed(const struct msg_status_r *s, struct skewed_clock *ret_clock)
+{
+    struct skewed_clock worst = {.skew_ms = SKEW_WARN_MS};
+    struct rec_meta_status m;
+    struct rec_target_status t;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
+        char name[TEXT_SIZE];
+        (void)snprintf(name, sizeof name, "m%u", m.node);
+        compare(&worst, "", slice_str(name), m.up ? m.skew_ms : 0);
+    }
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        compare(&worst, "", t.name, t.state == TARGET_UP ? t.skew_ms : 0);
+    compare(&worst, "client ", s->skewed_client, s->client_skew_ms);
+    if (worst.skew_ms != SKEW_WARN_MS)
+        *ret_clock = worst;
+    return worst.skew_ms != SKEW_WARN_MS;
+}
