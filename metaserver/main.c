@@ -321,7 +321,8 @@ static void stop(struct metaserver *m, bool is_clean)
         raft_driver_destroy(m->driver); /* answers what waits for it */
     }
     m->driver = NULL;
-    fsck_destroy(m->fsck); /* after the driver: a read may have waited for it */
+    m->leader_ready_ms = 0; /* so what ends below proposes nothing */
+    fsck_destroy(m->fsck);  /* after the driver: a read may have waited for it */
     dumper_destroy(m->dumper);
     sessions_stop(m);
     targets_stop(m);

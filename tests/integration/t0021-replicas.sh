@@ -168,3 +168,13 @@ check "the metadata is sound" timeout 60 "$cairn" fsck --cluster "$D"
 is_clean() { [ "$(status_value deletes_pending)" = 0 ]; }
 check "the old chunks are removed" wait_for 60 is_clean
 cluster_down
+
+# A leader that has no successor ends with its files half copied.
+rm -r "$D"
+cluster_up --meta 1 --chunk 3
+head -c 8M /dev/urandom > "$M/slow"
+"$cairn" replicas set 3 "$M/slow" --bwlimit 100K > /dev/null
+check "a file is being copied" wait_for 30 compgen -G "$D/c1/data/3-*/*"
+kill "$(cat "$D/m1/pid")"
+check "its leader stops cleanly" wait_for 30 grep 'meta.stopped clean=1' "$D/m1/log"
+"$cairn" dev kill --dir "$D" all > /dev/null
