@@ -4,6 +4,7 @@
 usage: growth.py BUILD [PART...]
   shards  4 disks and 3,000 small files, with 1,024 and with 16,384 shards: a restart, a cold start, a drain
   disks   SERVERS servers of 16 empty disks, and MOUNTS mounts: the bytes that the leader sends
+  loops   two disks in one chunkserver, and in two: the rate of reads from the page cache of the disks
 environment: SERVERS=32 MOUNTS=300 SHARDS='1024 16384'"""
 import contextlib, glob, json, os, re, shutil, subprocess, sys, tempfile, time
 
@@ -121,5 +122,18 @@ def disks():
         print(f'  for the restart of one server: {sent:.0f} MB in {took:.0f} s')
 
 
-for part in sys.argv[2:] or ('shards', 'disks'):
-    {'shards': shards, 'disks': disks}[part]()
+def loops():
+    """Two chunkservers are the most that one event loop for each disk could give."""
+    for servers in (1, 2):
+        with cluster(1024, '--meta', 1, '--replicas', 1, '--chunk', servers, '--targets', 3 - servers) as work:
+            with open(f'{work}/f', 'wb') as file:
+                file.write(os.urandom(1 << 20) * 1024)
+            cairn('cp', f'{work}/f', 'cairn:/f')
+            begun = time.monotonic()
+            readers = [subprocess.Popen([f'{BUILD}/tools/cairn', 'cat', 'cairn:/f'], stdout=subprocess.DEVNULL) for _ in range(4)]
+            assert all(reader.wait() == 0 for reader in readers)
+            print(f'two disks on {servers} event loops: {4096 / (time.monotonic() - begun):.0f} MiB/s', flush=True)
+
+
+for part in sys.argv[2:] or ('shards', 'disks', 'loops'):
+    {'shards': shards, 'disks': disks, 'loops': loops}[part]()
