@@ -379,7 +379,7 @@ void resync_stop_jobs(struct chain *c, struct shard *s);
 void resync_restart(struct chain *c, struct resync *job);
 void resync_run(struct chain *c, struct resync *job);
 void resync_go_on(struct chain *c, struct shard *s); /* all jobs that can */
-void resync_begin_queued(struct chain *c); /* as far as there are places */
+void resync_begin_queued(struct chain *c);           /* as far as there are places */
 void resync_tick(struct chain *c, struct shard *s);
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
