@@ -190,6 +190,7 @@ static void try_later(struct scrub *s, int status)
     s->hopeless = shard;
     s->give_up_ms = 0;
     s->found.chunks_left++;
+    s->cs->rot.found += !s->walk.fault.suspect; /* whatever the error, health must tell */
     next_chunk(&s->walk);
 }
 
