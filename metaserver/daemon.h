@@ -37,11 +37,11 @@ void meta_tell_clients(struct metaserver *m);
  * and prints what it finds. The directory must be missing or empty. Root becomes its owner. */
 int meta_restore(struct metaserver *m, struct err_text *why);
 /* Asks the disks, beginning with those of the backup in m->fs, and runs the loop until they have
- * replied. The caller releases the table, and frees ret_seen->newer. -ERR_REFUSED: some are silent,
+ * replied. The caller releases the table, and frees ret_seen->moved. -ERR_REFUSED: some are silent,
  * or a metaserver runs. */
 int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
                    struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why);
-/* Its last step, which sets seen->newer. `peers` has one for each target of the table, in its
+/* Its last step, which sets seen->moved. `peers` has one for each target of the table, in its
  * order; NULL for a silent one. Errors are those of the first call that fails. */
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why);

@@ -144,7 +144,7 @@ static int change_state(struct restore *r, const struct raft_config *metaservers
         return status;
     fs_view_rest(m->view); /* or it would keep every old page of the database */
     status = fs_restore(m->fs, &newest, &seen, meta_time_ns(m), &r->changed_ns);
-    free(seen.newer);
+    free(seen.moved);
     if (status == 0)
         status = fs_view_renew(m->view);
     if (status != 0)

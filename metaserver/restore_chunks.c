@@ -1,4 +1,4 @@
-/* A restore lists the chunks on the disks, and keeps those that are newer than the backup
+/* A restore lists the chunks on the disks, and keeps those that moves have made since the backup
  * (docs/internals/backup.md, "Files that have moved"). A slot of a file has the same shard number
  * in every table, so one shard number at a time is enough. */
 #include <stdlib.h>
@@ -20,7 +20,7 @@ struct listing {
     struct metaserver *m;
     const struct shard_table *table;
     struct rpc_peer *const *peers;
-    struct bytes newer; /* struct fs_found */
+    struct bytes moved; /* struct fs_found */
     uint32_t shard_next;
     unsigned under_way;
     int status;
@@ -32,15 +32,16 @@ static struct rpc_peer *peer_of(const struct listing *l, const struct target *ta
     return l->peers[target - l->table->targets];
 }
 
-/* NULL: there is no such table, or none of those that have all of the shard replies. */
-static const struct target *complete_member(const struct listing *l, unsigned copies,
-                                            uint32_t shard)
+/* A member that is in sync, and has replied. The last one stays in sync when it dies. NULL: there
+ * is no such table, or no such member. */
+static const struct target *good_member(const struct listing *l, unsigned copies, uint32_t shard)
 {
-    const struct shard *s = shard_table_shard(l->table, copies, shard);
-    for (unsigned i = 0; s && i < copies; i++) {
-        const struct target *target = shard_table_target(l->table, s->slot[i].target);
-        if ((s->slot[i].state == SLOT_INSYNC || s->slot[i].marks & SLOT_COMPLETE) && target &&
-            peer_of(l, target))
+    if (!shard_table_shard(l->table, copies, shard))
+        return NULL;
+    struct chain_view chain = shard_table_chain(l->table, copies, shard);
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        const struct target *target = shard_table_target(l->table, chain.member[i]);
+        if (target && peer_of(l, target))
             return target;
     }
     return NULL;
@@ -50,11 +51,11 @@ static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
     size_t count = lane->found.size / sizeof(struct fs_found);
-    int status = fs_keep_newer(l->m->view, (void *)lane->found.data, &count);
+    int status = fs_keep_moved(l->m->view, (void *)lane->found.data, &count);
     if (status != 0)
         l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
                             err_text(status));
-    bytes_append(&l->newer, lane->found.data, count * sizeof(struct fs_found));
+    bytes_append(&l->moved, lane->found.data, count * sizeof(struct fs_found));
     bytes_clear(&lane->found);
 }
 
@@ -70,7 +71,7 @@ static bool advance(struct lane *lane)
                 return false;
             lane->ask = (struct msg_chunk_list){.shard = l->shard_next++};
         }
-        lane->target = complete_member(l, ++lane->ask.copies, lane->ask.shard);
+        lane->target = good_member(l, ++lane->ask.copies, lane->ask.shard);
     }
     return true;
 }
@@ -127,8 +128,8 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
     for (unsigned i = 0; i < LANES; i++)
         bytes_release(&lanes[i].found);
     if (l.status != 0)
-        bytes_release(&l.newer);
-    seen->newer = (void *)l.newer.data;
-    seen->newer_count = l.newer.size / sizeof *seen->newer;
+        bytes_release(&l.moved);
+    seen->moved = (void *)l.moved.data;
+    seen->moved_count = l.moved.size / sizeof *seen->moved;
     return l.status;
 }

@@ -198,7 +198,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct copies_it
     struct bytes body = {0};
     tickets_keep(m, f->inode);
     f->item = *item;
-    f->generation = item->attr.chunk_generation + 1;
+    f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
     f->begun_ms = loop_now_ms();
     f->reason = 0;

@@ -32,6 +32,8 @@ void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask)
     struct rec_chunk_lacking row;
     if (ask->rotted)
         hear_rot(m, ask->target);
+    if (fs_config(m->fs, CONFIG_hold_deletes))
+        return; /* after a restore the files name chunks that the disks were told to delete */
     while (rec_chunk_lacking_next(&cursor, &row)) {
         const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
         struct target_heard *h = map_get(&m->heard, row.target);

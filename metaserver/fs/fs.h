@@ -32,7 +32,11 @@ enum {
     FS_CLIENT_PATH_MAX = 255,      /* for people; longer ones are cut */
     FS_CLIENT_SESSIONS_MAX = 1024, /* of one client; more: -ERR_LIMIT (S21) */
     FS_OPEN_CHUNKS_MAX = 64,       /* slots in the answer to open and create */
-    FS_CHUNKS_MAX = 16384,         /* slots in one answer to meta_chunks */
+    /* A move to another number of copies raises a file's generation by this at its beginning, and
+     * at its end. Its chunks get the generation before the first of the two. All else raises it
+     * by one, so a restore can tell the chunks of a move (restore_moved.c). */
+    FS_MOVE_STEP = 1024,
+    FS_CHUNKS_MAX = 16384, /* slots in one answer to meta_chunks */
     FS_READDIR_BYTES_MAX = 1 << 20,
     FS_HASH_INTERVAL = 1024, /* a state hash is kept for each multiple of this (R28) */
     FS_HASHES_KEPT = 16,

@@ -113,7 +113,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return status;
     if (i.chunk_total == 0)
         return -ERR_INVALID;
-    if (i.chunk_generation > UINT32_MAX - 4)
+    if (i.chunk_generation > UINT32_MAX - 4096 * FS_MOVE_STEP) /* the rest is for truncates */
         return -ERR_FILE_TOO_BIG;
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
         return -ERR_FILE_OPEN;
@@ -123,7 +123,7 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     if (i.moving_copies)
         forget_made(o, &i, UINT32_MAX, i.moving_copies, i.chunk_generation - 1);
     /* One for the new chunks and one for everybody else: an id is never made twice. */
-    i.chunk_generation += 2;
+    i.chunk_generation += FS_MOVE_STEP;
     i.moving_copies = j->of_copies.copies;
     i.version = o->index; /* so that no late answer brings the old generation back to a client */
     inode_put(o->fs, &i);
@@ -170,6 +170,7 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
         return 0;
     chunks_replace(o, &i, m->generation); /* garbage of the old table */
     copies_set(o->fs, &i, j->of_copies.copies);
+    i.chunk_generation += FS_MOVE_STEP - 1;
     inode_relocated(o, &i);
     inode_put(o->fs, &i);
     j->slots_done++;

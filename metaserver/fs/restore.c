@@ -89,6 +89,13 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
     s->export_next = (uint32_t)larger(s->export_next, export_id);
 }
 
+/* In whole steps: so the same backup can be restored again after a move. */
+static uint32_t raised(uint32_t generation, uint32_t least)
+{
+    uint64_t steps = (larger(generation, least) - generation) / FS_MOVE_STEP + 1;
+    return (uint32_t)smaller(generation + steps * FS_MOVE_STEP, UINT32_MAX);
+}
+
 /* D9, D12: a file may have grown since. Its new chunks, and the bytes behind its end, must not show
  * when it grows again. 1: the batch is full, and *next is where to go on. */
 static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
@@ -106,8 +113,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
         *changed_ns = i.ctime_ns > *changed_ns ? i.ctime_ns : *changed_ns;
         if (!S_ISREG(i.mode))
             continue;
-        i.chunk_generation =
-            (uint32_t)smaller(larger(i.chunk_generation + 1ull, generation), UINT32_MAX);
+        i.chunk_generation = raised(i.chunk_generation, generation);
         i.moving_copies = 0;
         inode_put(fs, &i);
     }
@@ -178,6 +184,6 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
     if (status == 0)
-        status = follow_moves(&o, seen->newer, seen->newer_count);
+        status = follow_moves(&o, seen->moved, seen->moved_count);
     return status != 0 ? status : renew_files(fs, (uint32_t)generation, ret_changed_ns);
 }

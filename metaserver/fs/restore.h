@@ -14,15 +14,15 @@ struct fs_found {
     bool has_old;   /* the chunk that the backup names in its place is there, too */
 };
 
-/* `chunks`: all with one shard number, of all tables, each once. Keeps those that files of the
- * backup may have got since, sets their `has_old`, and lowers *count. Errors are those of the
+/* `chunks`: all with one shard number, of all tables, each once. Keeps the whole ones that moves
+ * have made since the backup, sets their `has_old`, and lowers *count. Errors are those of the
  * store. */
-int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
+int fs_keep_moved(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* What the disks know. Each number is the highest that any of them has seen. */
 struct fs_seen {
-    struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
-    size_t newer_count;
+    struct fs_found *moved; /* all that fs_keep_moved has kept; fs_restore sorts them */
+    size_t moved_count;
     uint64_t term, index;
     uint64_t inode_number; /* without the number of its export */
     uint16_t export_id;

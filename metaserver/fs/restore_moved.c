@@ -1,5 +1,6 @@
 /* A file that got another number of replicas after the backup has the same bytes under other chunk
- * ids. A restore finds them by their shape (docs/internals/backup.md, "Files that have moved"). */
+ * ids. A restore finds them by their generation (docs/internals/backup.md, "Files that have
+ * moved"). */
 #include <stdlib.h>
 
 #include "metaserver/fs/restore.h"
@@ -35,7 +36,16 @@ static size_t run_length(const struct fs_found *first, size_t count,
     return n;
 }
 
-/* ---- which chunks are newer than the backup ---- */
+/* ---- which chunks are of moves ---- */
+
+/* True if a move has made it since the backup, and no truncate came before that move. */
+static bool is_of_a_move(const struct inode *i, uint32_t generation)
+{
+    uint64_t begun = generation + 1ull; /* the file's generation while it moved */
+    if (begun == i->chunk_generation)
+        return i->moving_copies != 0;
+    return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
+}
 
 /* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
 static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t count,
@@ -47,22 +57,21 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     if (status != 0 || !S_ISREG(i.mode))
         return status == -ERR_NO_ENTRY ? 0 : status;
     status = chunk_get(v, &i, chunks->id.index, &slot);
-    if (status != 0 && status != -ERR_NO_ENTRY)
-        return status;
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? 0 : status; /* it was appended */
     bool has_old = false;
     for (size_t n = 0; n < count; n++)
         has_old |= chunks[n].id.generation == slot.generation && chunks[n].copies == i.copies;
     for (size_t n = 0; n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
-        if (one.id.generation != slot.generation &&
-            one.id.generation + (i.moving_copies ? 1ull : 0) >= i.chunk_generation)
+        if (is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
             kept[(*kept_count)++] = one;
     }
     return 0;
 }
 
-int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
+int fs_keep_moved(struct fs_view *v, struct fs_found *chunks, size_t *count)
 {
     size_t kept = 0;
     int status = 0;
@@ -78,22 +87,14 @@ int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
 
 /* ---- which files take them ---- */
 
-/* D4: true if these chunks are what a move makes of the file, and the file's own are not all there.
- * A move that was under way has too few or too short ones, and has deleted nothing. */
-static bool replaces(struct fs_view *v, const struct inode *i, const struct fs_found *chunks,
-                     size_t count)
+/* D4: true if there is one for each slot, and the file's own are not all there. A move that was
+ * under way has deleted nothing. */
+static bool replaces(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     bool is_needed = false;
-    if (count != i->chunk_total)
-        return false;
-    for (size_t n = 0; n < count; n++) {
-        struct rec_chunk_slot slot;
-        if (chunk_get(v, i, chunks[n].id.index, &slot) != 0 || chunks[n].length < slot.length ||
-            chunks[n].length > chunk_part(i, slot.index))
-            return false;
+    for (size_t n = 0; n < count; n++)
         is_needed |= !chunks[n].has_old;
-    }
-    return is_needed;
+    return is_needed && count == i->chunk_total;
 }
 
 void restore_sort_moves(struct fs_found *chunks, size_t count)
@@ -106,11 +107,11 @@ size_t restore_follow_move(struct op *o, const struct fs_found *chunks, size_t c
 {
     struct inode i;
     size_t n = run_length(chunks, count, by_move);
-    if (inode_get(o->view, chunks->id.inode, &i) != 0 || !replaces(o->view, &i, chunks, n))
+    if (inode_get(o->view, chunks->id.inode, &i) != 0 || !replaces(&i, chunks, n))
         return n;
     chunks_replace(o, &i, chunks->id.generation);
     copies_set(o->fs, &i, chunks->copies);
-    i.chunk_generation = chunks->id.generation;
+    i.chunk_generation = chunks->id.generation + 1;
     i.data_version = o->index;
     inode_put(o->fs, &i);
     while (n < count && chunks[n].id.inode == i.number)

@@ -14,7 +14,7 @@ GIB, FILES = int(os.environ.get('GIB', 1)), int(os.environ.get('FILES', 1000000)
 def cairn(*words):
     """Returns the seconds, and the most MiB of the tool and its children."""
     begun = time.monotonic()
-    tool = subprocess.Popen([f'{BUILD}/tools/cairn', *words], stdout=subprocess.DEVNULL)
+    tool = subprocess.Popen([f'{BUILD}/tools/cairn', *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     _, status, usage = os.wait4(tool.pid, 0)
     if status != 0:
         sys.exit(f'cairn {words} has failed')

@@ -14,8 +14,8 @@ def content(name, life=0):
 
 
 def rewritten(name):
-    """With its old size, a restore would take it for a file that has moved."""
-    return content(name, 1) + b'.'
+    """With the same size, and other bytes."""
+    return content(name)[::-1]
 
 
 def write(name, data, mode='wb'):
@@ -55,8 +55,10 @@ def change():
         write(name, rewritten(name))
     write('empty', content('empty', 1), 'ab')
     write('later', content('later'))
+    write('more/f0', b'before the move', 'ab')
     for count, top in (('1', 'more'), ('1', 'back'), ('2', 'back'), ('3', 'more')):
         subprocess.run([sys.argv[4], 'replicas', 'set', '-r', '--wait', count, f'{mount}/{top}'], check=True, capture_output=True)
+    write('more/f1', b'after it', 'ab')
 
 
 def of_first_backup():
@@ -88,7 +90,7 @@ def damage_is_listed():
 
 def grow():
     """The disks have what the lost history appended."""
-    for name, old in [(name, content(name)) for name in appended] + [('empty', b'')]:
+    for name, old in [(name, content(name)) for name in appended + moved[:2]] + [('empty', b'')]:
         with open(f'{mount}/{name}', 'r+b') as file:
             os.pwrite(file.fileno(), b'end', len(old) + 400000)
             os.fsync(file.fileno())

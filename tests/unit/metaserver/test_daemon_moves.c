@@ -2,6 +2,7 @@
  * writes, chunks given to those that have them, whoever leads (docs/internals/replicas.md). The
  * chunkservers only say what real ones would. */
 #include "tests/unit/metaserver/daemon_fixture.h"
+#include "metaserver/fs/fs.h"
 
 #include <stdio.h>
 
@@ -240,7 +241,8 @@ static void move(void)
     CU_ASSERT_EQUAL(open_as(&one, file, OPEN_READ), 0);
     struct rec_copy_task first = task_given();
     CU_ASSERT_TRUE(first.id.inode == file && first.id.generation == made && first.copies == 1);
-    CU_ASSERT_TRUE(first.new_copies == 2 && first.new_generation == made + 1 && first.length == 5);
+    CU_ASSERT_TRUE(first.new_copies == 2 && first.new_generation == made + FS_MOVE_STEP - 1 &&
+                   first.length == 5);
     CU_ASSERT_EQUAL(open_as(&two, file, OPEN_WRITE), 0); /* has written, for all we know */
     CU_ASSERT_TRUE(waits_for(job, JOB_FILE_OPEN));
     CU_ASSERT_EQUAL(file_release(&two, file), 0);

@@ -69,7 +69,7 @@ static int move_begin(uint64_t inode, uint8_t copies, struct move *ret)
     CU_ASSERT_EQUAL(decode_job_start_r(m.result.body, &started), 0);
     CU_ASSERT_EQUAL(copies_look(m.view, inode, &ret->item), 0);
     ret->job = started.job;
-    ret->generation = ret->item.attr.chunk_generation + 1;
+    ret->generation = ret->item.attr.chunk_generation + FS_MOVE_STEP - 1;
     return APPLY(&m, copies_begin, started.job, inode, ret->item.attr.chunk_generation,
                  ret->item.attr.data_version);
 }
@@ -174,9 +174,10 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(move_begin(f, 1, &b), -ERR_INVALID);
     cancel(&b);
     CU_ASSERT_EQUAL(move_begin(f, 3, &b), 0);
-    CU_ASSERT(b.generation == 2 && b.item.chunk_total == 3 && attr_of(f).chunk_generation == 3);
+    CU_ASSERT(b.generation == FS_MOVE_STEP && b.item.chunk_total == 3 &&
+              attr_of(f).chunk_generation == FS_MOVE_STEP + 1);
     CU_ASSERT_EQUAL(fs_copies_wanted(m.fs), 1u << 1 | 1u << 3); /* formed before the first write */
-    struct chunk_id old = {f, 2, 1}, made = {f, 2, 2}, next;
+    struct chunk_id old = {f, 2, 1}, made = {f, 2, b.generation}, next;
     CU_ASSERT(fs_find_chunk(m.view, &old) == 0 && fs_find_chunk(m.view, &made) == 0);
     CU_ASSERT(fs_next_chunk(m.view, f, 3, &next) == 0 && next.index == 300);
     CU_ASSERT_EQUAL(fs_next_chunk(m.view, f, 301, &next), -ERR_NO_ENTRY);
@@ -184,7 +185,8 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(move_end(&b), 0);
     struct wire_attr after = attr_of(f);
     CU_ASSERT(after.copies == 3 && after.size == before.size && after.mtime_ns == before.mtime_ns);
-    CU_ASSERT(after.data_version > before.data_version && after.chunk_generation == 4);
+    CU_ASSERT(after.data_version > before.data_version &&
+              after.chunk_generation == 1 + 2 * FS_MOVE_STEP);
     CU_ASSERT(fs_find_chunk(m.view, &old) == -ERR_NO_ENTRY && fs_find_chunk(m.view, &made) == 0);
     CU_ASSERT_EQUAL(garbage_of(1, 1), 3);
     const struct job *j = fs_job(m.fs, b.job);
@@ -194,7 +196,8 @@ static void moves_switch_all_chunks(void)
     CU_ASSERT_EQUAL(ASK(&m, meta_chunks, .inode = f, .count_max = 10), 0);
     struct msg_meta_chunks_r r;
     CU_ASSERT_EQUAL(decode_meta_chunks_r(bytes_slice(&m.out), &r), 0);
-    CU_ASSERT(r.copies == 3 && r.generation == 4 && r.chunks.count == 3 && r.end);
+    CU_ASSERT(r.copies == 3 && r.generation == after.chunk_generation && r.chunks.count == 3 &&
+              r.end);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
     struct fs_status s;
     fs_get_status(m.fs, &s);

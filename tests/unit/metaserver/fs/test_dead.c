@@ -64,11 +64,11 @@ static void dead_row_by_row(void)
     struct wire_attr a;
     CU_ASSERT_EQUAL(fs_get_attr(m.view, f, &a), 0);
     CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, f, 4, a.data_version), 0);
-    CU_ASSERT_FALSE(is_dead(f, 9, 5)); /* the file is being filled with these */
+    CU_ASSERT_FALSE(is_dead(f, 9, 3 + FS_MOVE_STEP)); /* the file is being filled with these */
     CU_ASSERT_TRUE(is_dead(f, 9, 4));
-    CU_ASSERT_FALSE(is_dead(f, 9, 6));
-    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, 5, 2, 1), 0);
-    CU_ASSERT_TRUE(is_dead(f, 9, 5));
+    CU_ASSERT_FALSE(is_dead(f, 9, 4 + FS_MOVE_STEP));
+    CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, 3 + FS_MOVE_STEP, 2, 1), 0);
+    CU_ASSERT_TRUE(is_dead(f, 9, 3 + FS_MOVE_STEP));
     CU_ASSERT_FALSE(is_dead(ROOT_INODE, 0, 1));
     uint8_t holders[8];
     store_u64(holders, m.session);
@@ -76,7 +76,7 @@ static void dead_row_by_row(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
     m.holders = slice_of(NULL, 0);
     CU_ASSERT_FALSE(is_dead(f, 0, 1)); /* open, without a name */
-    CU_ASSERT_FALSE(is_dead(f, 9, 6));
+    CU_ASSERT_FALSE(is_dead(f, 9, 4 + FS_MOVE_STEP));
     struct rec_inode_ref ref = {.inode = f};
     CU_ASSERT_EQUAL(APPLY(&m, orphan_release, m.session, {.count = 1, .items = &ref}), 0);
     CU_ASSERT_TRUE(is_dead(f, 0, 1));

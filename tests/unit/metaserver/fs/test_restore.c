@@ -116,9 +116,9 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
         chunks[i] = on_disks[i];
         chunks[i].id.inode = file;
     }
-    CHECK(fs_view_renew(m.view) == 0 && fs_keep_newer(m.view, chunks, &count) == 0);
+    CHECK(fs_view_renew(m.view) == 0 && fs_keep_moved(m.view, chunks, &count) == 0);
     struct shard_table table = kept_table();
-    restore(&table, &(struct fs_seen){.newer = chunks, .newer_count = count, .generation = 9});
+    restore(&table, &(struct fs_seen){.moved = chunks, .moved_count = count, .generation = 9999});
     CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 1, &id), 0);
     machine_stop(&m);
     return id.generation;
@@ -136,22 +136,29 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
     generation_after((struct fs_found[]){__VA_ARGS__}, \
                      sizeof((struct fs_found[]){__VA_ARGS__}) / sizeof(struct fs_found))
 
+enum { FIRST = FS_MOVE_STEP, SECOND = 3 * FS_MOVE_STEP }; /* what two moves make of generation 1 */
+
 static void moved_files_are_found(void)
 {
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10)), 2);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), OLD(1, 10)), 2);      /* half deleted */
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(0, 5, 4096)), 2); /* moves again */
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(0, 5, 4096), NEW(1, 5, 10)), 5);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10)), FIRST);
+    /* The old ones are being deleted. It was appended to. It moves again, and has done so. */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10), OLD(1, 10)), FIRST);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 99), NEW(2, FIRST, 10)), FIRST);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10), NEW(0, SECOND, 4096)), FIRST);
+    CU_ASSERT_EQUAL(
+        AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10), NEW(0, SECOND, 4096), NEW(1, SECOND, 10)),
+        SECOND);
 }
 
 static void other_chunks_are_not_taken(void)
 {
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), OLD(0, 4096), OLD(1, 10)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 9)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 11)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(1, 2, 10)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 3, 10)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10), NEW(2, 2, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10), OLD(0, 4096), OLD(1, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 9)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, SECOND, 10)), 1);
+    /* It was truncated and written again; and then moved. */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), 1);
 }
 
 CU_TestInfo restore_tests[] = {{"moved_files_are_found", moved_files_are_found},

@@ -209,12 +209,12 @@ static void step_copies(struct prng *p)
     c = caller_of(&m, 0, 0);
     if (disturbed)
         CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_commit, c, n->inode, 0, INT64_MIN), 0);
-    status = APPLY(&m, copies_end, started.job, n->inode, a->chunk_generation + 1, item.chunk_total,
-                   a->data_version);
+    status = APPLY(&m, copies_end, started.job, n->inode, a->chunk_generation + FS_MOVE_STEP - 1,
+                   item.chunk_total, a->data_version);
     CU_ASSERT_EQUAL_FATAL(status, disturbed ? -ERR_FILE_OPEN : 0);
     if (disturbed && prng_chance(p, 500))
-        CU_ASSERT_EQUAL_FATAL(APPLY(&m, copies_drop, n->inode, a->chunk_generation + 1, copies, 6),
-                              0);
+        CU_ASSERT_EQUAL_FATAL(
+            APPLY(&m, copies_drop, n->inode, a->chunk_generation + FS_MOVE_STEP - 1, copies, 6), 0);
     CU_ASSERT_EQUAL_FATAL(APPLY(&m, job_end, started.job), 0);
     n->copies = disturbed ? n->copies : copies;
 }
