@@ -89,7 +89,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/plan_text.c \
     %D%/report/progress.c %D%/report/progress.h \
     %D%/report/server_text.c %D%/report/server_text.h \
-    %D%/report/sessions.c %D%/report/sessions.h
+    %D%/report/sessions.c %D%/report/sessions.h \
+    %D%/report/survey.c %D%/report/survey.h
 TOOLS_LIBS = %D%/libtools.a $(CLIENT_LIBS) $(JANSSON_LIBS)
 
 bin_PROGRAMS += %D%/cairn

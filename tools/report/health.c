@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "tools/cli/text.h"
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
@@ -29,68 +30,74 @@ bool health_check_is_due(const struct msg_status_r *s, uint64_t age_ms)
            (checked.is_written && checked.table_version == 0);
 }
 
-/* The last ones give way to those that matter more. */
-static struct health_line *make_line(struct health_report *r, unsigned at)
-{
-    unsigned count = r->line_count - (r->dropped > 0);
-    if (count == HEALTH_LINES_MAX) {
-        r->dropped++;
-        struct health_line *last = &r->lines[HEALTH_LINES_MAX];
-        *last = (struct health_line){.health = r->health};
-        (void)snprintf(last->text, HEALTH_LINE_MAX,
-                       "and %u more; all servers and disks: cairn target ls", r->dropped);
-        r->line_count = HEALTH_LINES_MAX + 1;
-        if (at == HEALTH_LINES_MAX)
-            return NULL;
-        count--;
-    } else {
-        r->line_count++;
-    }
-    memmove(&r->lines[at + 1], &r->lines[at], (count - at) * sizeof r->lines[0]);
-    return &r->lines[at];
-}
-
-static void __attribute__((format(printf, 4, 0)))
-add_at(struct health_report *r, unsigned at, enum health health, const char *format, va_list args)
+static void __attribute__((format(printf, 5, 0)))
+add_at(struct health_report *r, unsigned at, const char *server, enum health health,
+       const char *format, va_list args)
 {
     if (health > r->health)
         r->health = health;
-    struct health_line *line = make_line(r, at);
-    if (!line)
-        return;
+    r->lines = xrealloc(r->lines, (r->line_count + 1) * sizeof *r->lines);
+    struct health_line *line = &r->lines[at];
+    memmove(line + 1, line, (r->line_count++ - at) * sizeof *line);
     line->health = health;
+    (void)snprintf(line->server, sizeof line->server, "%s", server);
     (void)vsnprintf(line->text, HEALTH_LINE_MAX, format, args);
     line->code_size = (unsigned)strcspn(line->text, " ");
 }
 
-/* Of the whole cluster, its metaservers and jobs. */
+/* Of the whole cluster and its jobs. */
 static void __attribute__((format(printf, 3, 4)))
 add(struct health_report *r, enum health health, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    add_at(r, r->cluster_lines, health, format, args);
+    add_at(r, r->cluster_lines++, "", health, format, args);
     va_end(args);
-    r->cluster_lines += r->cluster_lines < HEALTH_LINES_MAX;
 }
 
-/* Of one server or disk: there may be many. */
-static void __attribute__((format(printf, 3, 4)))
-add_single(struct health_report *r, enum health health, const char *format, ...)
+static void __attribute__((format(printf, 4, 5)))
+add_meta(struct health_report *r, unsigned node, enum health health, const char *format, ...)
 {
-    unsigned count = r->line_count - (r->dropped > 0);
+    char name[TEXT_SIZE];
+    va_list args;
+    (void)snprintf(name, sizeof name, "m%u", node);
+    va_start(args, format);
+    add_at(r, r->cluster_lines++, name, health, format, args);
+    va_end(args);
+}
+
+/* Of one chunkserver or disk. There may be many, so warnings come last. */
+static void __attribute__((format(printf, 4, 5)))
+add_single(struct health_report *r, const char *name, enum health health, const char *format, ...)
+{
     va_list args;
     va_start(args, format);
-    add_at(r, count, health, format, args);
+    add_at(r, health == HEALTH_ERR ? r->cluster_lines++ : r->line_count, name, health, format,
+           args);
     va_end(args);
+}
+
+void health_release(struct health_report *report)
+{
+    free(report->lines);
+    *report = (struct health_report){.lines = NULL};
+}
+
+void health_print(FILE *out, const struct health_report *r, const char *first, const char *next)
+{
+    for (unsigned i = 0; i < r->line_count && i < HEALTH_PRINTED_MAX; i++)
+        (void)fprintf(out, "%s%s\n", i == 0 ? first : next, r->lines[i].text);
+    if (r->line_count > HEALTH_PRINTED_MAX)
+        (void)fprintf(out, "%sand %u more; all servers and disks: cairn target ls\n", next,
+                      r->line_count - HEALTH_PRINTED_MAX);
 }
 
 static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
 {
-    add(r, HEALTH_ERR,
-        "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: free some space or "
-        "replace the disk, then: cairn meta checkpoint --node m%u",
-        node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
+    add_meta(r, node, HEALTH_ERR,
+             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: free some space or "
+             "replace the disk, then: cairn meta checkpoint --node m%u",
+             node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
 }
 
 /* One that is low hands over; the cluster refuses when the leader is, or too many are. */
@@ -107,15 +114,17 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
     if (m->space_level == SPACE_OK || m->space_level >= SPACE_UNHEARD)
         return;
     if (size == 0)
-        add(r, health,
+        add_meta(
+            r, m->node, health,
             "META_FULL  m%u: database_max is nearly reached: %s left, %s; set a larger one and "
             "restart",
             m->node, text_bytes(m->space_free, left), effect);
     else
-        add(r, health, "META_DISK_%s  disk %s: %s left on m%u, %s; free some space in %.*s",
-            m->space_level == SPACE_LOW ? "LOW" : "FULL", states[m->space_level],
-            text_bytes(m->space_free, left), m->node, effect, size,
-            (const char *)m->space_place.data);
+        add_meta(r, m->node, health,
+                 "META_DISK_%s  disk %s: %s left on m%u, %s; free some space in %.*s",
+                 m->space_level == SPACE_LOW ? "LOW" : "FULL", states[m->space_level],
+                 text_bytes(m->space_free, left), m->node, effect, size,
+                 (const char *)m->space_place.data);
 }
 
 static void judge_metas(const struct msg_status_r *s, struct health_report *r)
@@ -126,11 +135,11 @@ static void judge_metas(const struct msg_status_r *s, struct health_report *r)
         r->metas += m.voter;
         r->metas_up += m.voter && m.up;
         if (!m.up && m.in_maintenance)
-            add(r, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
+            add_meta(r, m.node, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
         else if (!m.up)
-            add(r, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", m.node,
-                (int)m.address.size, (const char *)m.address.data,
-                text_start_metaserver(m.address));
+            add_meta(r, m.node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", m.node,
+                     (int)m.address.size, (const char *)m.address.data,
+                     text_start_metaserver(m.address));
         judge_space(s, &m, r);
     }
     if (s->checkpoint_error.size)
@@ -162,12 +171,12 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
     char left[TEXT_SIZE];
     if (t->admin_left_ms)
         add_single(
-            r, HEALTH_OK,
+            r, name, HEALTH_OK,
             "MAINTENANCE  %s is away; its copies wait for it for %s more, then they are rebuilt",
             name, text_duration(t->admin_left_ms, left));
     else
         add_single(
-            r, HEALTH_OK,
+            r, name, HEALTH_OK,
             "MAINTENANCE  %s is away; its copies wait for it until: cairn server maintenance "
             "%s --end",
             name, name);
@@ -190,12 +199,12 @@ static void judge_absent(const struct msg_status_r *s, const struct rec_target_s
     if (t->admin == TARGET_MAINTENANCE)
         judge_maintenance(t, name, r);
     else if (is_disk)
-        add_single(r, HEALTH_WARN,
+        add_single(r, name, HEALTH_WARN,
                    "DISK_DOWN  %s is away, its server (%.*s) is up: mount the disk%s; if it was "
                    "replaced: cairn target remove %s",
                    name, address, (const char *)t->address.data, advice, name);
     else
-        add_single(r, HEALTH_WARN, "SERVER_DOWN  %s (%.*s) does not answer; start it%s", name,
+        add_single(r, name, HEALTH_WARN, "SERVER_DOWN  %s (%.*s) does not answer; start it%s", name,
                    address, (const char *)t->address.data, advice);
 }
 
@@ -249,10 +258,10 @@ static void judge_hang(const struct msg_status_r *s, const struct rec_target_sta
     char name[TARGET_NAME_MAX], time[TEXT_SIZE];
     if (t->hang_ms == 0 || (t->state != TARGET_UP && t->state != TARGET_DOWN))
         return;
-    add_single(r, HEALTH_WARN,
+    add_single(r, target_name(s, t->target, name), HEALTH_WARN,
                "DISK_HANGS  %s (%.*s) has completed nothing for %s%s; look at the disk and at the "
                "kernel's log",
-               target_name(s, t->target, name), (int)t->address.size, (const char *)t->address.data,
+               name, (int)t->address.size, (const char *)t->address.data,
                text_duration(t->hang_ms + (uint64_t)t->heard_ms, time),
                t->pace == PACE_ASIDE ? ", so others do its work" : "");
 }
@@ -269,9 +278,9 @@ static void judge_pace(const struct msg_status_r *s, const struct rec_target_sta
     while (rec_target_status_next(&cursor, &other) && other.target != t->target)
         if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
             return;
-    add_single(r, HEALTH_WARN,
+    add_single(r, server_name(s, t, name), HEALTH_WARN,
                "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks",
-               server_name(s, t, name), (int)t->address.size, (const char *)t->address.data,
+               name, (int)t->address.size, (const char *)t->address.data,
                t->pace == PACE_ASIDE ? "which take over its work where they can"
                                      : "but not alone, so it stays in use");
 }
@@ -299,11 +308,10 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
     char *at = text, *host, *target;
     (void)snprintf(text, sizeof text, "%.*s", (int)t->relays.size, (const char *)t->relays.data);
     while ((host = strtok_r(at, " ", &at)) && (target = strtok_r(at, " ", &at)))
-        add_single(r, HEALTH_WARN,
+        add_single(r, target_name(s, (uint32_t)strtoul(target, NULL, 10), to), HEALTH_WARN,
                    "BROKEN_PATH  %s does not reach %s, and is relayed by %s; look at the cable, "
                    "the switch and the firewall between them",
-                   host_name(s, host, from),
-                   target_name(s, (uint32_t)strtoul(target, NULL, 10), to), server_name(s, t, via));
+                   host_name(s, host, from), to, server_name(s, t, via));
 }
 
 static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
@@ -314,23 +322,24 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
         return;
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
-        add(r, HEALTH_ERR,
+        add_single(
+            r, name, HEALTH_ERR,
             "WENT_BACK  %s was rolled back to an older state, so %u %s nothing; start the other "
             "servers or put the right disk back; else: cairn target accept %s --data-loss",
             name, t->slots_went_back,
             text_plural(t->slots_went_back, "shard serves", "shards serve"), name);
     else if (t->faults & DISK_WENT_BACK)
-        add_single(r, HEALTH_WARN,
+        add_single(r, name, HEALTH_WARN,
                    "WENT_BACK  %s was rolled back to an older state, and is repaired from the "
                    "other copies; find out why, then: cairn target accept %s",
                    name, name);
     else if (t->faults & DISK_LACKED)
-        add_single(r, HEALTH_WARN,
+        add_single(r, name, HEALTH_WARN,
                    "DISK_LACKED  %s has lost chunks that it had flushed, and may lack more; run: "
                    "cairn scrub %s --wait; then: cairn target accept %s",
                    name, name, name);
     if (t->faults & DISK_ROTTED)
-        add_single(r, HEALTH_WARN,
+        add_single(r, name, HEALTH_WARN,
                    "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the "
                    "disk, or keep it: cairn target accept %s",
                    name, name, name);
@@ -341,8 +350,8 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
     while (rec_target_status_next(&cursor, &t)) {
-        int size = (int)t.name.size;
-        const char *name = (const char *)t.name.data;
+        char name[TARGET_NAME_MAX];
+        (void)snprintf(name, sizeof name, "%.*s", (int)t.name.size, (const char *)t.name.data);
         if (t.state == TARGET_DOWN)
             judge_absent(s, &t, r);
         judge_faults(s, &t, r);
@@ -350,21 +359,21 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
         judge_pace(s, &t, r);
         judge_routes(s, &t, r);
         if (t.state == TARGET_FAILED)
-            add_single(r, HEALTH_WARN,
-                       "DISK_FAILED  %.*s was taken out, its copies are rebuilt; replace its disk, "
-                       "then: cairn target remove %.*s",
-                       size, name, size, name);
+            add_single(r, name, HEALTH_WARN,
+                       "DISK_FAILED  %s was taken out, its copies are rebuilt; replace its disk, "
+                       "then: cairn target remove %s",
+                       name, name);
         if (t.admin != TARGET_DRAINING && t.figures.bytes_total &&
             t.figures.bytes_used > t.figures.bytes_total / 10 * 9)
-            add_single(r, HEALTH_WARN,
-                       "NEARLY_FULL  %.*s is over 90 %% full, and balancing skips it; delete files "
+            add_single(r, name, HEALTH_WARN,
+                       "NEARLY_FULL  %s is over 90 %% full, and balancing skips it; delete files "
                        "or add a server",
-                       size, name);
+                       name);
         else if (t.admin != TARGET_DRAINING && figures_inodes_percent(&t.figures) >= 90)
-            add_single(r, HEALTH_WARN,
-                       "NEARLY_FULL  %.*s has less than 10 %% of its inodes free, and each chunk "
+            add_single(r, name, HEALTH_WARN,
+                       "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
                        "needs one; delete files or add a server",
-                       size, name);
+                       name);
     }
 }
 
@@ -408,11 +417,11 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
             add_failed_checkpoint(report, said->node, said->checkpoint_error);
     } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
                said->checkpoint_age_ms > late_ms)
-        add(report, HEALTH_WARN,
-            "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
-            "checkpoint --node m%u",
-            said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
-            text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
+        add_meta(report, said->node, HEALTH_WARN,
+                 "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
+                 "checkpoint --node m%u",
+                 said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
+                 text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
 }
 
 /* While nothing is copied (D26) nobody shall rely on it that the next failure will wait. */

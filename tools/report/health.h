@@ -1,31 +1,33 @@
-/* What a status means for a person: OK, WARN or ERR, and what to do. Pure. */
+/* What a status means for a person: OK, WARN or ERR, and what to do. */
 #ifndef CAIRN_TOOLS_REPORT_HEALTH_H
 #define CAIRN_TOOLS_REPORT_HEALTH_H
 
-#include "common/wire/codec.h"
+#include <stdio.h>
+
+#include "tools/cluster/targets.h"
 
 enum health { HEALTH_OK, HEALTH_WARN, HEALTH_ERR };
-enum { HEALTH_LINES_MAX = 16, HEALTH_LINE_MAX = 240 };
+enum { HEALTH_PRINTED_MAX = 16, HEALTH_LINE_MAX = 240 };
 
 struct health_line {
     enum health health;
-    unsigned code_size; /* of the code at the begin of the text; 0 = it has none */
+    unsigned code_size;           /* of the code at the begin of the text */
+    char server[TARGET_NAME_MAX]; /* or disk that it is about: m2, c3, c3.1; "" = the cluster */
     char text[HEALTH_LINE_MAX];
 };
 
 struct health_report {
     enum health health;
     /* "CODE  what, impact; what to do": first what is about the whole cluster, then its servers and
-     * disks. When there are more than HEALTH_LINES_MAX, one line more tells how many are missing.
-     */
-    unsigned line_count;
-    struct health_line lines[HEALTH_LINES_MAX + 1];
-    unsigned cluster_lines, dropped;
+     * disks. There are at most a few for each disk. */
+    struct health_line *lines;
+    unsigned line_count, cluster_lines;
     unsigned metas_up, metas, servers_up, servers, targets_up, targets;
     struct wire_figures figures; /* of all targets; lost_chunks of those that are up */
 };
 
-/* What an operator asked for is no alarm: a target in maintenance, one that was drained. */
+/* What an operator asked for is no alarm: a target in maintenance, one that was drained.
+ * The caller releases the report. */
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
 /* Adds jobs that cannot go on. */
 void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
@@ -34,6 +36,10 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
  * status already. */
 void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
                          struct health_report *report);
+void health_release(struct health_report *report);
+/* At most HEALTH_PRINTED_MAX lines, and how many are missing. `first` and `next` begin the lines.
+ */
+void health_print(FILE *out, const struct health_report *r, const char *first, const char *next);
 const char *health_name(enum health health);
 
 struct health_note {

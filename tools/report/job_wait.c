@@ -217,9 +217,10 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     bool is_whole;
     unsigned in_use = targets_in_use(w->status, w->set, &w->words, now, &is_whole);
     health_judge(now, &report);
+    uint64_t lost = report.figures.lost_chunks;
+    health_release(&report);
     if (w->json) {
-        json_print_line(
-            drained_json(w, job, ms, in_use == 0 && is_whole, report.figures.lost_chunks));
+        json_print_line(drained_json(w, job, ms, in_use == 0 && is_whole, lost));
         return in_use ? EXIT_PARTIAL : EXIT_GOOD;
     }
     (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
@@ -230,11 +231,10 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                      w->words.count > 1 ? "hold" : "holds",
                      is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
     (void)printf("\n");
-    if (report.figures.lost_chunks > 0)
+    if (lost > 0)
         (void)printf("note: the cluster has %llu lost %s, of which no server had all bytes; what "
                      "to do: cairn health\n",
-                     (unsigned long long)report.figures.lost_chunks,
-                     text_plural(report.figures.lost_chunks, "chunk", "chunks"));
+                     (unsigned long long)lost, text_plural(lost, "chunk", "chunks"));
     if (in_use > 0)
         return say_in_use(w, in_use, is_whole);
     (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);

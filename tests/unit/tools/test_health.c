@@ -12,6 +12,7 @@ enum { TARGETS_MAX = 40 };
 static struct rec_target_status targets[TARGETS_MAX];
 static unsigned target_count;
 static struct msg_status_r status;
+static struct health_report judged;
 
 static void healthy(void)
 {
@@ -30,19 +31,20 @@ static void healthy(void)
     status = (struct msg_status_r){.copies = 2, .shard_count = 8, .shards_full = 8};
 }
 
-/* Through the codec, as it comes from the leader; then judged. */
+/* Through the codec, as it comes from the leader; then judged. The lines last until the next call.
+ */
 static struct health_report judge(void)
 {
     struct bytes bytes = {0};
     struct msg_status_r decoded;
-    struct health_report report = {0};
+    health_release(&judged);
     status.metas = (struct wire_list){.count = 3, .items = metas};
     status.targets = (struct wire_list){.count = target_count, .items = targets};
     encode_status_r(&bytes, &status);
     CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &decoded), 0);
-    health_judge(&decoded, &report);
+    health_judge(&decoded, &judged);
     bytes_release(&bytes);
-    return report;
+    return judged;
 }
 
 static void expect_one(enum health health, const char *code)
@@ -117,11 +119,12 @@ static void the_worst_is_not_hidden(void)
     targets[TARGETS_MAX - 1].state = TARGET_UP;
     status.vanished = 39;
     status.shards_unavailable = status.slots_no_room = 1;
-    struct health_report r = judge();
+    (void)judge();
     info.slots_blocked = 4;
     encode_job_list_r(&bytes, &list);
     CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), &jobs), 0);
-    health_judge_jobs(&status, &jobs, &r);
+    health_judge_jobs(&status, &jobs, &judged);
+    struct health_report r = judged;
     bytes_release(&bytes);
     CU_ASSERT_TRUE(has_line(&r, "STORM  "));
     CU_ASSERT_TRUE(has_line(&r, "LOST  "));
@@ -131,7 +134,16 @@ static void the_worst_is_not_hidden(void)
     CU_ASSERT_TRUE(has_line(&r, "SERVER_DOWN  c1 ("));
     CU_ASSERT_FALSE(has_line(&r, "SERVER_DOWN  c1.2"));
     /* 5 lines of the cluster and 24 servers, of which 11 have a line */
-    CU_ASSERT_EQUAL(strncmp(r.lines[r.line_count - 1].text, "and 13 more", 11), 0);
+    char printed[(HEALTH_PRINTED_MAX + 1) * HEALTH_LINE_MAX] = "";
+    FILE *out = fmemopen(printed, sizeof printed, "w");
+    health_print(out, &r, "", "");
+    (void)fclose(out);
+    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "\nJOB_BLOCKED  "));
+    CU_ASSERT_PTR_NOT_NULL(strstr(printed, "\nand 13 more"));
+    CU_ASSERT_EQUAL(r.line_count, 29);
+    CU_ASSERT_STRING_EQUAL(r.lines[4].server, "");
+    CU_ASSERT_STRING_EQUAL(r.lines[5].server, "c1");
+    CU_ASSERT_STRING_EQUAL(r.lines[28].server, "c39");
     status.vanished = 0;
 }
 
@@ -271,6 +283,8 @@ static void checkpoints_of_members(void)
     CU_ASSERT_EQUAL(r.line_count, 2);
     CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "no space left"));
     CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "cairn meta checkpoint --node m2"));
+    CU_ASSERT_STRING_EQUAL(r.lines[1].server, "m2");
+    health_release(&r);
 }
 
 static void few_shards_are_told(void)
@@ -335,6 +349,7 @@ static void blocked_jobs_warn(void)
     CU_ASSERT_EQUAL(report.health, HEALTH_WARN);
     CU_ASSERT_EQUAL(report.line_count, 1);
     CU_ASSERT_EQUAL(strncmp(report.lines[0].text, "JOB_BLOCKED  d-2 ", 17), 0);
+    health_release(&report);
     bytes_release(&bytes);
 }
 

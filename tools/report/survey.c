@@ -1,0 +1,152 @@
+/* One look at a cluster, and its JSON. */
+#include "tools/report/survey.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "tools/cli/json.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/member.h"
+#include "tools/report/job_text.h"
+#include "tools/report/server_text.h"
+
+#include "common/base/banned.h"
+
+/* The leader's status says nothing of the checkpoints of others. Those that do not answer are in it
+ * already, and are not waited for. */
+static void judge_members(const char *cluster, const struct msg_status_r *s,
+                          struct health_report *r)
+{
+    struct client_cluster named;
+    struct rec_meta_status m;
+    struct err_text why = {""};
+    struct slice cursor = s->metas.raw;
+    if (client_cluster_parse(cluster, &named, &why) != 0)
+        return;
+    while (rec_meta_status_next(&cursor, &m)) {
+        char address[CLIENT_ADDRESS_SIZE];
+        struct msg_meta_member_r said;
+        struct bytes bytes = {0};
+        (void)snprintf(address, sizeof address, "%.*s", (int)m.address.size,
+                       (const char *)m.address.data);
+        if (m.up && member_fetch(&named.key, address, &bytes, &said, &why) == 0)
+            health_judge_member(&said, m.node == s->leader, r);
+        bytes_release(&bytes);
+    }
+}
+
+int survey_fetch(struct blocking_client *client, const char *cluster, struct survey *s,
+                 struct err_text *why)
+{
+    struct err_text ignored = {""};
+    int status = status_fetch(client, &s->status_bytes, &s->status, why);
+    if (status != 0)
+        return status;
+    if (admin_jobs(client, &s->job_bytes, &s->jobs, &ignored) != 0)
+        s->jobs = (struct msg_job_list_r){.jobs = {.count = 0}};
+    health_judge(&s->status, &s->report);
+    health_judge_jobs(&s->status, &s->jobs, &s->report);
+    judge_members(cluster, &s->status, &s->report);
+    return 0;
+}
+
+void survey_release(struct survey *s)
+{
+    bytes_release(&s->status_bytes);
+    bytes_release(&s->job_bytes);
+    health_release(&s->report);
+}
+
+static json_t *metas_json(const struct msg_status_r *s)
+{
+    json_t *list = json_array();
+    struct slice cursor = s->metas.raw;
+    struct rec_meta_status m;
+    while (rec_meta_status_next(&cursor, &m))
+        json_array_append_new(
+            list, json_pack("{s:o s:o s:i s:b s:o s:o s:o}", "release",
+                            m.release.size ? json_of_slice(m.release) : json_null(), "address",
+                            json_of_slice(m.address), "id", (int)m.node, "up", m.up, "match_index",
+                            json_of_number(m.match_index), "skew_ms",
+                            m.up ? json_integer(m.skew_ms) : json_null(), "space",
+                            json_of_space(m.space_level, m.space_free, m.space_place)));
+    return list;
+}
+
+json_t *problems_json(const struct health_report *r)
+{
+    json_t *list = json_array();
+    for (unsigned i = 0; i < r->line_count; i++) {
+        const struct health_line *line = &r->lines[i];
+        const char *what = line->text + line->code_size;
+        json_array_append_new(
+            list, json_pack("{s:o s:s s:o s:o}", "code", json_stringn(line->text, line->code_size),
+                            "health", health_name(line->health), "server",
+                            line->server[0] ? json_of_text(line->server) : json_null(), "text",
+                            json_of_text(what + strspn(what, " "))));
+    }
+    return list;
+}
+
+struct scrub_state scrub_state(const struct msg_status_r *s, const struct wire_figures *all)
+{
+    uint64_t held = all->chunk_bytes + all->stray_bytes, now_s = (uint64_t)s->time_ns / 1000000000;
+    uint64_t oldest_s = held > 0 ? now_s : 0;
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status t;
+    while (rec_target_status_next(&cursor, &t))
+        if (t.figures.chunks > 0 && t.figures.scrub_ended_s < oldest_s)
+            oldest_s = t.figures.scrub_ended_s;
+    return (struct scrub_state){
+        .percent = held > 0 ? (unsigned)((double)all->scrub_bytes * 100 / (double)held) : 0,
+        .age_ms = oldest_s > 0 ? (now_s - oldest_s) * 1000 : UINT64_MAX};
+}
+
+static json_t *checked_json(const struct msg_status_r *s, const struct health_report *r)
+{
+    struct scrub_state scrub = scrub_state(s, &r->figures);
+    struct health_note files = health_note(s, NOTE_FILES_CHECKED);
+    return json_pack("{s:i s:o s:o s:o}", "scrub_percent", (int)scrub.percent, "scrub_age_ms",
+                     scrub.age_ms == UINT64_MAX ? json_null() : json_of_number(scrub.age_ms),
+                     "files_age_ms", files.is_written ? json_of_number(files.age_ms) : json_null(),
+                     "damaged_files", json_of_number(files.count));
+}
+
+static json_t *status_json(const struct msg_status_r *s, const struct health_report *r)
+{
+    char uuid[UUID_TEXT_SIZE];
+    uuid_format(&s->cluster, uuid);
+    json_t *meta = json_pack(
+        "{s:i s:o s:o s:o s:o s:o s:i s:o s:o s:o s:o s:s}", "leader", (int)s->leader, "term",
+        json_of_number(s->term), "commit_index", json_of_number(s->commit_index), "applied_index",
+        json_of_number(s->applied_index), "checkpoint_index", json_of_number(s->checkpoint_index),
+        "checkpoint_age_ms",
+        s->checkpoint_age_ms == UINT64_MAX ? json_null() : json_of_number(s->checkpoint_age_ms),
+        "checkpoint_ms", (int)s->checkpoint_ms, "checkpoint_error",
+        json_of_slice(s->checkpoint_error), "files", json_of_number(s->file_count), "directories",
+        json_of_number(s->directory_count), "bytes", json_of_number(s->metadata_bytes), "space",
+        space_level_name(s->space_level));
+    json_t *replicas =
+        json_pack("{s:i s:i s:i s:i s:i s:i s:o}", "wanted", s->copies, "shards",
+                  (int)s->shard_count, "full", (int)s->shards_full, "under", (int)s->shards_under,
+                  "last_copy", (int)s->shards_last_copy, "unavailable", (int)s->shards_unavailable,
+                  "lost_chunks", json_of_number(r->figures.lost_chunks));
+    json_t *repair =
+        json_pack("{s:o s:o s:o s:o}", "resync_bytes", json_of_number(r->figures.resync_bytes),
+                  "resync_chunks", json_of_number(r->figures.resync_chunks), "crc_errors",
+                  json_of_number(r->figures.crc_errors), "blocks_repaired",
+                  json_of_number(r->figures.blocks_repaired));
+    return json_pack("{s:i s:i s:s s:s s:o s:o s:o s:o s:o s:o s:o s:i}", "version", 1, "level",
+                     s->level, "cluster", uuid, "health", health_name(r->health), "problems",
+                     problems_json(r), "meta", meta, "metaservers", metas_json(s), "replicas",
+                     replicas, "repair", repair, "servers", servers_json(s), "deletes_pending",
+                     json_of_number(s->deletes_pending), "clients", (int)s->session_count);
+}
+
+json_t *survey_json(const struct survey *s)
+{
+    json_t *all = status_json(&s->status, &s->report);
+    json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
+    json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
+    return all;
+}
