@@ -7,7 +7,8 @@ check="$build acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables p
 case ${1:-build} in
 build) wanted=$build ;;
 check) wanted=$check ;;
-full) wanted="$check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev rsync sqlite3 postgresql" ;;
+full) wanted="$check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev rsync sqlite3 postgresql
+    chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|check|full" >&2; exit 2 ;;
 esac
 missing=

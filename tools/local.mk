@@ -47,6 +47,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/status.c \
     %D%/cmd/top.c \
     %D%/cmd/upgrade.c \
+    %D%/cmd/web.c \
     %D%/copy/attributes.c \
     %D%/copy/cluster.c \
     %D%/copy/copy.c %D%/copy/copy.h \
@@ -82,6 +83,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/health.c %D%/report/health.h \
+    %D%/report/health_lines.c \
     %D%/report/health_note.c \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
@@ -90,8 +92,25 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/progress.c %D%/report/progress.h \
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \
-    %D%/report/survey.c %D%/report/survey.h
-TOOLS_LIBS = %D%/libtools.a $(CLIENT_LIBS) $(JANSSON_LIBS)
+    %D%/report/survey.c %D%/report/survey.h \
+    %D%/web/changes.c %D%/web/changes.h \
+    %D%/web/exposition.c %D%/web/exposition.h \
+    %D%/web/history.c %D%/web/history.h \
+    %D%/web/http.c %D%/web/http.h \
+    %D%/web/look.c %D%/web/look.h \
+    %D%/web/metrics.c \
+    %D%/web/overview.c \
+    %D%/web/replies.c %D%/web/replies.h \
+    %D%/web/watch.c %D%/web/watch.h
+TOOLS_LIBS = %D%/libtools.a $(HTTP_LIBS) $(CLIENT_LIBS) $(JANSSON_LIBS)
+
+# What `cairn web` serves is inside the program.
+web_files = $(srcdir)/%D%/web/page.html $(srcdir)/%D%/web/page.css $(srcdir)/%D%/web/page.js \
+    $(srcdir)/%D%/web/draw.js $(srcdir)/%D%/web/openapi.json
+nodist_%C%_libtools_a_SOURCES = %D%/web/files.c
+CLEANFILES += %D%/web/files.c
+%D%/web/files.c: $(srcdir)/%D%/web/embed.sh $(web_files)
+	$(AM_V_GEN)$(MKDIR_P) %D%/web && sh $(srcdir)/%D%/web/embed.sh $(web_files) > $@.new && mv $@.new $@
 
 bin_PROGRAMS += %D%/cairn
 %C%_cairn_SOURCES = %D%/main.c

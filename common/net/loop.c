@@ -262,6 +262,12 @@ void loop_stop(struct loop *loop)
         wake(loop);
 }
 
+struct event_base *loop_event_base(struct loop *loop)
+{
+    CHECK(loop_is_here(loop));
+    return loop->base;
+}
+
 uint8_t *loop_scratch(struct loop *loop)
 {
     CHECK(loop_is_here(loop));

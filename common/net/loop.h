@@ -18,6 +18,7 @@
 #include "common/base/list.h"
 
 struct event; /* libevent's, opaque */
+struct event_base;
 struct loop;
 
 typedef void loop_fn(void *arg);
@@ -124,6 +125,9 @@ typedef void loop_signal_fn(void *arg, int signal_number);
  * Call before other threads are started (they inherit the mask) and for one loop of the process.
  * NULL ends it (the mask stays). */
 void loop_watch_signals(struct loop *loop, loop_signal_fn *fn, void *arg);
+
+/* For a part of libevent that brings its own events: the HTTP server of `cairn web`. Borrowed. */
+struct event_base *loop_event_base(struct loop *loop);
 
 /* ---- shared scratch ---- */
 

@@ -36,6 +36,7 @@ t0067-scrub                  FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100
 t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000
 t0075-catch-up               STATE_KIB=1400
+t0081-web-garbage            LENGTH=600
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000

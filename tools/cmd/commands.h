@@ -34,6 +34,7 @@ extern const struct command command_server_maintenance, command_server_activate,
 extern const struct command command_server_ls, command_target_ls, command_status, command_health;
 extern const struct command command_top;
 extern const struct command command_upgrade;
+extern const struct command command_web;
 
 /* ---- options that several commands share ---- */
 
@@ -50,5 +51,9 @@ extern const struct command command_upgrade;
  * the exit code. */
 struct dev_cluster;
 int dev_cluster_of(const struct arguments *a, struct dev_cluster *ret_cluster);
+
+/* Prints the address of the page with its token, as one line. */
+struct key;
+void web_print_url(const struct key *key, const char *address);
 
 #endif

@@ -233,6 +233,29 @@ static int start_mount(const struct dev_cluster *c)
     return EXIT_GOOD;
 }
 
+static bool wants_web(void)
+{
+    const char *wanted = getenv("CAIRN_DEV_WEB");
+    return !wanted || strcmp(wanted, "no") != 0;
+}
+
+/* The cluster is of use without its page, so a failure is only told. */
+static void start_web(const struct dev_cluster *c)
+{
+    struct dev_daemon web = {DEV_WEB, 1};
+    struct client_cluster named;
+    struct err_text why = {""};
+    char address[CLIENT_ADDRESS_SIZE];
+    if (dev_daemon_start(c, web, &why) != 0 || client_cluster_parse(c->dir, &named, &why) != 0) {
+        (void)complain_text(EXIT_ERROR, "the cluster has no page: %s; see %s/web/log", why.text,
+                            c->dir);
+        return;
+    }
+    dev_daemon_address(c, web, address, sizeof address);
+    (void)printf(" \xe2\x9c\x93 %-9s ", "page");
+    web_print_url(&named.key, address);
+}
+
 static int run_dev_up(const struct arguments *a)
 {
     struct dev_cluster c = {0};
@@ -259,6 +282,8 @@ static int run_dev_up(const struct arguments *a)
         code = start_mount(&c);
     if (code != EXIT_GOOD)
         return code;
+    if (wants_web())
+        start_web(&c);
     (void)printf("Try:  cairn status --cluster %s%s%s\n", c.dir,
                  c.mount[0] ? "      cp -r /usr/share/doc " : "", c.mount);
     (void)printf("Stop: cairn dev down --dir %s      Break it: cairn dev kill --dir %s leader\n",
@@ -300,11 +325,13 @@ static int stop_one(const struct dev_cluster *c, struct dev_daemon d)
 static int run_dev_down(const struct arguments *a)
 {
     struct dev_cluster c = {0};
-    int code = dev_cluster_of(a, &c), worst = code;
+    int code = dev_cluster_of(a, &c);
     if (code != EXIT_GOOD)
         return code;
+    int worst = stop_one(&c, (struct dev_daemon){DEV_WEB, 1});
     if (c.mount[0])
-        worst = stop_one(&c, (struct dev_daemon){DEV_MOUNT, 1});
+        worst =
+            (code = stop_one(&c, (struct dev_daemon){DEV_MOUNT, 1})) != EXIT_GOOD ? code : worst;
     for (unsigned i = 0; i < c.chunk_count; i++)
         worst = (code = stop_one(&c, dev_daemon_at(&c, DEV_CHUNK, i))) != EXIT_GOOD ? code : worst;
     for (unsigned i = 0; i < c.meta_count; i++)
@@ -384,7 +411,7 @@ const struct command command_dev_kill = {
     .name = "kill",
     .run = run_dev_kill,
     .usage = "--dir DIRECTORY NAME...",
-    .summary = "kill daemons with SIGKILL: leader, m2, c1, mount or all",
+    .summary = "kill daemons with SIGKILL: leader, m2, c1, mount, web or all",
     .examples = "cairn dev kill --dir ~/cairn-dev leader",
     .words_min = 1,
     .words_max = 64,
@@ -417,7 +444,7 @@ const struct command command_dev_start = {
     .name = "start",
     .run = run_dev_start,
     .usage = "--dir DIRECTORY NAME...",
-    .summary = "start stopped daemons: m2, c1, mount or all",
+    .summary = "start stopped daemons: m2, c1, mount, web or all",
     .examples = "cairn dev start --dir ~/cairn-dev c1",
     .words_min = 1,
     .words_max = 64,
@@ -426,8 +453,8 @@ const struct command command_dev_start = {
 
 static void print_daemons(const struct dev_cluster *c, struct text_table *table, json_t *list)
 {
-    const unsigned counts[] = {c->meta_count, c->chunk_count, c->mount[0] ? 1 : 0};
-    for (int kind = DEV_META; kind <= DEV_MOUNT; kind++) {
+    const unsigned counts[] = {c->meta_count, c->chunk_count, c->mount[0] ? 1 : 0, wants_web()};
+    for (int kind = DEV_META; kind <= DEV_WEB; kind++) {
         for (unsigned i = 0; i < counts[kind]; i++) {
             struct dev_daemon d = dev_daemon_at(c, (enum dev_kind)kind, i);
             char name[DEV_NAME_MAX], pid[32], address[DEV_PATH_MAX];

@@ -6,6 +6,7 @@
  *   DIR/m1/ DIR/c1/ ...    one directory per daemon: its configuration, `log`, `pid`, `data/`
  *   DIR/c1/data1/ ...      in place of data/ when a chunkserver has several targets
  *   DIR/mount/             `log` and `pid` of the mount
+ *   DIR/web/               the same of `cairn web`
  *
  * One thread. Every function that can fail returns a negated err and says why. */
 #ifndef CAIRN_TOOLS_HOST_DEV_CLUSTER_H
@@ -27,7 +28,7 @@ enum {
     DEV_MOUNT_STOP_MS = 75000, /* CLIENT_DEADLINE_MS, in which it sends what it holds, and some */
 };
 
-enum dev_kind { DEV_META, DEV_CHUNK, DEV_MOUNT };
+enum dev_kind { DEV_META, DEV_CHUNK, DEV_MOUNT, DEV_WEB };
 
 struct dev_seat {
     unsigned number, port; /* numbers are never used again */
@@ -43,7 +44,7 @@ struct dev_cluster {
     unsigned meta_last, chunk_last; /* the highest numbers so far */
 };
 
-/* One daemon of it. number counts from 1; the mount is number 1. */
+/* One daemon of it. number counts from 1; the mount and `cairn web` are number 1. */
 struct dev_daemon {
     enum dev_kind kind;
     unsigned number;
@@ -74,7 +75,7 @@ struct dev_daemon dev_daemon_at(const struct dev_cluster *c, enum dev_kind kind,
 /* Not of the mount; of a chunkserver with several targets the first one's, and the others follow.
  */
 unsigned dev_daemon_port(const struct dev_cluster *c, struct dev_daemon d);
-/* "m2", "c1", "mount" -> the daemon; -ERR_NO_ENTRY with the list of names. */
+/* "m2", "c1", "mount", "web" -> the daemon; -ERR_NO_ENTRY with the list of names. */
 int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_daemon *ret_daemon,
                      struct err_text *why);
 void dev_daemon_name(struct dev_daemon d, char ret_name[DEV_NAME_MAX]);
@@ -84,7 +85,7 @@ void dev_daemon_address(const struct dev_cluster *c, struct dev_daemon d, char *
 /* The daemon's program beside our own, so that a build tree works without being installed. */
 void dev_program_path(enum dev_kind kind, char ret_path[DEV_PATH_MAX + 64]);
 
-/* Its configuration file; not of the mount. */
+/* The configuration file of a server. */
 void dev_daemon_config(const struct dev_cluster *c, struct dev_daemon d,
                        char ret_path[DEV_PATH_MAX + 64]);
 /* The process id, or 0 when it is not running (a left-over pid file does not count). */

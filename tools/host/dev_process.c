@@ -17,13 +17,22 @@
 #include "tools/cluster/connect.h"
 #include "tools/host/launch.h"
 
-static const char *const programs[] = {"cairn-metaserver", "cairn-chunkserver", "cairn-mount"};
-static const char *const letters[] = {"m", "c", "mount"};
+static const char *const programs[] = {"cairn-metaserver", "cairn-chunkserver", "cairn-mount",
+                                       "cairn"};
+static const char *const letters[] = {"m", "c", "mount", "web"};
+
+/* 7080 in the first cluster of a machine: in the metaservers' block of ports, far behind them. */
+enum { WEB_PORT_OFFSET = 79 };
+
+static bool is_server(enum dev_kind kind)
+{
+    return kind == DEV_META || kind == DEV_CHUNK;
+}
 
 void dev_daemon_name(struct dev_daemon d, char ret_name[DEV_NAME_MAX])
 {
-    if (d.kind == DEV_MOUNT)
-        (void)snprintf(ret_name, DEV_NAME_MAX, "mount");
+    if (!is_server(d.kind))
+        (void)snprintf(ret_name, DEV_NAME_MAX, "%s", letters[d.kind]);
     else
         (void)snprintf(ret_name, DEV_NAME_MAX, "%s%u", letters[d.kind], d.number);
 }
@@ -39,7 +48,7 @@ void dev_daemon_address(const struct dev_cluster *c, struct dev_daemon d, char *
 
 struct dev_daemon dev_daemon_at(const struct dev_cluster *c, enum dev_kind kind, unsigned index)
 {
-    if (kind == DEV_MOUNT)
+    if (!is_server(kind))
         return (struct dev_daemon){kind, 1};
     const struct dev_seat *seats = kind == DEV_META ? c->metas : c->chunks;
     return (struct dev_daemon){kind, seats[index].number};
@@ -47,6 +56,8 @@ struct dev_daemon dev_daemon_at(const struct dev_cluster *c, enum dev_kind kind,
 
 unsigned dev_daemon_port(const struct dev_cluster *c, struct dev_daemon d)
 {
+    if (d.kind == DEV_WEB)
+        return c->meta_port + WEB_PORT_OFFSET;
     const struct dev_seat *seats = d.kind == DEV_META ? c->metas : c->chunks;
     unsigned count = d.kind == DEV_META ? c->meta_count : c->chunk_count;
     for (unsigned i = 0; i < count; i++)
@@ -59,7 +70,7 @@ int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_d
                      struct err_text *why)
 {
     char known[DEV_NAME_MAX];
-    for (int kind = DEV_META; kind <= DEV_MOUNT; kind++) {
+    for (int kind = DEV_META; kind <= DEV_WEB; kind++) {
         unsigned count = kind == DEV_META ? c->meta_count : kind == DEV_CHUNK ? c->chunk_count : 1;
         for (unsigned i = 0; i < count; i++) {
             struct dev_daemon d = dev_daemon_at(c, (enum dev_kind)kind, i);
@@ -71,7 +82,7 @@ int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_d
         }
     }
     return err_set(ERR_NO_ENTRY, why,
-                   "no daemon '%.40s' here; there are m1..m%u, c1..c%u and mount", name,
+                   "no daemon '%.40s' here; there are m1..m%u, c1..c%u, web and mount", name,
                    c->meta_last, c->chunk_last);
 }
 
@@ -93,7 +104,7 @@ void dev_daemon_config(const struct dev_cluster *c, struct dev_daemon d,
 static void mark_of(const struct dev_cluster *c, struct dev_daemon d,
                     char ret_mark[DEV_PATH_MAX + 64])
 {
-    if (d.kind == DEV_MOUNT)
+    if (!is_server(d.kind))
         (void)snprintf(ret_mark, DEV_PATH_MAX + 64, "%s", c->dir);
     else
         dev_daemon_config(c, d, ret_mark);
@@ -101,7 +112,7 @@ static void mark_of(const struct dev_cluster *c, struct dev_daemon d,
 
 void dev_program_path(enum dev_kind kind, char ret_path[DEV_PATH_MAX + 64])
 {
-    static const char *const rooms[] = {"../metaserver", "../chunkserver", "../fuse"};
+    static const char *const rooms[] = {"../metaserver", "../chunkserver", "../fuse", "../tools"};
     char self[DEV_PATH_MAX];
     ssize_t size = readlink("/proc/self/exe", self, sizeof self - 1);
     self[size > 0 ? size : 0] = '\0';
@@ -138,7 +149,8 @@ struct started {
     dev_t before; /* at the mount point, which may be a mount of this cluster by somebody else */
     char name[DEV_NAME_MAX], program[DEV_PATH_MAX + 64], mark[DEV_PATH_MAX + 64];
     char log[DEV_PATH_MAX + 64], pid_file[DEV_PATH_MAX + 64];
-    const char *argv[5];
+    char address[32];
+    const char *argv[7];
 };
 
 static bool is_mounted(void *arg)
@@ -161,6 +173,12 @@ static void describe(const struct dev_cluster *c, struct dev_daemon d, struct st
     s->argv[2] = s->mark;
     s->argv[3] = d.kind == DEV_MOUNT ? c->mount : NULL;
     s->argv[4] = NULL;
+    if (d.kind == DEV_WEB) {
+        dev_daemon_address(c, d, s->address, sizeof s->address);
+        const char *words[] = {s->argv[0], "web",      "--cluster", s->mark,
+                               "--listen", s->address, NULL};
+        memcpy(s->argv, words, sizeof words);
+    }
     s->launch = (struct launch){.name = s->name,
                                 .program = s->program,
                                 .argv = s->argv,
@@ -194,6 +212,10 @@ int dev_daemon_start(const struct dev_cluster *c, struct dev_daemon d, struct er
     if (d.kind == DEV_MOUNT && stat(c->mount, &st) != 0 && errno == ENOTCONN &&
         dir_has_cairn(c->mount))
         (void)umount2(c->mount, MNT_DETACH); /* what a mount that died has left */
+    if (d.kind == DEV_WEB) {
+        file_of(c, d, "", s.log);
+        (void)mkdir(s.log, 0755);
+    }
     describe(c, d, &s);
     s.before = d.kind == DEV_MOUNT ? device_of(c->mount) : 0;
     return launch_start(&s.launch, why);

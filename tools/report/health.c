@@ -6,16 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/xalloc.h"
 #include "tools/cli/text.h"
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
-
-const char *health_name(enum health health)
-{
-    static const char *const names[] = {"HEALTH_OK", "HEALTH_WARN", "HEALTH_ERR"};
-    return names[health];
-}
 
 static bool has_forgotten(const struct msg_status_r *s)
 {
@@ -34,15 +27,9 @@ static void __attribute__((format(printf, 5, 0)))
 add_at(struct health_report *r, unsigned at, const char *server, enum health health,
        const char *format, va_list args)
 {
-    if (health > r->health)
-        r->health = health;
-    r->lines = xrealloc(r->lines, (r->line_count + 1) * sizeof *r->lines);
-    struct health_line *line = &r->lines[at];
-    memmove(line + 1, line, (r->line_count++ - at) * sizeof *line);
-    line->health = health;
-    (void)snprintf(line->server, sizeof line->server, "%s", server);
-    (void)vsnprintf(line->text, HEALTH_LINE_MAX, format, args);
-    line->code_size = (unsigned)strcspn(line->text, " ");
+    char text[HEALTH_LINE_MAX];
+    (void)vsnprintf(text, sizeof text, format, args);
+    health_insert(r, at, server, health, text);
 }
 
 /* Of the whole cluster and its jobs. */
@@ -75,21 +62,6 @@ add_single(struct health_report *r, const char *name, enum health health, const 
     add_at(r, health == HEALTH_ERR ? r->cluster_lines++ : r->line_count, name, health, format,
            args);
     va_end(args);
-}
-
-void health_release(struct health_report *report)
-{
-    free(report->lines);
-    *report = (struct health_report){.lines = NULL};
-}
-
-void health_print(FILE *out, const struct health_report *r, const char *first, const char *next)
-{
-    for (unsigned i = 0; i < r->line_count && i < HEALTH_PRINTED_MAX; i++)
-        (void)fprintf(out, "%s%s\n", i == 0 ? first : next, r->lines[i].text);
-    if (r->line_count > HEALTH_PRINTED_MAX)
-        (void)fprintf(out, "%sand %u more; all servers and disks: cairn target ls\n", next,
-                      r->line_count - HEALTH_PRINTED_MAX);
 }
 
 static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
@@ -127,6 +99,12 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
                  (const char *)m->space_place.data);
 }
 
+void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report)
+{
+    add_meta(report, node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", node,
+             (int)address.size, (const char *)address.data, text_start_metaserver(address));
+}
+
 static void judge_metas(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->metas.raw;
@@ -137,9 +115,7 @@ static void judge_metas(const struct msg_status_r *s, struct health_report *r)
         if (!m.up && m.in_maintenance)
             add_meta(r, m.node, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
         else if (!m.up)
-            add_meta(r, m.node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", m.node,
-                     (int)m.address.size, (const char *)m.address.data,
-                     text_start_metaserver(m.address));
+            health_judge_meta_down(m.node, m.address, r);
         judge_space(s, &m, r);
     }
     if (s->checkpoint_error.size)
@@ -345,6 +321,16 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    name, name, name);
 }
 
+static bool lacks_bytes(const struct wire_figures *f)
+{
+    return f->bytes_total && f->bytes_used > f->bytes_total / 10 * 9;
+}
+
+bool health_is_full(const struct wire_figures *f)
+{
+    return lacks_bytes(f) || figures_inodes_percent(f) >= 90;
+}
+
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
@@ -363,13 +349,12 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
                        "DISK_FAILED  %s was taken out, its copies are rebuilt; replace its disk, "
                        "then: cairn target remove %s",
                        name, name);
-        if (t.admin != TARGET_DRAINING && t.figures.bytes_total &&
-            t.figures.bytes_used > t.figures.bytes_total / 10 * 9)
+        if (t.admin != TARGET_DRAINING && lacks_bytes(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s is over 90 %% full, and balancing skips it; delete files "
                        "or add a server",
                        name);
-        else if (t.admin != TARGET_DRAINING && figures_inodes_percent(&t.figures) >= 90)
+        else if (t.admin != TARGET_DRAINING && health_is_full(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
                        "needs one; delete files or add a server",

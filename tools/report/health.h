@@ -36,10 +36,17 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
  * status already. */
 void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
                          struct health_report *report);
+/* Adds a metaserver that does not answer. */
+void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report);
+/* Puts a line before line number `at`. Copies the texts. */
+void health_insert(struct health_report *r, unsigned at, const char *server, enum health health,
+                   const char *text);
 void health_release(struct health_report *report);
 /* At most HEALTH_PRINTED_MAX lines, and how many are missing. `first` and `next` begin the lines.
  */
 void health_print(FILE *out, const struct health_report *r, const char *first, const char *next);
+/* By its bytes or by its inodes: NEARLY_FULL. */
+bool health_is_full(const struct wire_figures *f);
 const char *health_name(enum health health);
 
 struct health_note {

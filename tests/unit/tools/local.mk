@@ -17,5 +17,6 @@ check_PROGRAMS += %D%/test-tools
     %D%/test_progress.c \
     %D%/test_recover.c \
     %D%/test_text.c \
-    %D%/test_tools.h
+    %D%/test_tools.h \
+    %D%/test_web.c
 %C%_test_tools_LDADD = $(TEST_LIBS) $(TOOLS_LIBS)

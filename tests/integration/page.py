@@ -1,0 +1,141 @@
+"""page.py URL CAIRN CLUSTER MOUNT: the steps of t0079-page.sh."""
+import glob
+import os
+import re
+import subprocess
+import sys
+import threading
+import time
+
+from selenium.webdriver import ActionChains, Keys
+
+from browser import browser, set_screen, text_of
+
+url, program, cluster, mount = sys.argv[1:]
+SHOWN_S = 10    # the promise
+MENDED_S = 60   # the cluster has work to do first
+FILE = '<img src=x onerror=alert("file")>\'.txt'
+
+
+def cairn(*words, check=True):
+    return subprocess.run([program, *words], check=check, stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+
+
+def ok(name):
+    print(f'ok t0079-page: {name}', flush=True)
+
+
+def shows(name, limit_s, **patterns):
+    """Until each element, named by its id, matches its pattern."""
+    begun = time.monotonic()
+    while True:
+        is_shown = all(re.search(pattern, text_of(driver, f'#{id}'), re.S) for id, pattern in patterns.items())
+        assert time.monotonic() < begun + limit_s, f'{name}: after {limit_s} s the page says\n{text_of(driver, "body")}'
+        if is_shown:
+            break
+        time.sleep(0.2)
+    ok(f'{name} ({time.monotonic() - begun:.1f} s)')
+
+
+def is_well(name):
+    shows(name, MENDED_S, verdict=r'^All is well\.\s+3 of 3 metaservers and 4 of 4 disks are up\.\s*$', age='Live')
+
+
+def write(name, size):
+    with open(f'{mount}/{name}', 'wb') as f:
+        f.write(os.urandom(size))
+        os.fsync(f.fileno())
+
+
+def names_stay_text():
+    stop = threading.Event()
+
+    def keep_writing():
+        while not stop.wait(0.05):
+            write(FILE, 100000)
+    writer = threading.Thread(target=keep_writing)
+    writer.start()
+    try:
+        shows('a mount and a file with markup in their names', 30,
+              clients=re.escape('<script>alert("name")</script>') + '.*' + re.escape('<b>"odd\'') + '.*iB/s.*' + re.escape(FILE))
+    finally:
+        stop.set()
+        writer.join()
+    assert driver.execute_script('return document.querySelectorAll("body script, body img, #clients b").length') == 0
+    ok('they stay text')
+
+
+def failures():
+    cairn('dev', 'kill', 'c2')
+    shows('a killed chunkserver', SHOWN_S, verdict=r'c2 \(.*SERVER_DOWN', servers=r'c2\S*\s+Down')
+    cairn('dev', 'start', 'c2')
+    is_well('it is back')
+
+    leader = cairn('dev', 'kill', 'leader').split()[1]
+    shows('a killed leader', SHOWN_S, verdict=rf'{leader} \(.*META_DOWN', metaservers=rf'(?=.*Leader).*{leader}\S*\s+Down')
+    other = 'm2' if leader == 'm1' else 'm1'
+    cairn('dev', 'kill', other)
+    shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No majority(?=.*{leader} \().*{other} \(', age='old',
+          figures='^The figures below are old')
+    cairn('dev', 'start', 'all')
+    is_well('the metaservers are back')
+    shows('the changes tell of it', SHOWN_S, changes=r'Resolved: m\d \(')
+
+
+def full_disk():
+    filler = f'{cluster}/c1/data/filler'
+    free = os.statvfs(os.path.dirname(filler))
+    subprocess.run(['fallocate', '-l', str(free.f_bavail * free.f_frsize - (20 << 20)), filler], check=True)
+    shows('a full disk', SHOWN_S, verdict='c1 is over 90 % full.*NEARLY_FULL', servers=r'c1\S*\s+Nearly full')
+    os.remove(filler)
+    is_well('it has room again')
+
+
+def damaged_file():
+    write('victim', 50000)
+    for copy in glob.glob(f'{cluster}/c?/data/2-*/**/{os.stat(f"{mount}/victim").st_ino:x}.0.*', recursive=True):
+        with open(copy, 'r+b') as f:
+            f.seek(9000)
+            f.write(b'ROT')
+    cairn('scrub', '--wait', check=False)
+    shows('a damaged file', SHOWN_S, verdict='1 file had lost bytes.*cairn damage ls.*DAMAGED', safety='1 file damaged')
+    os.remove(f'{mount}/victim')
+    cairn('damage', 'ls')
+    for disk in 'c1', 'c2', 'c3', 'c4':
+        cairn('target', 'accept', disk, check=False)
+    is_well('it is deleted')
+
+
+def drain():
+    for n in range(32):
+        write(f'data{n}', 1 << 20)
+    cairn('server', 'drain', 'c3', '--bwlimit', '100K', '--yes')
+    shows('a running drain', SHOWN_S, jobs=r'Drain c3.*\d%.*Do not power off', servers=r'c3\S*\s+Draining')
+    assert 'safe to power off' not in text_of(driver, 'body')
+    cairn('job', 'set', re.search(r'd-\d+', text_of(driver, '#jobs'))[0], '--bwlimit', '0')
+    shows('its end', MENDED_S, jobs=r'^Jobs\s+c3 is safe to power off')
+    cairn('server', 'activate', 'c3')
+    shows('an active server is not safe to power off', SHOWN_S, figures='^(?!.*safe to power off)')
+
+
+def keyboard_and_phone():
+    ActionChains(driver).send_keys(Keys.TAB * 3, Keys.ARROW_LEFT).perform()
+    shows('the keyboard reads a graph', SHOWN_S, figures=r'Throughput\s+at \d')
+    for width in 360, 800, 1300:
+        set_screen(driver, width)
+        assert driver.execute_script('return document.documentElement.scrollWidth') <= width, width
+    ok('nothing is wider than the screen')
+
+
+os.nice(-10)  # an operator's browser does not share two cores with other tests
+with browser() as driver:
+    set_screen(driver, 1400)
+    driver.get(url)
+    is_well('a new cluster')
+    for step in names_stay_text, keyboard_and_phone, failures, full_disk, damaged_file, drain:
+        step()
+    console = driver.get_log('browser')
+    assert not console, console
+    ok('the console is empty')
+    cairn('dev', 'kill', 'web')
+    shows('the page tells that it has lost its server', SHOWN_S, verdict='lost contact', figures='^The figures below are old')

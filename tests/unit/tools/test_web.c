@@ -1,0 +1,110 @@
+/* What `cairn web` makes of looks at a cluster, from made-up ones. */
+#include <string.h>
+
+#include "tests/unit/tools/test_tools.h"
+#include "tools/web/exposition.h"
+#include "tools/web/replies.h"
+
+#include "common/base/banned.h"
+
+static struct watch watch;
+static struct look look;
+static struct rec_target_status disks[2];
+
+/* One server with two disks, which are drained. */
+static void drained(void)
+{
+    for (unsigned i = 0; i < 2; i++)
+        disks[i] = (struct rec_target_status){.target = i + 1,
+                                              .name = slice_str(i ? "c1.2" : "c1.1"),
+                                              .state = TARGET_UP,
+                                              .admin = TARGET_DRAINING};
+    look = (struct look){.at_ms = loop_now_ms(), .disks = disks, .disk_count = 2};
+    memset(&watch, 0, sizeof watch);
+    watch.last = &look;
+}
+
+static bool says_safe(void)
+{
+    struct bytes bytes = {0};
+    encode_status_r(&bytes, &(struct msg_status_r){.targets = {.count = 2, .items = disks}});
+    CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &look.survey.status), 0);
+    json_t *all = overview_json(&watch, HISTORY_MS);
+    int is_safe = 0;
+    CU_ASSERT_EQUAL(
+        json_unpack(all, "{s:{s:[{s:b}]}}", "last", "servers", "safe_to_power_off", &is_safe), 0);
+    json_decref(all);
+    bytes_release(&bytes);
+    return is_safe;
+}
+
+static void power_off_is_safe_only_when_true(void)
+{
+    drained();
+    CU_ASSERT_TRUE(says_safe());
+    disks[1].slots = 1;
+    CU_ASSERT_FALSE(says_safe());
+    drained();
+    disks[1].admin = TARGET_ACTIVE; /* it is filled within seconds */
+    CU_ASSERT_FALSE(says_safe());
+    drained();
+    look.at_ms -= 60000;
+    CU_ASSERT_FALSE(says_safe());
+}
+
+static void old_figures_are_not_current(void)
+{
+    drained();
+    CU_ASSERT_EQUAL(watch_health(&watch)->health, HEALTH_OK);
+    health_insert(&watch.outage, 0, "", HEALTH_ERR, "NO_LEADER  none");
+    CU_ASSERT_PTR_NULL(watch_current(&watch));
+    CU_ASSERT_EQUAL(watch_health(&watch)->health, HEALTH_ERR);
+    health_release(&watch.outage);
+    look.at_ms -= 60000; /* the next attempt hangs */
+    CU_ASSERT_PTR_NULL(watch_current(&watch));
+    CU_ASSERT_EQUAL(watch_health(&watch)->health, HEALTH_ERR);
+}
+
+static void names_stay_in_their_labels(void)
+{
+    struct bytes labels = {0};
+    label_add(&labels, "a", slice_str("\"} 1\n\\"));
+    label_add(&labels, "b", slice_str("\xff"));
+    CU_ASSERT_TRUE(
+        slice_equal(bytes_slice(&labels), slice_str("a=\"\\\"} 1\\n\\\\\",b=\"\\\\xff\"")));
+    bytes_release(&labels);
+}
+
+/* Two hours of 1,000 bytes a second, and a new leader shortly before the end. */
+static void history_keeps_an_hour(void)
+{
+    struct look before = {.at_ms = 0}, now = before;
+    drained();
+    for (unsigned i = 1; i <= 2 * HISTORY_MS / HISTORY_STEP_MS; i++, before = now) {
+        now.at_ms += HISTORY_STEP_MS;
+        now.session_list.total.read_bytes += HISTORY_STEP_MS;
+        if (i == 3500)
+            now.session_list = (struct msg_session_list_r){.term = 1};
+        history_add(&watch.history, &now, &before);
+    }
+    json_t *points = history_json(&watch.history, now.at_ms, UINT64_MAX);
+    size_t count = json_array_size(points);
+    CU_ASSERT_TRUE(count > 100 && count <= 150);
+    for (size_t i = 0; i < count; i++)
+        CU_ASSERT_DOUBLE_EQUAL(json_real_value(json_object_get(json_array_get(points, i), "read")),
+                               1000, 0.01);
+    json_int_t oldest_ms = json_integer_value(json_object_get(json_array_get(points, 0), "age_ms"));
+    CU_ASSERT_TRUE(oldest_ms > HISTORY_MS - 60000 && oldest_ms <= HISTORY_MS);
+    json_decref(points);
+}
+
+#define TESTS(T)                        \
+    T(power_off_is_safe_only_when_true) \
+    T(old_figures_are_not_current)      \
+    T(names_stay_in_their_labels)       \
+    T(history_keeps_an_hour)
+CU_TestInfo tests_web[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};

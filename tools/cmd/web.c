@@ -1,0 +1,102 @@
+/* cairn web: the page, the metrics and the JSON API. */
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "common/net/service.h"
+#include "common/net/sock.h"
+#include "tools/cmd/commands.h"
+#include "tools/web/replies.h"
+
+#define LISTEN_DEFAULT "127.0.0.1:7080"
+#define SERVICE_FILE   CLIENT_DIR_DEFAULT "/web.env"
+
+/* `cairn web --print-url` must see the key and the address that systemd gives to the service. */
+static void take_service_environment(void)
+{
+    char line[CLUSTER_TEXT_MAX];
+    FILE *file = fopen(SERVICE_FILE, "re");
+    if (!file)
+        return;
+    while (fgets(line, sizeof line, file)) {
+        char *rest, *name = strtok_r(line, "=", &rest), *value = strtok_r(NULL, "'\" \n", &rest);
+        if (value && strncmp(name, "CAIRN_", 6) == 0)
+            (void)setenv(name, value, 0);
+    }
+    (void)fclose(file);
+}
+
+void web_print_url(const struct key *key, const char *address)
+{
+    char token[HTTP_TOKEN_SIZE];
+    http_token_of(key, token);
+    (void)printf("http://cairn:%s@%s/\n", token, address);
+}
+
+static void on_request(void *arg, const char *path, const char *query, struct http_reply *reply)
+{
+    const struct watch *const *watch = arg;
+    web_reply(*watch, path, query, reply);
+}
+
+/* It has nothing to save, so a signal simply ends it. */
+static int serve(const char *cluster, const struct client_cluster *named,
+                 const struct sock_address *address, const char *address_text)
+{
+    struct service service = {0};
+    struct err_text why = {""};
+    int fd, status = sock_listen(address, &fd, &why);
+    if (status != 0)
+        return complain_text(EXIT_ERROR, "%s\n  try another address: --listen HOST:PORT", why.text);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)log_open(NULL, LOG_INFO);
+    log_info("web.listening", "address=%s hint=\"for the token: cairn web --print-url\"",
+             address_text);
+    if (!sock_is_loopback(address))
+        log_warn("web.in_clear", "hint=\"no TLS: whoever reads the network sees the token; "
+                                 "use an ssh tunnel or a proxy with TLS\"");
+    struct loop *loop = loop_create();
+    const struct watch *watch = watch_start(loop, cluster, named);
+    http_serve(loop, fd, &watch->key, on_request, &watch);
+    service_ready(&service, loop);
+    loop_run(loop);
+    return EXIT_GOOD;
+}
+
+static int run_web(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct client_cluster named;
+    struct sock_address address;
+    struct err_text why = {""};
+    if (!option_given(a, "cluster") && !getenv("CAIRN_CLUSTER"))
+        take_service_environment();
+    const char *listen = option_text(a, "listen");
+    listen = listen ? listen : getenv("CAIRN_WEB_LISTEN");
+    listen = listen ? listen : LISTEN_DEFAULT;
+    int code = cluster_of(a, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    if (client_cluster_parse(cluster, &named, &why) != 0 || sock_parse(listen, &address, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    if (!option_given(a, "print-url"))
+        return serve(cluster, &named, &address, listen);
+    web_print_url(&named.key, listen);
+    return EXIT_GOOD;
+}
+
+const struct command command_web = {
+    .name = "web",
+    .run = run_web,
+    .usage = "[--cluster X] [--listen HOST:PORT] [--print-url]",
+    .summary = "serve a live page, metrics for Prometheus, and a JSON API",
+    .examples = "sudo systemctl enable --now cairn-web\n"
+                "sudo cairn web --print-url\n",
+    .options = {OPTION_CLUSTER,
+                {"listen", 0, OPTION_VALUE, "HOST:PORT",
+                 "address to serve (or CAIRN_WEB_LISTEN; default " LISTEN_DEFAULT ")"},
+                {"print-url", 0, OPTION_SWITCH, NULL,
+                 "only print the address of the page, with its token"}},
+};

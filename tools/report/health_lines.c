@@ -1,0 +1,43 @@
+/* The lines of a report of health: keeping and printing them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "tools/report/health.h"
+
+#include "common/base/banned.h"
+
+const char *health_name(enum health health)
+{
+    static const char *const names[] = {"HEALTH_OK", "HEALTH_WARN", "HEALTH_ERR"};
+    return names[health];
+}
+
+void health_insert(struct health_report *r, unsigned at, const char *server, enum health health,
+                   const char *text)
+{
+    if (health > r->health)
+        r->health = health;
+    r->lines = xrealloc(r->lines, (r->line_count + 1) * sizeof *r->lines);
+    struct health_line *line = &r->lines[at];
+    memmove(line + 1, line, (r->line_count++ - at) * sizeof *line);
+    line->health = health;
+    (void)snprintf(line->server, sizeof line->server, "%s", server);
+    (void)snprintf(line->text, sizeof line->text, "%s", text);
+    line->code_size = (unsigned)strcspn(line->text, " ");
+}
+
+void health_release(struct health_report *report)
+{
+    free(report->lines);
+    *report = (struct health_report){.lines = NULL};
+}
+
+void health_print(FILE *out, const struct health_report *r, const char *first, const char *next)
+{
+    for (unsigned i = 0; i < r->line_count && i < HEALTH_PRINTED_MAX; i++)
+        (void)fprintf(out, "%s%s\n", i == 0 ? first : next, r->lines[i].text);
+    if (r->line_count > HEALTH_PRINTED_MAX)
+        (void)fprintf(out, "%sand %u more; all servers and disks: cairn target ls\n", next,
+                      r->line_count - HEALTH_PRINTED_MAX);
+}

@@ -1,0 +1,29 @@
+/* What has changed lately, as the differences between one look and the next. One thread. */
+#ifndef CAIRN_TOOLS_WEB_CHANGES_H
+#define CAIRN_TOOLS_WEB_CHANGES_H
+
+#include "tools/web/look.h"
+
+enum { CHANGES_MAX = 100 };
+
+struct change {
+    uint64_t at_ms;
+    enum health health;
+    bool is_over; /* the text is of a problem that has ended */
+    char text[HEALTH_LINE_MAX + 2 * TARGET_NAME_MAX];
+};
+
+/* Zeroed by the owner. A ring: the oldest change is dropped. */
+struct changes {
+    struct change items[CHANGES_MAX];
+    uint64_t count; /* ever added */
+};
+
+void changes_note(struct changes *c, enum health health, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Notes problems that began or ended, a new leader, and what changed of jobs, disks and mounts. */
+void changes_compare(struct changes *c, const struct look *now, const struct look *before);
+/* The newest first. The caller owns the result. */
+json_t *changes_json(const struct changes *c, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,308 @@
+/* The metrics of `cairn web`. docs/guide/monitoring.md explains them.
+ *
+ * What is not known now is left out, so that Prometheus takes no old figure for a new one. */
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "tools/report/job_text.h"
+#include "tools/web/exposition.h"
+#include "tools/web/replies.h"
+
+#include "common/base/banned.h"
+
+/* A family with one sample for each row of a table; `offset` is of a uint64_t in the row. */
+struct column {
+    const char *name, *type, *help;
+    size_t offset;
+};
+
+#define FIGURE(name) offsetof(struct wire_figures, name)
+static const struct column disk_columns[] = {
+    {"disk_size_bytes", "gauge", "Size of the disk.", FIGURE(bytes_total)},
+    {"disk_used_bytes", "gauge", "Space used by anybody.", FIGURE(bytes_used)},
+    {"disk_reserve_bytes", "gauge", "With less free space it takes nothing new.",
+     FIGURE(bytes_reserve)},
+    {"disk_inodes", "gauge", "Inodes of the disk; 0 means no limit.", FIGURE(inodes_total)},
+    {"disk_free_inodes", "gauge", "Each chunk needs one.", FIGURE(inodes_free)},
+    {"disk_chunks", "gauge", "Chunks of its shards.", FIGURE(chunks)},
+    {"disk_chunk_bytes", "gauge", "Space used by these chunks.", FIGURE(chunk_bytes)},
+    {"disk_lost_chunks", "gauge", "Chunks with bytes that no server has.", FIGURE(lost_chunks)},
+    {"disk_stray_chunks", "gauge", "Chunks of shards that have left it.", FIGURE(stray_chunks)},
+    {"disk_stray_bytes", "gauge", "Space used by stray chunks.", FIGURE(stray_bytes)},
+    {"disk_read_bytes_total", "counter", "Bytes read.", FIGURE(read_bytes)},
+    {"disk_written_bytes_total", "counter", "Bytes written.", FIGURE(write_bytes)},
+    {"disk_resync_bytes_total", "counter", "Bytes copied by repairs and moves.",
+     FIGURE(resync_bytes)},
+    {"disk_resync_chunks_total", "counter", "Chunks copied by repairs and moves.",
+     FIGURE(resync_chunks)},
+    {"disk_checksum_errors_total", "counter", "Bad blocks found.", FIGURE(crc_errors)},
+    {"disk_repaired_blocks_total", "counter", "Bad blocks repaired.", FIGURE(blocks_repaired)},
+    {"disk_scrubbed_bytes", "gauge", "Read by this round of the scrub.", FIGURE(scrub_bytes)},
+    {"disk_scrub_end_timestamp_seconds", "gauge", "When the last round ended; 0 means never.",
+     FIGURE(scrub_ended_s)},
+};
+enum { DISK_COLUMNS = sizeof disk_columns / sizeof disk_columns[0] };
+_Static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),
+               "each of TARGET_FIGURES needs a row");
+
+#define LOAD(name) offsetof(struct wire_load, name)
+static const struct column session_columns[] = {
+    {"session_read_bytes_total", "counter", "Bytes that its users read.", LOAD(read_bytes)},
+    {"session_written_bytes_total", "counter", "Bytes that its users wrote.", LOAD(write_bytes)},
+    {"session_errors_total", "counter", "Calls that the cluster failed.", LOAD(errors)},
+};
+
+static double value_at(const void *row, size_t offset)
+{
+    uint64_t value;
+    memcpy(&value, (const char *)row + offset, sizeof value);
+    return (double)value;
+}
+
+static void single(struct exposition *e, const char *name, const char *type, const char *help,
+                   double value)
+{
+    expose_family(e, name, type, help);
+    expose(e, NULL, value);
+}
+
+/* One sample with one label. */
+static void labelled(struct exposition *e, const char *label, const char *text, double value)
+{
+    struct bytes labels = {0};
+    label_add(&labels, label, slice_str(text));
+    expose(e, &labels, value);
+    bytes_release(&labels);
+}
+
+static const char *meta_name(uint32_t node, char ret_name[TEXT_SIZE])
+{
+    (void)snprintf(ret_name, TEXT_SIZE, "m%u", node);
+    return ret_name;
+}
+
+static void release_labels(struct bytes *take_labels, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        bytes_release(&take_labels[i]);
+    free(take_labels);
+}
+
+/* ---- also without a leader ---- */
+
+static bool is_same_problem(const struct health_line *a, const struct health_line *b)
+{
+    return a->health == b->health && strncmp(a->text, b->text, a->code_size + 1) == 0 &&
+           strcmp(a->server, b->server) == 0;
+}
+
+static void write_problems(struct exposition *e, const struct health_report *r)
+{
+    static const char *const severities[] = {"info", "warning", "critical"};
+    struct bytes labels = {0};
+    single(e, "health", "gauge", "0 is HEALTH_OK, 1 HEALTH_WARN, 2 HEALTH_ERR.", r->health);
+    expose_family(e, "problem", "gauge", "Lines of cairn health with this code and server.");
+    for (unsigned i = 0; i < r->line_count; i++) {
+        const struct health_line *line = &r->lines[i];
+        unsigned earlier = 0, count = 0;
+        for (unsigned k = 0; k < r->line_count; k++) {
+            bool is_same = is_same_problem(line, &r->lines[k]);
+            count += is_same;
+            earlier += is_same && k < i;
+        }
+        bytes_clear(&labels);
+        label_add(&labels, "code", slice_of(line->text, line->code_size));
+        label_add(&labels, "server", slice_str(line->server));
+        label_add(&labels, "severity", slice_str(severities[line->health]));
+        if (earlier == 0)
+            expose(e, &labels, count);
+    }
+    bytes_release(&labels);
+}
+
+static void write_watch(struct exposition *e, const struct watch *w)
+{
+    char name[TEXT_SIZE];
+    single(e, "up", "gauge", "1 if the leader answers. Most other metrics are absent if not.",
+           watch_current(w) != NULL);
+    if (w->last)
+        single(e, "status_age_seconds", "gauge", "Time since the leader last answered.",
+               (double)(loop_now_ms() - w->last->at_ms) / 1000);
+    write_problems(e, watch_health(w));
+    expose_family(e, "metaserver_up", "gauge", "1 if the metaserver answers.");
+    for (const struct watch_meta *m = w->metas.items; m < w->metas.items + w->metas.count; m++)
+        labelled(e, "server", m->node ? meta_name(m->node, name) : m->address, m->is_up);
+}
+
+/* ---- by the leader ---- */
+
+static void write_cluster(struct exposition *e, const struct msg_status_r *s)
+{
+    struct health_note backup = health_note(s, NOTE_BACKUP);
+    struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
+    single(e, "level", "gauge", "The level of the cluster's formats.", s->level);
+    single(e, "files", "gauge", "Files in the cluster.", (double)s->file_count);
+    single(e, "directories", "gauge", "Directories in the cluster.", (double)s->directory_count);
+    single(e, "metadata_bytes", "gauge", "Size of the metadata.", (double)s->metadata_bytes);
+    single(e, "sessions", "gauge", "Mounts, and tools at work.", s->session_count);
+    single(e, "pending_deletes", "gauge", "Deletions that chunkservers have still to do.",
+           (double)s->deletes_pending);
+    single(e, "raft_term", "gauge", "Changes with each election.", (double)s->term);
+    single(e, "raft_committed_entries_total", "counter", "Entries of the log.",
+           (double)s->commit_index);
+    expose_family(e, "shards", "gauge", "Shards by the state of their copies.");
+    labelled(e, "state", "full", s->shards_full);
+    labelled(e, "state", "under_replicated", s->shards_under);
+    labelled(e, "state", "unavailable", s->shards_unavailable);
+    single(e, "last_copy_shards", "gauge", "Shards with one copy left.", s->shards_last_copy);
+    if (s->checkpoint_age_ms != UINT64_MAX)
+        single(e, "checkpoint_age_seconds", "gauge", "Time since the leader's last checkpoint.",
+               (double)s->checkpoint_age_ms / 1000);
+    if (backup.is_written)
+        single(e, "backup_age_seconds", "gauge", "Time since the last backup of the metadata.",
+               (double)backup.age_ms / 1000);
+    if (!checked.is_written)
+        return;
+    single(e, "file_check_age_seconds", "gauge", "Time since cairn damage ls last ran.",
+           (double)checked.age_ms / 1000);
+    single(e, "damaged_files", "gauge", "Files that it found damaged.", (double)checked.count);
+}
+
+static void write_metas(struct exposition *e, const struct msg_status_r *s)
+{
+    struct rec_meta_status m;
+    char name[TEXT_SIZE];
+    expose_family(e, "metaserver_leader", "gauge", "1 for the leader.");
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        labelled(e, "server", meta_name(m.node, name), m.node == s->leader);
+    expose_family(e, "metaserver_lag_entries", "gauge", "Committed entries that it lacks.");
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        labelled(e, "server", meta_name(m.node, name),
+                 m.match_index < s->commit_index ? (double)(s->commit_index - m.match_index) : 0);
+    expose_family(e, "metaserver_free_bytes", "gauge", "Space left for its metadata.");
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        if (m.up && m.space_level < SPACE_UNHEARD)
+            labelled(e, "server", meta_name(m.node, name), (double)m.space_free);
+}
+
+/* The number is a label too, because a disk that was replaced has the name of its successor. */
+static struct bytes *label_disks(const struct look *l, const struct server_row *servers)
+{
+    struct bytes *labels = xcalloc(l->disk_count + 1, sizeof *labels);
+    for (unsigned i = 0; i < l->disk_count; i++) {
+        char number[TEXT_SIZE];
+        const struct server_row *server = servers;
+        while (!is_same_server(&server->sum, &l->disks[i]))
+            server++;
+        (void)snprintf(number, sizeof number, "%u", l->disks[i].target);
+        label_add(&labels[i], "server", slice_str(server->name));
+        label_add(&labels[i], "disk", l->disks[i].name);
+        label_add(&labels[i], "id", slice_str(number));
+    }
+    return labels;
+}
+
+static bool is_heard(const struct rec_target_status *t)
+{
+    return t->state == TARGET_UP && t->heard_ms != UINT32_MAX;
+}
+
+static void write_disks(struct exposition *e, const struct look *l)
+{
+    unsigned server_count;
+    struct server_row *servers = servers_of(&l->survey.status, &server_count);
+    struct bytes *labels = label_disks(l, servers);
+    free(servers);
+    expose_family(e, "disk_up", "gauge", "1 if the disk serves.");
+    for (unsigned i = 0; i < l->disk_count; i++)
+        expose(e, &labels[i], l->disks[i].state == TARGET_UP);
+    for (const struct column *c = disk_columns; c < disk_columns + DISK_COLUMNS; c++) {
+        expose_family(e, c->name, c->type, c->help);
+        for (unsigned i = 0; i < l->disk_count; i++)
+            if (is_heard(&l->disks[i]))
+                expose(e, &labels[i], value_at(&l->disks[i].figures, c->offset));
+    }
+    expose_family(e, "disk_operation_duration_seconds", "histogram", "Work on the disk.");
+    for (unsigned i = 0; i < l->disk_count; i++)
+        if (is_heard(&l->disks[i]))
+            expose_latency(e, &labels[i], &l->disks[i].disk_latency);
+    expose_family(e, "disk_clock_skew_seconds", "gauge", "Its host's clock minus the leader's.");
+    for (unsigned i = 0; i < l->disk_count; i++)
+        if (is_heard(&l->disks[i]))
+            expose(e, &labels[i], (double)l->disks[i].skew_ms / 1000);
+    expose_family(e, "disk_info", "gauge", "Always 1; the labels tell its condition and release.");
+    for (unsigned i = 0; i < l->disk_count; i++) {
+        label_add(&labels[i], "condition", slice_str(target_condition(&l->disks[i])));
+        label_add(&labels[i], "release", l->disks[i].release);
+        expose(e, &labels[i], 1);
+    }
+    release_labels(labels, l->disk_count);
+}
+
+static void write_clients(struct exposition *e, const struct wire_load *total)
+{
+    single(e, "client_read_bytes_total", "counter", "Bytes that the users of all clients read.",
+           (double)total->read_bytes);
+    single(e, "client_written_bytes_total", "counter", "Bytes that they wrote.",
+           (double)total->write_bytes);
+    single(e, "client_errors_total", "counter", "Calls that the cluster failed.",
+           (double)total->errors);
+    expose_family(e, "client_call_duration_seconds", "histogram", "Calls of all clients.");
+    expose_latency(e, NULL, &total->latency);
+}
+
+/* Only mounts: each run of a tool would make new series. The totals have the tools, too. */
+static void write_sessions(struct exposition *e, const struct look *l)
+{
+    struct bytes *labels = xcalloc(l->session_count + 1, sizeof *labels);
+    for (unsigned i = 0; i < l->session_count; i++) {
+        const struct rec_session_info *s = &l->sessions[i];
+        char number[TEXT_SIZE];
+        if (s->mount.size == 0 || s->heard_ms == UINT32_MAX)
+            continue;
+        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)s->session);
+        label_add(&labels[i], "name", s->name);
+        label_add(&labels[i], "mount", s->mount);
+        label_add(&labels[i], "session", slice_str(number));
+    }
+    for (size_t c = 0; c < sizeof session_columns / sizeof session_columns[0]; c++) {
+        expose_family(e, session_columns[c].name, session_columns[c].type, session_columns[c].help);
+        for (unsigned i = 0; i < l->session_count; i++)
+            if (labels[i].size > 0)
+                expose(e, &labels[i], value_at(&l->sessions[i].load, session_columns[c].offset));
+    }
+    expose_family(e, "session_call_duration_seconds", "histogram", "Calls of one mount.");
+    for (unsigned i = 0; i < l->session_count; i++)
+        if (labels[i].size > 0)
+            expose_latency(e, &labels[i], &l->sessions[i].load.latency);
+    release_labels(labels, l->session_count);
+}
+
+/* Prometheus keeps the label `job` for itself. */
+static void write_jobs(struct exposition *e, const struct msg_job_list_r *jobs)
+{
+    struct rec_job_info job;
+    char name[JOB_NAME_MAX];
+    expose_family(e, "job_progress_ratio", "gauge", "How far a running or paused job is.");
+    for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);)
+        if (job.state == JOB_RUNNING || job.state == JOB_PAUSED)
+            labelled(e, "id", job_name(job.kind, job.job, name),
+                     progress_of(&job).permille / 1000.0);
+}
+
+void metrics_write(const struct watch *w, struct bytes *out)
+{
+    struct exposition e = {.out = out};
+    const struct look *look = watch_current(w);
+    write_watch(&e, w);
+    if (!look)
+        return;
+    write_cluster(&e, &look->survey.status);
+    write_metas(&e, &look->survey.status);
+    write_disks(&e, look);
+    write_clients(&e, &look->session_list.total);
+    write_sessions(&e, look);
+    write_jobs(&e, &look->survey.jobs);
+}

@@ -1,0 +1,113 @@
+/* All that the page shows, in one reply, so that its parts are of the same moment. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/wire/load.h"
+#include "tools/cli/json.h"
+#include "tools/report/sessions.h"
+#include "tools/web/replies.h"
+
+#include "common/base/banned.h"
+
+static json_t *disk_json(const struct watch *w, const struct rec_target_status *t)
+{
+    const struct wire_figures *f = &t->figures;
+    struct activity a = disk_activity(w->last, t, w->before);
+    return json_pack(
+        "{s:o s:s s:b s:b s:b s:o s:o s:o s:i s:o s:o s:o s:o}", "id", json_of_slice(t->name),
+        "condition", target_condition(t), "is_up", t->state == TARGET_UP, "is_full",
+        health_is_full(f), "is_slow",
+        t->state == TARGET_UP && (t->pace >= PACE_SLOW || t->hang_ms > 0), "bytes_total",
+        json_of_number(f->bytes_total), "bytes_used", json_of_number(f->bytes_used), "bytes_cairn",
+        json_of_number(f->chunk_bytes + f->stray_bytes), "inodes_percent",
+        (int)figures_inodes_percent(f), "read", rate_json(a.load.read_bytes, a.ms), "write",
+        rate_json(a.load.write_bytes, a.ms), "busy",
+        rate_json(a.load.latency.sum_us, a.ms * 1000000), "mean_us", mean_json(&a.load.latency));
+}
+
+/* As `cairn server drain --wait` decides it: no disk holds a copy, or may get one. */
+static bool is_safe_to_power_off(const struct look *look, const struct server_row *server)
+{
+    unsigned drained = 0;
+    for (unsigned i = 0; i < look->disk_count; i++) {
+        const struct rec_target_status *t = &look->disks[i];
+        if (!is_same_server(t, &server->sum) || t->state == TARGET_OUT)
+            continue;
+        if (t->slots > 0 || t->admin != TARGET_DRAINING)
+            return false;
+        drained++;
+    }
+    return drained > 0;
+}
+
+static json_t *servers_with_disks(const struct watch *w)
+{
+    unsigned count;
+    const struct look *look = w->last;
+    struct server_row *rows = servers_of(&look->survey.status, &count);
+    json_t *list = json_array();
+    for (const struct server_row *row = rows; row < rows + count; row++) {
+        json_t *disks = json_array();
+        for (unsigned i = 0; i < look->disk_count; i++)
+            if (is_same_server(&look->disks[i], &row->sum))
+                json_array_append_new(disks, disk_json(w, &look->disks[i]));
+        json_array_append_new(
+            list, json_pack("{s:o s:o s:o s:b s:o}", "id", json_of_text(row->name), "address",
+                            json_of_slice(row->sum.address), "release",
+                            json_of_slice(row->sum.release), "safe_to_power_off",
+                            watch_current(w) && is_safe_to_power_off(look, row), "disks", disks));
+    }
+    free(rows);
+    return list;
+}
+
+static json_t *clients_with_rates(const struct watch *w)
+{
+    json_t *list = json_array();
+    for (unsigned i = 0; i < w->last->session_count; i++) {
+        struct activity a = session_activity(&w->last->sessions[i], w->before);
+        json_t *row = session_json(&w->last->sessions[i]);
+        json_object_del(row, "load");
+        json_object_update_new(row, json_pack("{s:o s:o s:o s:o s:o}", "read",
+                                              rate_json(a.load.read_bytes, a.ms), "write",
+                                              rate_json(a.load.write_bytes, a.ms), "calls",
+                                              rate_json(latency_count(&a.load.latency), a.ms),
+                                              "weight", rate_json(load_weight(&a.load), a.ms),
+                                              "mean_us", mean_json(&a.load.latency)));
+        json_array_append_new(list, row);
+    }
+    return list;
+}
+
+static json_t *metas_now(const struct watch_metas *metas)
+{
+    json_t *list = json_array();
+    for (const struct watch_meta *m = metas->items; m < metas->items + metas->count; m++)
+        json_array_append_new(list, json_pack("{s:i s:o s:b}", "id", (int)m->node, "address",
+                                              json_of_text(m->address), "up", m->is_up));
+    return list;
+}
+
+static json_t *last_json(const struct watch *w, uint64_t now_ms)
+{
+    struct health_note backup = health_note(&w->last->survey.status, NOTE_BACKUP);
+    json_t *status = survey_json(&w->last->survey);
+    json_object_del(status, "servers");
+    json_object_del(status, "problems");
+    return json_pack("{s:o s:o s:o s:o s:o}", "age_ms", json_of_number(now_ms - w->last->at_ms),
+                     "status", status, "backup_age_ms",
+                     backup.is_written ? json_of_number(backup.age_ms) : json_null(), "servers",
+                     servers_with_disks(w), "clients", clients_with_rates(w));
+}
+
+json_t *overview_json(const struct watch *w, uint64_t history_ms)
+{
+    uint64_t now_ms = loop_now_ms();
+    const struct health_report *report = watch_health(w);
+    return json_pack("{s:s s:o s:b s:o s:o s:o s:o}", "health", health_name(report->health),
+                     "problems", problems_json(report), "is_current", watch_current(w) != NULL,
+                     "metaservers", metas_now(&w->metas), "last",
+                     w->last ? last_json(w, now_ms) : json_null(), "history",
+                     history_json(&w->history, now_ms, history_ms), "changes",
+                     changes_json(&w->changes, now_ms));
+}

@@ -1,0 +1,403 @@
+// The page of `cairn web`. It fetches api/v1/overview and shows it. Only the server judges health.
+import {bar, bytes, clock, count, duration, favicon, graph, h, icon, latency, percent, plural, rate,
+        sum, table, update} from './draw.js';
+
+const POLL_MS = 1000;     // half the server's step
+const PATIENCE_MS = 5000; // without a reply for so long, the figures count as old
+const TABLE_DISKS = 16;   // more disks are drawn as tiles
+// So many items of each list are shown until "Show all".
+const FIRST = {problems: 6, jobs: 4, servers: innerWidth > 640 ? 60 : 12, clients: 6, changes: 5};
+
+const page = {
+  data: null,        // the last overview
+  receivedAt: 0,
+  failure: null,     // why there is no newer one
+  historyMs: 3600000,
+  pointer: null,     // in the graphs, 0 to 1
+  opened: new Set(), // lists that are shown in full
+  server: null,      // in the dialog
+};
+
+const HEALTH = {
+  HEALTH_OK: {tone: 'good', shape: 'check', word: 'Note', colour: '#1a7f4b'},
+  HEALTH_WARN: {tone: 'warn', shape: 'alert', word: 'Warning', colour: '#b26a00'},
+  HEALTH_ERR: {tone: 'bad', shape: 'cross', word: 'Error', colour: '#c62f35'},
+};
+
+// The worst first.
+const STATES = {
+  failed: ['bad', 'cross', 'Failed'], down: ['bad', 'cross', 'Down'], out: ['bad', 'cross', 'Out'],
+  full: ['warn', 'alert', 'Nearly full'], slow: ['warn', 'slow', 'Slow'],
+  draining: ['info', 'out', 'Draining'], maintenance: ['info', 'pause', 'Maintenance'],
+  drained: ['quiet', 'power', 'Drained'], active: ['good', 'check', 'Up'],
+};
+
+const element = id => document.getElementById(id);
+const badge = (tone, shape, text) => h(`span.badge.${tone}`, icon(shape), text);
+const stateBadge = state => badge(...STATES[state]);
+const note = (...text) => h('span.note', text);
+const ago = ms => `${duration(ms)} ago`;
+const isRunning = job => job.state === 'running' || job.state === 'paused';
+const byName = (a, b) => a.localeCompare(b, 'en', {numeric: true});
+const sorted = list => [...list].sort((a, b) => byName(a.id, b.id));
+// Zeros step back, so that the eye finds the load.
+const figure = (format, value) => h(value ? 'span' : 'span.idle', format(value));
+const isCurrent = () => page.data.is_current && !page.failure;
+
+function card(id, title, summary, ...content) {
+  return h('section.card', {id}, h('h2', title, summary && h('small', summary)), content);
+}
+
+// The first items of a list, and the button for the others.
+function firstOf(name, items) {
+  const isOpen = page.opened.has(name);
+  return [isOpen ? items : items.slice(0, FIRST[name]),
+          items.length > FIRST[name] &&
+            h('button.more', {'data-list': name, 'aria-expanded': isOpen},
+              isOpen ? 'Show fewer' : `Show all ${items.length}`)];
+}
+
+// ---- the verdict ----
+
+// "m2" and "c3.1" are names, and keep their case.
+const sentence = text => text.replace(/^[a-z](?=[a-z]+ )(?!airn )/, first => first.toUpperCase());
+
+function problem({code, health, server, text}) {
+  const [what, ...advice] = text.split(/; |, (?=on )/);
+  const {tone, shape, word} = HEALTH[health];
+  const parts = sentence(advice.join('; ')).split(/(?<=: )((?:sudo )?(?:cairn|journalctl) [^;,]*)/);
+  return h('li.problem', badge(health === 'HEALTH_OK' ? 'info' : tone,
+                               health === 'HEALTH_OK' ? 'info' : shape, word),
+    h('div', h('strong', server && what.startsWith(server) ? what : sentence(what)),
+      h('p', parts.map((part, i) => i % 2 ? h('code', part) : part))),
+    h('span.code', code));
+}
+
+function headline({health, problems}) {
+  const errors = problems.filter(p => p.health === 'HEALTH_ERR').length;
+  const warnings = problems.filter(p => p.health === 'HEALTH_WARN').length;
+  if (!isCurrent()) return 'The cluster does not answer.';
+  if (health === 'HEALTH_OK')
+    return problems.some(p => p.code === 'MAINTENANCE') ? 'All is well. Maintenance is under way.'
+                                                        : 'All is well.';
+  if (errors) return `${plural(errors, 'error')} ${errors > 1 ? 'need' : 'needs'} attention now.`;
+  return `${plural(warnings, 'warning')} ${warnings > 1 ? 'need' : 'needs'} a look.`;
+}
+
+function census({metaservers, last}) {
+  const disks = last.servers.flatMap(server => server.disks);
+  const up = (list, name, word) =>
+    `${list.filter(one => one[name]).length} of ${plural(list.length, word)}`;
+  return `${up(metaservers, 'up', 'metaserver')} and ${up(disks, 'is_up', 'disk')} are up.`;
+}
+
+function showVerdict() {
+  const {data, failure} = page;
+  const {tone, shape, colour} = HEALTH[failure ? 'HEALTH_ERR' : data.health];
+  const title = failure ? 'This page has lost contact with cairn web.' : headline(data);
+  // The errors first. Among equals, what names a server is the cause, and the rest follows from it.
+  const rank = p => Object.keys(HEALTH).indexOf(p.health) * 2 + (p.server ? 1 : 0);
+  const [problems, more] =
+    firstOf('problems', failure ? [] : [...data.problems].sort((a, b) => rank(b) - rank(a)));
+  element('verdict').className = tone;
+  update(element('verdict'),
+    h('div.headline', h('span.seal', icon(shape)),
+      h('div', h('h1', {'aria-live': 'polite'}, title),
+        h('p', failure ?? (isCurrent() && census(data))))),
+    problems.length > 0 && h('ul', problems.map(problem)), more);
+  document.title = `${title} – Cairn`;
+  const link = document.querySelector('link[rel=icon]'), href = favicon(shape, colour);
+  if (link.href !== href) link.href = href;
+}
+
+// ---- jobs ----
+
+function powerOff(server) {
+  return h('li.job.safe', h('div', badge('good', 'power', `${server.id} is safe to power off`),
+    note('It holds no needed data. Next: ', h('code', `cairn server remove ${server.id}`))));
+}
+
+function job(one) {
+  const left = one.state === 'paused' ? 'paused' : one.shards_blocked ? 'partly blocked'
+    : one.eta_ms == null ? 'estimating the time' : `${duration(one.eta_ms)} left`;
+  const total = one.bytes_left == null ? '' : ` of ${bytes(one.bytes_done + one.bytes_left)}`;
+  const isDrain = one.job.startsWith('d');
+  return h('li.job',
+    h('div', h('strong', sentence(one.what)), note(one.job, one.by && `, by ${one.by}`),
+      h('span.left', h('strong', percent(one.percent / 100)), ` · ${left}`)),
+    bar(['info', one.percent / 100]),
+    h('div', note(`${bytes(one.bytes_done)}${total}`, one.rate > 0 && ` at ${rate(one.rate)}`,
+                  one.blocked.map(b => `; ${b.shards} blocked (${b.reason.replace('_', ' ')})`)),
+      isDrain && h('span.left.note', 'Do not power off yet')));
+}
+
+function jobs({status, servers}) {
+  const safe = isCurrent() ? servers.filter(server => server.safe_to_power_off) : [];
+  const [rows, more] =
+    firstOf('jobs', [...status.jobs.filter(isRunning).map(job), ...safe.map(powerOff)]);
+  // Always an element: the ones behind it keep their places, and so the focus.
+  return rows.length ? card('jobs', 'Jobs', null, h('ul', rows), more) : h('section', {hidden: ''});
+}
+
+// ---- capacity and graphs ----
+
+function capacity({status, servers}) {
+  const disks = servers.flatMap(server => server.disks).filter(disk => disk.is_up);
+  const total = sum(disks, 'bytes_total'), used = sum(disks, 'bytes_used');
+  const ours = sum(disks, 'bytes_cairn'), others = Math.max(used - ours, 0);
+  const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
+  return card('capacity', 'Capacity', total > 0 && `${percent(used / total)} used`,
+    h('p.large', bytes(total - used), note(` free of ${bytes(total)}`)),
+    bar(['info', ours / total], ['other', others / total]),
+    h('dl.rows', row('swatch.info', 'Cairn, all copies', bytes(ours)),
+      row('swatch.other', 'Other data on the disks', bytes(others)),
+      row('', 'Files', count(status.meta.files)),
+      row('', 'Directories', count(status.meta.directories))));
+}
+
+const GRAPHS = [
+  {title: 'Throughput', format: rate, base: 1024, least: 1024,
+   series: [['write', 'Write'], ['read', 'Read'], ['resync', 'Resync']]},
+  {title: 'Calls a second', format: count, base: 1000, least: 10,
+   series: [['calls', 'All'], ['errors', 'Failed']]},
+  {title: 'Latency of calls', format: latency, decades: 4, least: 10000,
+   series: [['mean_us', 'Mean'], ['p99_us', '99th percentile']]},
+];
+
+function graphs({history}) {
+  const spanMs = Math.min(page.historyMs, Math.max(60000, history[0]?.age_ms ?? 0));
+  return GRAPHS.map(spec => graph(spec, history, spanMs, page.pointer, page.receivedAt));
+}
+
+const spans = () => [[300000, '5 min'], [3600000, '1 hour']].map(([ms, name]) =>
+  h('button', {'data-span': ms, 'aria-pressed': page.historyMs === ms}, name));
+
+// ---- chunkservers ----
+
+const fullness = disk =>
+  Math.max(disk.bytes_used / disk.bytes_total || 0, disk.inodes_percent / 100);
+const rankOf = state => Object.keys(STATES).indexOf(state);
+
+function stateOf(disk) {
+  if (!disk.is_up && disk.condition === 'draining') return 'down';
+  if (disk.condition !== 'active') return disk.condition in STATES ? disk.condition : 'down';
+  return disk.is_full ? 'full' : disk.is_slow ? 'slow' : 'active';
+}
+
+const worstOf = server => server.disks.map(stateOf).sort((a, b) => rankOf(a) - rankOf(b))[0];
+
+function diskTable(servers) {
+  const columns = [['Disk'], ['State'], ['Used', 'wide'], ['Free', 'number.spare'],
+                   ['Read', 'number.spare'], ['Write', 'number.spare'], ['Busy', 'number'],
+                   ['Latency', 'number.spare']];
+  return table(columns, servers.flatMap(server => sorted(server.disks).map(disk => [
+    [disk.id, servers.length > 1 && note(server.address)], stateBadge(stateOf(disk)),
+    h('span.meter', bar([disk.is_full ? 'warn' : disk.is_up ? 'info' : 'other', fullness(disk)]),
+      percent(fullness(disk))),
+    bytes(disk.is_up ? disk.bytes_total - disk.bytes_used : null), figure(rate, disk.read),
+    figure(rate, disk.write), figure(percent, disk.busy && Math.min(disk.busy, 1)),
+    figure(latency, disk.mean_us)])));
+}
+
+function tile(disk) {
+  const state = stateOf(disk), [tone, shape, word] = STATES[state];
+  const isBusy = state === 'active' && disk.busy >= 0.8;
+  return h(`span.tile.${state === 'active' ? 'level' : tone}`,
+    {title: `${disk.id}: ${word}, ${percent(fullness(disk))} used`,
+     style: `--level:${percent(fullness(disk))}`},
+    state !== 'active' && icon(shape), isBusy && icon('dot'));
+}
+
+function serverButton(server) {
+  const worst = worstOf(server), alike = server.disks.filter(disk => stateOf(disk) === worst);
+  const [tone, , word] = STATES[worst];
+  const used = percent(sum(server.disks, 'bytes_used') / sum(server.disks, 'bytes_total') || 0);
+  const text = worst === 'active' ? used
+    : alike.length < server.disks.length ? `${alike.length} ${word.toLowerCase()}` : word;
+  return h(`button.server.${worst === 'active' ? '' : tone}`, {'data-server': server.id},
+    h('span.name', h('strong', server.id), h('span', text)),
+    h('span.tiles', {'aria-hidden': true}, sorted(server.disks).map(tile)));
+}
+
+function tileLegend() {
+  const sample = (tone, shape, word) =>
+    h('span', h(`span.tile.${tone}`, {style: '--level:40%'}, shape && icon(shape)), word);
+  return h('p.key', sample('level', null, 'A disk, and how full'), sample('level', 'dot', 'Busy'),
+    ['full', 'slow', 'draining', 'maintenance', 'drained', 'down'].map(s => sample(...STATES[s])));
+}
+
+function chunkservers({servers}) {
+  const disks = servers.flatMap(server => server.disks);
+  const summary = `${plural(servers.length, 'server')}, ${plural(disks.length, 'disk')}`;
+  if (disks.length <= TABLE_DISKS)
+    return card('servers', 'Chunkservers', summary,
+                disks.length ? diskTable(sorted(servers)) : note('None has joined yet.'));
+  const [shown, more] =
+    firstOf('servers', sorted(servers).sort((a, b) => rankOf(worstOf(a)) - rankOf(worstOf(b))));
+  return card('servers', 'Chunkservers', `${summary}; those with a problem first`,
+              h('div.servers', shown.map(serverButton)), more, tileLegend());
+}
+
+function showDetails() {
+  const server = page.data.last?.servers.find(one => one.id === page.server);
+  update(element('details'),
+    h('h2', {id: 'details-title'}, page.server,
+      h('small', !server ? 'was removed' : !isCurrent() ? 'old figures'
+        : `${server.address}, release ${server.release || 'unknown'}`),
+      h('button', {'data-close': ''}, 'Close')),
+    server && diskTable([server]));
+}
+
+// ---- clients, metaservers, safety, changes ----
+
+function clients(last) {
+  const [shown, more] = firstOf('clients', [...last.clients].sort(
+    (a, b) => b.weight - a.weight || byName(a.name, b.name)));
+  const columns = [['Client', 'name'], ['Read', 'number'], ['Write', 'number'],
+                   ['Calls/s', 'number'], ['Latency', 'number.spare'], ['Busiest', 'name.spare']];
+  const where = one => one.name.includes(one.mount) ? null : one.mount ?? 'a tool';
+  const rows = shown.map(one => [
+    [one.name, where(one) && note(where(one))], figure(rate, one.read), figure(rate, one.write),
+    figure(count, one.calls), figure(latency, one.mean_us),
+    [one.busiest_file, one.busiest_uid != null && note(`uid ${one.busiest_uid}`)]]);
+  return card('clients', 'Clients', rows.length > 0 && `${count(last.clients.length)}, by load`,
+              rows.length ? table(columns, rows) : note('Nobody has mounted the cluster.'), more);
+}
+
+function metaservers({metaservers: list, last}) {
+  const meta = isCurrent() ? last.status.meta : null;
+  const rows = list.map(one => {
+    const known = meta && last.status.metaservers.find(other => other.id === one.id);
+    const lag = known && Math.max(meta.commit_index - known.match_index, 0);
+    return [[one.id ? `m${one.id}` : '?', note(one.address)],
+            !one.up ? stateBadge('down')
+              : one.id === meta?.leader ? badge('good', 'check', h('b', 'Leader'))
+              : badge('good', 'check', meta ? 'Follower' : 'Up'),
+            lag == null ? '–' : count(lag)];
+  });
+  return card('metaservers', 'Metaservers', meta ? null : 'no leader',
+              table([['Server'], ['State'], ['Entries behind', 'number']], rows));
+}
+
+// This and the next two return [tone, text].
+function redundancy({unavailable, under, full}) {
+  if (unavailable) return ['bad', `${plural(unavailable, 'shard')} unavailable`];
+  if (under) return ['warn', `${plural(under, 'shard')} short of copies`];
+  return full ? ['good', 'All copies in sync'] : ['', 'No shards yet'];
+}
+
+// Of a periodic duty. Health has this code when it is overdue.
+function duty(ageMs, code) {
+  const isDue = page.data.problems.some(one => one.code === code);
+  return [isDue ? 'warn' : ageMs == null ? '' : 'good', ageMs == null ? 'Not yet' : ago(ageMs)];
+}
+
+function damage({checked, replicas}) {
+  if (checked.damaged_files) return ['bad', `${plural(checked.damaged_files, 'file')} damaged`];
+  if (replicas.lost_chunks) return ['bad', `${plural(replicas.lost_chunks, 'chunk')} lost`];
+  return duty(checked.files_age_ms, 'CHECK_DUE');
+}
+
+function safety({status, servers, backup_age_ms}) {
+  const {scrub_percent, scrub_age_ms} = status.checked;
+  const shapes = {good: 'check', warn: 'alert', bad: 'cross'};
+  const row = (name, tone, ...text) =>
+    h('div', h('dt', name), h(`dd.${tone}`, tone && icon(shapes[tone]), text));
+  const releases = new Set([...servers, ...status.metaservers].map(one => one.release));
+  return card('safety', 'Data safety', null, h('dl.rows',
+    row('Redundancy', ...redundancy(status.replicas)),
+    row('Replicas by default', '', status.replicas.wanted),
+    row('Scrub', '', `${scrub_percent}% of this round`,
+        scrub_age_ms != null && `; last ${ago(scrub_age_ms)}`),
+    row('Check of files', ...damage(status)),
+    row('Backup of metadata', ...duty(backup_age_ms, 'BACKUP_OLD')),
+    row('Release', '', [...releases].filter(Boolean).join(', '), ` (level ${status.level})`)));
+}
+
+function changes(data) {
+  const [shown, more] = firstOf('changes', data.changes);
+  const mark = ({health, is_over}) => is_over ? badge('good', 'check')
+    : health === 'HEALTH_OK' ? badge('quiet', 'dot')
+    : badge(HEALTH[health].tone, HEALTH[health].shape);
+  return card('changes', 'Recent changes', null,
+    shown.length ? h('ol', shown.map(one => h('li', note(ago(one.age_ms)), mark(one),
+      h('span', one.is_over && 'Resolved: ', one.text))))
+      : note('Nothing has changed since cairn web started.'), more);
+}
+
+// ---- the whole ----
+
+function showFigures() {
+  const {data} = page, {last} = data;
+  const ageMs = last && last.age_ms + Date.now() - page.receivedAt;
+  update(element('age'), isCurrent() ? badge('good', 'dot', 'Live')
+    : last && badge('warn', 'alert', `${duration(ageMs)} old`));
+  update(element('spans'), last && spans());
+  update(element('cluster'), last && `cluster ${last.status.cluster.slice(0, 8)}`);
+  const isTall = last?.servers.length + last?.clients.length > 16; // the left column
+  element('figures').className = page.failure ? 'old lost' : isCurrent() ? '' : 'old';
+  update(element('figures'), !last ? metaservers(data) : [
+    h('p.old-notice', isCurrent() ? {hidden: ''} : {}, icon('alert'),
+      `The figures below are old: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
+    jobs(last),
+    h('div.load', capacity(last), graphs(data)),
+    h('div.columns', h('div', chunkservers(last), clients(last)),
+      h('div', metaservers(data), safety(last), isTall && changes(data))),
+    !isTall && changes(data)]);
+}
+
+function show() {
+  showVerdict();
+  if (page.data) showFigures();
+  if (element('details').open) showDetails();
+}
+
+async function poll() {
+  try {
+    // Not a relative URL: fetch refuses one while the address of the page has the token in it.
+    const url = new URL(`api/v1/overview?history_ms=${page.historyMs}`,
+                        location.origin + location.pathname);
+    const reply = await fetch(url, {signal: AbortSignal.timeout(PATIENCE_MS)});
+    if (!reply.ok)
+      throw new Error(reply.status === 401 ? 'It refuses the token. Run: cairn web --print-url'
+                                           : `It replies with status ${reply.status}.`);
+    Object.assign(page, {data: await reply.json(), receivedAt: Date.now(), failure: null});
+  } catch (error) {
+    if (Date.now() - page.receivedAt > PATIENCE_MS)
+      page.failure = error.name === 'Error' ? error.message
+        : 'The cluster may be well. Check the service cairn-web, and the network.';
+  }
+  setTimeout(poll, POLL_MS);
+  show();
+}
+
+document.addEventListener('click', event => {
+  const {list, span, server, close} = event.target.closest('button')?.dataset ?? {};
+  if (list && !page.opened.delete(list)) page.opened.add(list);
+  if (span) page.historyMs = Number(span);
+  if (close != null) element('details').close();
+  if (server) {
+    page.server = server;
+    showDetails();
+    element('details').showModal();
+  }
+  if (list || span) show();
+});
+
+function point(at) {
+  if (at === page.pointer || !page.data) return;
+  page.pointer = at == null ? null : Math.min(Math.max(at, 0), 1);
+  showFigures();
+}
+
+document.addEventListener('pointermove', event => {
+  const box = event.target.closest?.('.plot')?.getBoundingClientRect();
+  point(box ? (event.clientX - box.left) / box.width : null);
+});
+document.addEventListener('focusout', () => point(null));
+document.addEventListener('keydown', event => {
+  const step = {ArrowLeft: -0.02, ArrowRight: 0.02}[event.key];
+  if (step && event.target.matches('.plot')) point((page.pointer ?? 1) + step);
+});
+
+poll();

@@ -1,0 +1,26 @@
+/* What `cairn web` replies. On the loop's thread. */
+#ifndef CAIRN_TOOLS_WEB_REPLIES_H
+#define CAIRN_TOOLS_WEB_REPLIES_H
+
+#include "tools/web/http.h"
+#include "tools/web/watch.h"
+
+/* For every path; tools/web/openapi.json describes them. */
+void web_reply(const struct watch *w, const char *path, const char *query,
+               struct http_reply *reply);
+
+/* Appends the metrics in the text format of Prometheus. */
+void metrics_write(const struct watch *w, struct bytes *out);
+/* All that the page shows, with `history_ms` of graphs. The caller owns the result. */
+json_t *overview_json(const struct watch *w, uint64_t history_ms);
+
+/* The files of this directory that are served. tools/web/embed.sh makes the list, which ends with a
+ * NULL name. */
+struct web_file {
+    const char *name;
+    const unsigned char *data;
+    size_t size;
+};
+extern const struct web_file web_files[];
+
+#endif

@@ -1,0 +1,43 @@
+/* Asks the cluster every two seconds, and keeps what it learns. All replies of `cairn web` are made
+ * of this, so no request causes work in the cluster, or waits for it.
+ *
+ * On the loop's thread; a worker does the asking. It lasts as long as the process. */
+#ifndef CAIRN_TOOLS_WEB_WATCH_H
+#define CAIRN_TOOLS_WEB_WATCH_H
+
+#include "tools/cluster/member.h"
+#include "tools/web/changes.h"
+#include "tools/web/history.h"
+
+/* A metaserver, and whether it answers. */
+struct watch_meta {
+    uint32_t node; /* 0 = only its address is known */
+    char address[CLIENT_ADDRESS_SIZE];
+    bool is_up, is_voter;
+};
+struct watch_metas {
+    struct watch_meta items[MEMBERS_MAX];
+    unsigned count;
+};
+
+/* Others only read it. */
+struct watch {
+    struct look *last, *before;  /* the last two that succeeded; NULL = none yet */
+    struct watch_metas metas;    /* of the last attempt, also without a leader */
+    struct health_report outage; /* why the last attempt failed; no lines if it did not */
+    struct key key;              /* as its file has it now */
+    struct history history;
+    struct changes changes;
+};
+
+/* Begins to ask. `named` is what client_cluster_parse made of `cluster`. Copies both. */
+const struct watch *watch_start(struct loop *loop, const char *cluster,
+                                const struct client_cluster *named);
+
+/* The last look, if it tells how the cluster is now; else NULL. */
+const struct look *watch_current(const struct watch *w);
+/* That of the current look. Without one it is HEALTH_ERR, and says why. Borrowed until the loop
+ * goes on. */
+const struct health_report *watch_health(const struct watch *w);
+
+#endif
