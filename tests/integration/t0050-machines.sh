@@ -157,6 +157,12 @@ check "it is up again" boot "$leader"
 check "all copies are there" wait_for 120 is_whole
 
 watcher=n1
+page_is_served() {
+    local url; url=$(on n4 cairn web --print-url) && nsenter --net="/run/netns/$(net n4)" curl -sf --noproxy '*' "${url}metrics" | grep -x 'cairn_up 1'
+}
+check "the service of the page starts" on n4 systemctl enable --now cairn-web
+check "and serves with the printed token" wait_for 30 page_is_served
+check "its key may only watch" on n4 sh -c 'env $(cat /etc/cairn/web.env) cairn ls cairn:/ 2>&1 | grep "may only watch"'
 check "the timer of the backup is set" on n4 systemctl is-active --quiet cairn-backup.timer
 cp "$work/manifest" "$work/manifest.saved"
 on web1 sh -c 'echo short-lived > /mnt/cairn/removed && sync /mnt/cairn/removed'
