@@ -5,6 +5,9 @@ install-data-local:
 	$(INSTALL_DATA) $(srcdir)/packaging/cairn.bash $(DESTDIR)$(bashcompletiondir)/cairn
 uninstall-local:
 	rm -f $(DESTDIR)$(bashcompletiondir)/cairn
+# For Prometheus and Grafana.
+dist_pkgdata_DATA = %D%/monitoring/prometheus.yml %D%/monitoring/cairn-rules.yml \
+    %D%/monitoring/cairn-dashboard.json
 deb:
 	sh $(srcdir)/packaging/build-deb.sh $(abs_builddir)/deb
 # The sources of the last commit. They are built as a clone is: ./autogen.sh first.

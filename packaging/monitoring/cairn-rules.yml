@@ -1,0 +1,89 @@
+# Alerts for Cairn. Each line of `cairn health` is a series of cairn_problem, and raises one of these.
+# Several instances of `cairn web` in one job raise one alert.
+groups:
+  - name: cairn
+    rules:
+      - alert: CairnNotWatched
+        expr: max by (job) (up{job=~"cairn.*"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.job }}, so no other alert works"
+          action: "See: systemctl status cairn-web. Compare the token with: cairn web --print-url"
+
+      - alert: CairnNoLeader
+        expr: max by (job) (cairn_up) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No metaserver of {{ $labels.job }} answers as the leader"
+          action: "See: cairn meta ls. Start metaservers until a majority runs."
+
+      - alert: CairnDataLost
+        expr: max by (job, code) (cairn_problem{code=~"LOST|DAMAGED"})
+        labels: {severity: critical}
+        annotations:
+          summary: "Files have lost bytes ({{ $labels.code }})"
+          action: "Start all chunkservers. Then restore or delete what this lists: cairn damage ls"
+
+      - alert: CairnServerDown
+        expr: max by (job, code, server) (cairn_problem{code=~"(SERVER|META|DISK)_DOWN"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.server }} does not answer"
+          action: "Start it, or mount the disk. Stop no other server until cairn health is OK."
+
+      - alert: CairnError
+        expr: >
+          max by (job, code, server)
+          (cairn_problem{severity="critical", code!~"LOST|DAMAGED|NO_LEADER|NO_STATUS"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Error {{ $labels.code }}{{ with $labels.server }} on {{ . }}{{ end }}"
+          action: "This says what to do: cairn health"
+
+      # Most warnings end by themselves, such as missing copies after a restart.
+      - alert: CairnWarning
+        expr: >
+          max by (job, code, server)
+          (cairn_problem{severity="warning", code!~"(SERVER|META|DISK)_DOWN"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Warning {{ $labels.code }}{{ with $labels.server }} on {{ . }}{{ end }}"
+          action: "This says what to do: cairn health"
+
+      - record: job:cairn_disk_used:ratio
+        expr: >
+          max by (job) (sum by (job, instance) (cairn_disk_used_bytes)
+          / sum by (job, instance) (cairn_disk_size_bytes))
+
+      - alert: CairnFillsUp
+        expr: >
+          job:cairn_disk_used:ratio > 0.7
+          and predict_linear(job:cairn_disk_used:ratio[6h], 3 * 86400) > 0.9
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "At this rate the disks of {{ $labels.job }} are 90 % full within three days"
+          action: "Delete files or add a server. To see who writes: cairn top"
+
+      - alert: CairnCallsFail
+        expr: max by (job) (rate(cairn_client_errors_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Programs get errors from {{ $labels.job }}"
+          action: "See: cairn health. The metric cairn_session_errors_total names the mounts."
+
+      - alert: CairnCallsAreSlow
+        expr: >
+          max by (job)
+          (histogram_quantile(0.99, rate(cairn_client_call_duration_seconds_bucket[5m]))) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "One call in a hundred to {{ $labels.job }} takes more than a second"
+          action: "To see who causes the load: cairn top. Look for busy disks on the page."
