@@ -22,10 +22,12 @@ export PATH
 
 say "a cluster: 3 metaservers, 4 chunkservers, 2 replicas of everything"
 mkdir -p "$mount"
-run cairn dev up --dir "$directory" --mount "$mount"
-
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/cairn-quickstart.XXXXXX")
 trap 'rm -rf "$work"' EXIT
+run cairn dev up --dir "$directory" --mount "$mount" | tee "$work/up"
+[ "${PIPESTATUS[0]}" = 0 ] || exit 1
+page=$(grep -o 'http://.*' "$work/up" || echo "the page did not start; see $directory/web/log")
+
 round=$(date +%s)
 here=$mount/quickstart-$round
 mkdir "$here"
@@ -63,6 +65,8 @@ The cluster goes on running. It is mounted at $mount. Try:
   cp -r /usr/share/doc $mount/
   $build/tools/cairn status --cluster $directory
   $build/tools/cairn dev kill --dir $directory leader      and then: cairn dev start --dir $directory all
+Watch it in a browser:
+  $page
 Stop it:
   $build/tools/cairn dev down --dir $directory
 T

@@ -11,7 +11,7 @@ dist_man8_MANS = \
 nobase_dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md \
     %D%/guide/deploy.md %D%/guide/operations.md %D%/guide/performance.md %D%/guide/security.md \
-    %D%/guide/monitoring.md \
+    %D%/guide/monitoring.md %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/guide/semantics.md %D%/guide/troubleshooting.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
     %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md \
