@@ -54,15 +54,13 @@ listing() { (cd "$M" && find . -mindepth 1 | sort | sha256sum) > "$work/$1"; }
 meta_end $late 9; rm -rf "$work/m$late"; : > "$work/m$late.log"
 lead=$(leader)
 meta_start $late --snapshot-rate 1MiB
-(for _ in 1 2 3 4; do sleep 1; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
+fetched() { cat "$work/m$late"/checkpoints/* | wc -c; }
+(for _ in 1 2 3 4; do sleep 1; fetched >> "$work/sizes"; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
 check "refilled over connections that break" wait_for 90 grep -aq snapshot.installed "$work/m$late.log"
 grep -ao 'snapshot.installed.*' "$work/m$late.log" | sed 's/^/# /'
 wait $breaker
 if grep -q ESTAB "$work/broken"; then
-    check "it went on at the offset" python3 -c "
-import re
-offsets = [int(one) for one in re.findall(r'snapshot.resume .* offset=(\d+)', open('$work/m$late.log', errors='replace').read())]
-assert offsets and offsets[-1] > 0 and offsets == sorted(offsets), offsets"
+    check "it went on at the offset" sh -c "sort -nc '$work/sizes' && [ \$(sort -u '$work/sizes' | grep -cv '^0$') -ge 2 ]"
 else
     skip "going on at the offset" "this kernel breaks no connections (ss -K)"
 fi
