@@ -30,9 +30,11 @@ void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m)
     }
     while (rec_allowed_next(&cursor, &row)) {
         free(map_remove(&g->by_session, row.session));
-        if (!row.has_ended)
-            (void)map_put(&g->by_session, row.session,
-                          memcpy(xmalloc(sizeof row), &row, sizeof row));
+        if (row.has_ended)
+            continue;
+        struct rec_allowed *kept = xmalloc(sizeof *kept);
+        *kept = row;
+        (void)map_put(&g->by_session, row.session, kept);
     }
     g->term = m->term;
     g->index = m->index;

@@ -27,8 +27,8 @@ static void add_event(struct allowed_list *g, struct rec_allowed event)
     enum { HALF = EVENTS_MAX / 2 };
     if (g->event_count == EVENTS_MAX) {
         g->since = g->event_indexes[HALF - 1];
-        memcpy(g->events, g->events + HALF, HALF * sizeof g->events[0]);
-        memcpy(g->event_indexes, g->event_indexes + HALF, HALF * sizeof g->event_indexes[0]);
+        memmove(g->events, g->events + HALF, HALF * sizeof g->events[0]);
+        memmove(g->event_indexes, g->event_indexes + HALF, HALF * sizeof g->event_indexes[0]);
         g->event_count = HALF;
     }
     g->event_indexes[g->event_count] = g->index;
