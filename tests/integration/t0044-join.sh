@@ -78,7 +78,7 @@ print($1)"; }
 holds() { [ "$(status_of "$1")" = True ]; }
 
 umask 077 # the daemons can read what such an admin makes
-check "the first server" run n1 cluster init
+check "the first server" run n1 cluster init --shards 256 # t0050 has the default
 line=$(line_of "$work/n1.out")
 check "the same command again does no harm" run n1 cluster init
 check "somebody begins another cluster" run n5 cluster init
