@@ -290,8 +290,8 @@ struct store_entry {
 /* -ERR_LOST_CHUNK when absent. A damaged chunk is found, with its flag. */
 int store_stat(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry);
 
-/* The next read of this chunk asks the disk: its header and its pages leave memory. A chunk that is
- * in use or not flushed keeps its header there. Nothing on the disk changes. */
+/* The next read of this chunk asks the disk: its header and its pages leave memory. It is flushed
+ * first. A chunk that is in use keeps its header in memory. */
 void store_forget(struct store *s, const struct store_entry *entry);
 
 /* Up to `capacity` chunks of one shard, in the order of their ids; a count of 0 means the end. */

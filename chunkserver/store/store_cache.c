@@ -108,10 +108,21 @@ static struct chunk *evict(struct store *s)
     return victim;
 }
 
+static bool is_unflushed(struct store *s, const struct chunk_id *id)
+{
+    lock_mutex(&s->cache.lock);
+    const struct chunk *c = map_get_bytes(&s->cache.chunks, key_of(id));
+    bool is = c && c->write_count != c->synced_count;
+    unlock_mutex(&s->cache.lock);
+    return is;
+}
+
 void store_forget(struct store *s, const struct store_entry *entry)
 {
     char name[FILE_NAME_SIZE];
     int fd;
+    if (is_unflushed(s, &entry->id))
+        (void)store_sync(s, &entry->id); /* a failure ends the store, which the next read says */
     lock_mutex(&s->cache.lock);
     struct chunk *c = map_get_bytes(&s->cache.chunks, key_of(&entry->id));
     bool is_idle = c && c->references == 0 && c->write_count == c->synced_count;

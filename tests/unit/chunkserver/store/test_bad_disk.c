@@ -176,12 +176,30 @@ static void probes_find_a_dead_disk(void)
     CU_ASSERT_EQUAL(store_probe(f.store, false), -ERR_TARGET_FAILED);
 }
 
+/* The open descriptor of a chunk that was just written must not answer for the disk. */
+static void forgetting_finds_a_removed_file(void)
+{
+    char path[400], bytes[BLOCK_SIZE] = "written";
+    struct chunk_id id = id_of(1);
+    struct store_entry entry;
+    struct store_read read;
+    struct store_fault fault = {0};
+    CU_ASSERT_EQUAL_FATAL(put(1, 0, bytes, sizeof bytes, 1), 0);
+    CU_ASSERT_EQUAL_FATAL(store_stat(f.store, &id, &entry), 0);
+    file_of(1, path);
+    CU_ASSERT_EQUAL_FATAL(unlink(path), 0);
+    store_forget(f.store, &entry);
+    CU_ASSERT_NOT_EQUAL(get(1, 0, sizeof bytes, bytes, &read, &fault), 0);
+    CU_ASSERT_TRUE(fault.header);
+}
+
 #define TESTS(T)                       \
     T(position_is_told_during_a_flush) \
     T(bad_sector_is_a_bad_block)       \
     T(unreadable_is_not_accepted)      \
     T(bad_header_sector_is_damage)     \
     T(disk_that_is_gone_loses_nothing) \
+    T(forgetting_finds_a_removed_file) \
     T(probes_find_a_dead_disk)
 CU_TestInfo store_bad_disk_tests[] = {
 #define T(name) {#name, name},
