@@ -572,7 +572,7 @@ def free_ports(first):
 
 PIECES = [
     Lone('log', [30], [10, 'checkpoint', 12, 'checkpoint', 12]),
-    Lone('checkpoint', [90, 'checkpoint', 20, 'checkpoint', 20], ['checkpoint', 3, 'checkpoint', 1], armed=False),
+    Lone('checkpoint', [90, 'checkpoint', 20, 'checkpoint', 90], ['checkpoint', 3, 'checkpoint', 1], armed=False),
     Lone('rebuild', [60, 'checkpoint', 20, 'checkpoint', 20], [2], prepare=distrust),
     Install('install', [40, 'checkpoint', 20, 'checkpoint', 30], [('links', 400)] + 3 * ['checkpoint', 15]),
     Install('install-empty', [], [40] + 3 * ['checkpoint', 20]),
