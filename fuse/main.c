@@ -356,6 +356,7 @@ static void run(struct program *p)
 {
     struct options *o = &p->options;
     p->mount = NULL;
+    CHECK(p->kept != NULL);
     o->flags = p->kept->flags;
     p->again = p->stopping = p->unmounter_started = false;
     p->loop = loop_create();
