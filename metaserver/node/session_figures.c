@@ -23,7 +23,7 @@ static void log_mount(const struct fs_session *row, const char *event, const cha
 
 void session_figures_init(struct session_figures *f, const struct fs_session *row, bool is_new)
 {
-    *f = (struct session_figures){.row = *row, .has_base = is_new};
+    *f = (struct session_figures){.row = *row, .has_base = is_new, .met_ms = loop_now_ms()};
     if (is_new)
         log_mount(row, "session.begun", "");
 }
@@ -33,15 +33,31 @@ void session_figures_end(const struct session_figures *f, bool is_lost)
     log_mount(&f->row, "session.ended", is_lost ? " by=leader" : " by=client");
 }
 
+/* A client can lie. No machine does 100 GB or 10 million calls a second, or has a million calls
+ * under way. More would let one message drown the totals for a whole term. */
+static bool is_plausible(const struct wire_load *l, uint64_t ms)
+{
+    bool is = l->read_bytes / 100000000 <= ms && l->write_bytes / 100000000 <= ms &&
+              l->errors / 10000 <= ms && l->latency.sum_us / 1000000000 <= ms;
+    for (unsigned i = 0; i < LATENCY_BUCKETS; i++)
+        is = is && l->latency.counts[i] / 10000 <= ms;
+    return is;
+}
+
 /* What an inherited session did under earlier leaders is left out. Else the total would leap after
  * each election, and look like a burst of load. */
 void session_figures_take_load(struct session_figures *f, const struct wire_load *load,
                                struct wire_load *total)
 {
     struct wire_load more = load_since(load, &f->load);
+    struct wire_load counted = load_since(load, &f->base);
+    if (f->has_base && !is_plausible(&counted, loop_now_ms() - f->met_ms + 1000))
+        return;
     load_add(&f->load, &more);
     if (f->has_base)
         load_add(total, &more);
+    else
+        f->base = f->load;
     f->has_base = true;
 }
 

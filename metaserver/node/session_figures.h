@@ -12,6 +12,8 @@ struct session_figures {
     uint64_t heard_ms; /* when the rest came; 0 = never */
     uint64_t age_ms;
     struct wire_load load;
+    uint64_t met_ms;       /* when this leader learned of the session, */
+    struct wire_load base; /* and what it had done by then */
     uint32_t busiest_uid;
     char busiest_file[BUSIEST_FILE_MAX + 1];
     int64_t skew_ms;
