@@ -172,6 +172,31 @@ unsigned targets_in_use(const struct msg_status_r *before, const struct target_s
     return in_use;
 }
 
+static struct slice host_of(struct slice address)
+{
+    while (address.size > 0 && address.data[--address.size] != ':')
+        continue;
+    return address;
+}
+
+uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address)
+{
+    struct rec_meta_status m;
+    struct slice host = host_of(address);
+    uint32_t there = 0, voters = 0, staying = 0;
+    if (host.size == 0 || slice_equal(host, slice_str("127.0.0.1")))
+        return 0;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
+        bool works = m.voter && m.up && !m.joining;
+        voters += m.voter;
+        if (works && slice_equal(host_of(m.address), host))
+            there = m.node;
+        else
+            staying += works;
+    }
+    return 2 * staying > voters ? 0 : there;
+}
+
 static bool has_namesake(const struct msg_status_r *s, const struct target_set *set,
                          const struct rec_target_status *t, bool is_up)
 {

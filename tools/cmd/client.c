@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+#include <stdlib.h>
 
 #include "common/base/escape.h"
 #include "common/base/level.h"
@@ -392,24 +393,19 @@ static bool is_called(const struct rec_session_info *s, const char *word)
            (s->mount.size > 0 && slice_equal(s->mount, slice_str(word)));
 }
 
-/* A number wins, so a client cannot shield itself by the name that it chooses. Returns how many
- * sessions fit. */
+/* A number is never a name: a client chooses that, and could shield itself or be hit for another.
+ * Returns how many sessions fit. */
 static unsigned find_session(const struct clients *c, const char *word,
                              struct rec_session_info *ret_session)
 {
     struct rec_session_info one;
     unsigned count = 0;
-    for (struct slice at = c->sessions.sessions.raw; rec_session_info_next(&at, &one);) {
-        char number[TEXT_SIZE];
-        (void)snprintf(number, sizeof number, "%llu", (unsigned long long)one.session);
-        bool is_number = strcmp(number, word) == 0;
-        if (is_number || is_called(&one, word)) {
+    bool is_number = word[strspn(word, "0123456789")] == '\0';
+    for (struct slice at = c->sessions.sessions.raw; rec_session_info_next(&at, &one);)
+        if (is_number ? one.session == strtoull(word, NULL, 10) : is_called(&one, word)) {
             *ret_session = one;
             count++;
         }
-        if (is_number)
-            return 1;
-    }
     return count;
 }
 

@@ -29,6 +29,8 @@ static void compare(struct skewed_clock *worst, const char *kind, struct slice n
     size_t used = strlen(kind);
     memcpy(worst->who, kind, used);
     (void)escape_text(name, worst->who + used, sizeof worst->who - used);
+    /* A client chooses its name, and words in it could pass for advice. */
+    worst->who[used + strcspn(worst->who + used, " ")] = '\0';
     worst->skew_ms = skew_ms;
 }
 
@@ -48,4 +50,16 @@ bool clocks_find_skewed(const struct msg_status_r *s, struct skewed_clock *ret_c
     if (worst.skew_ms != SKEW_WARN_MS)
         *ret_clock = worst;
     return worst.skew_ms != SKEW_WARN_MS;
+}
+
+void health_judge_clocks(const struct msg_status_r *s, struct health_report *r)
+{
+    struct skewed_clock clock;
+    char skew[TEXT_SIZE], text[HEALTH_LINE_MAX];
+    if (!clocks_find_skewed(s, &clock))
+        return;
+    (void)snprintf(text, sizeof text,
+                   "CLOCK_SKEW  the clock of %s is %s from that of the leader m%u; run NTP on both",
+                   clock.who, skew_text(clock.skew_ms, skew), s->leader);
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

@@ -4,6 +4,7 @@
 
 #include "common/wire/codec.h"
 #include "tools/cli/text.h"
+#include "tools/report/health.h"
 
 /* No lease or timeout goes by the wall clock. But join lines, trash/ and logs do. */
 enum { SKEW_WARN_MS = 60000 };
@@ -18,5 +19,7 @@ struct skewed_clock {
 /* The farthest clock among the servers that are up and the clients. False if it is within
  * SKEW_WARN_MS. */
 bool clocks_find_skewed(const struct msg_status_r *s, struct skewed_clock *ret_clock);
+/* Adds the line CLOCK_SKEW for that clock. */
+void health_judge_clocks(const struct msg_status_r *s, struct health_report *r);
 
 #endif

@@ -326,9 +326,16 @@ static bool lacks_bytes(const struct wire_figures *f)
     return f->bytes_total && f->bytes_used > f->bytes_total / 10 * 9;
 }
 
+/* A large reserve, or a small disk, ends writes before 90 %. */
+static bool is_at_reserve(const struct wire_figures *f)
+{
+    return f->bytes_total &&
+           f->bytes_used + f->bytes_reserve + f->bytes_reserve / 8 > f->bytes_total;
+}
+
 bool health_is_full(const struct wire_figures *f)
 {
-    return lacks_bytes(f) || figures_inodes_percent(f) >= 90;
+    return lacks_bytes(f) || is_at_reserve(f) || figures_inodes_percent(f) >= 90;
 }
 
 static void judge_targets(const struct msg_status_r *s, struct health_report *r)
@@ -354,6 +361,12 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
                        "NEARLY_FULL  %s is over 90 %% full, and balancing skips it; delete files "
                        "or add a server",
                        name);
+        else if (t.admin != TARGET_DRAINING && is_at_reserve(&t.figures))
+            add_single(
+                r, name, HEALTH_WARN,
+                "NEARLY_FULL  %s has little more than its reserve left, and then takes nothing "
+                "new; delete files or add a server",
+                name);
         else if (t.admin != TARGET_DRAINING && health_is_full(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
@@ -385,7 +398,9 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
         if (job.state == JOB_RUNNING && blocked > 0)
             add(report, HEALTH_WARN,
                 "JOB_BLOCKED  %s (%.80s): %u %s cannot proceed; why: cairn job show %s --blocked",
-                job_name(job.kind, job.job, name), job_what(s, &job, what), blocked,
+                job_name(job.kind, job.job, name),
+                /* Users choose paths, and one could pass for advice. */
+                job.kind == JOB_COPIES ? "replicas" : job_what(s, &job, what), blocked,
                 job.kind == JOB_COPIES ? "files" : "shards", name);
     }
 }
@@ -516,16 +531,6 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
             s->shard_count, r->targets_up);
 }
 
-static void judge_clocks(const struct msg_status_r *s, struct health_report *r)
-{
-    struct skewed_clock clock;
-    char skew[TEXT_SIZE];
-    if (clocks_find_skewed(s, &clock))
-        add(r, HEALTH_WARN,
-            "CLOCK_SKEW  the clock of %s is %s from that of the leader m%u; run NTP on both",
-            clock.who, skew_text(clock.skew_ms, skew), s->leader);
-}
-
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
@@ -582,6 +587,6 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
     judge_backup(s, r);
-    judge_clocks(s, r);
+    health_judge_clocks(s, r);
     judge_targets(s, r);
 }

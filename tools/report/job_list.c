@@ -99,7 +99,9 @@ json_t *job_json(const struct msg_status_r *s, const struct msg_job_list_r *jobs
     struct progress p = progress_of(job);
     struct job_view v = {.status = s, .jobs = jobs, .job = job, .progress = &p};
     json_t *row = progress_json(&v);
-    json_object_set_new(row, "what", json_of_text(job_what(s, job, what)));
+    job_what(s, job, what); /* a path in it is escaped already */
+    json_object_set_new(row, "what",
+                        job->kind == JOB_COPIES ? json_string(what) : json_of_text(what));
     json_object_set_new(row, "targets", job_targets_json(s, job));
     json_object_set_new(row, "rate_max", json_of_number(job->rate_max));
     json_object_set_new(row, "by", json_of_slice(job->by));

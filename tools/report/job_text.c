@@ -8,6 +8,7 @@
 #include "tools/cli/json.h"
 
 #include "common/base/banned.h"
+#include "common/base/escape.h"
 
 enum { BAR_WIDTH = 24, BAR_MIN = 6, COLUMNS_MIN = 20, LINE_SIZE = 512 };
 
@@ -53,8 +54,8 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
 {
     char targets[TARGETS_TEXT_MAX];
     if (job->kind == JOB_COPIES) {
-        (void)snprintf(ret_text, TARGETS_TEXT_MAX + 16, "replicas %u %.*s", job->copies,
-                       (int)job->path.size, (const char *)job->path.data);
+        (void)snprintf(ret_text, TARGETS_TEXT_MAX + 16, "replicas %u %s", job->copies,
+                       escape_text(job->path, targets, sizeof targets));
         return ret_text;
     }
     targets_text(s, job->targets, targets);

@@ -206,6 +206,25 @@ static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
 }
 
+static uint32_t needed_metaserver(const struct job_wait *w, const struct msg_status_r *now)
+{
+    struct rec_target_status t;
+    uint32_t node = 0;
+    for (unsigned i = 0; node == 0 && i < w->set->count; i++)
+        if (target_find(now, w->set->refs[i].target, &t))
+            node = metaserver_needed_at(now, t.address);
+    return node;
+}
+
+static int say_needed(const struct job_wait *w, uint32_t node)
+{
+    return complain_text(
+        EXIT_PARTIAL,
+        "%s is NOT safe to power off: its machine runs m%u, and the metaservers "
+        "would have no majority\n  start or add another one first; see: cairn meta ls",
+        w->set->text, node);
+}
+
 /* What was drained holds nothing; whether that is all there is now, `now` says. */
 static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                        const struct msg_status_r *now)
@@ -216,17 +235,18 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     struct health_report report;
     bool is_whole;
     unsigned in_use = targets_in_use(w->status, w->set, &w->words, now, &is_whole);
+    uint32_t needed = is_whole ? needed_metaserver(w, now) : 0;
     health_judge(now, &report);
     uint64_t lost = report.figures.lost_chunks;
     health_release(&report);
     if (w->json) {
-        json_print_line(drained_json(w, job, ms, in_use == 0 && is_whole, lost));
-        return in_use ? EXIT_PARTIAL : EXIT_GOOD;
+        json_print_line(drained_json(w, job, ms, in_use == 0 && is_whole && !needed, lost));
+        return in_use || needed ? EXIT_PARTIAL : EXIT_GOOD;
     }
     (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
                  text_plural(job->chunks_done, "chunk", "chunks"),
                  text_bytes(job->bytes_done, bytes), text_duration(ms, took));
-    if (in_use == 0)
+    if (in_use == 0 && !needed)
         (void)printf("  %s %s no needed data: %s", w->set->text,
                      w->words.count > 1 ? "hold" : "holds",
                      is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
@@ -237,6 +257,8 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                      (unsigned long long)lost, text_plural(lost, "chunk", "chunks"));
     if (in_use > 0)
         return say_in_use(w, in_use, is_whole);
+    if (needed)
+        return say_needed(w, needed);
     (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
     return EXIT_GOOD;
 }

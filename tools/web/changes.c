@@ -9,6 +9,8 @@
 #include "tools/report/job_text.h"
 
 #include "common/base/banned.h"
+#include "common/base/escape.h"
+#include "tools/cli/text.h"
 
 void changes_note(struct changes *c, enum health health, const char *format, ...)
 {
@@ -76,12 +78,13 @@ static void note_mounts(struct changes *c, const struct look *these, const struc
 {
     for (unsigned i = 0; i < these->session_count; i++) {
         const struct rec_session_info *s = &these->sessions[i];
+        char name[TABLE_CELL_MAX];
         unsigned k = 0;
         while (k < others->session_count && others->sessions[k].session != s->session)
             k++;
         if (k == others->session_count && s->mount.size > 0)
-            changes_note(c, HEALTH_OK, "Client %.*s %s", (int)s->name.size,
-                         (const char *)s->name.data, verb);
+            changes_note(c, HEALTH_OK, "Client %s %s", escape_text(s->name, name, sizeof name),
+                         verb);
     }
 }
 

@@ -8,24 +8,27 @@
 #include "tools/web/replies.h"
 
 #include "common/base/banned.h"
+#include "tools/cluster/targets.h"
 
 static json_t *disk_json(const struct watch *w, const struct rec_target_status *t)
 {
     const struct wire_figures *f = &t->figures;
     struct activity a = disk_activity(w->last, t, w->before);
     return json_pack(
-        "{s:o s:s s:b s:b s:b s:o s:o s:o s:i s:o s:o s:o s:o}", "id", json_of_slice(t->name),
+        "{s:o s:s s:b s:b s:b s:o s:o s:o s:o s:i s:o s:o s:o s:o}", "id", json_of_slice(t->name),
         "condition", target_condition(t), "is_up", t->state == TARGET_UP, "is_full",
         health_is_full(f), "is_slow",
         t->state == TARGET_UP && (t->pace >= PACE_SLOW || t->hang_ms > 0), "bytes_total",
-        json_of_number(f->bytes_total), "bytes_used", json_of_number(f->bytes_used), "bytes_cairn",
+        json_of_number(f->bytes_total), "bytes_used", json_of_number(f->bytes_used),
+        "bytes_reserve", json_of_number(f->bytes_reserve), "bytes_cairn",
         json_of_number(f->chunk_bytes + f->stray_bytes), "inodes_percent",
         (int)figures_inodes_percent(f), "read", rate_json(a.load.read_bytes, a.ms), "write",
         rate_json(a.load.write_bytes, a.ms), "busy",
         rate_json(a.load.latency.sum_us, a.ms * 1000000), "mean_us", mean_json(&a.load.latency));
 }
 
-/* As `cairn server drain --wait` decides it: no disk holds a copy, or may get one. */
+/* As `cairn server drain --wait` decides it: no disk holds a copy, or may get one, and the
+ * metaservers keep their majority. */
 static bool is_safe_to_power_off(const struct look *look, const struct server_row *server)
 {
     unsigned drained = 0;
@@ -37,7 +40,7 @@ static bool is_safe_to_power_off(const struct look *look, const struct server_ro
             return false;
         drained++;
     }
-    return drained > 0;
+    return drained > 0 && !metaserver_needed_at(&look->survey.status, server->sum.address);
 }
 
 static json_t *servers_with_disks(const struct watch *w)

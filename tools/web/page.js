@@ -145,9 +145,11 @@ function capacity({status, servers}) {
   const disks = servers.flatMap(server => server.disks).filter(disk => disk.is_up);
   const total = sum(disks, 'bytes_total'), used = sum(disks, 'bytes_used');
   const ours = sum(disks, 'bytes_cairn'), others = Math.max(used - ours, 0);
+  const free = disks.filter(disk => !/^drain/.test(disk.condition)).reduce((all, disk) =>
+    all + Math.max(disk.bytes_total - disk.bytes_used - disk.bytes_reserve, 0), 0);
   const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
   return card('capacity', 'Capacity', total > 0 && `${percent(used / total)} used`,
-    h('p.large', bytes(total - used), note(` free of ${bytes(total)}`)),
+    h('p.large', bytes(free), note(` free of ${bytes(total)}`)),
     bar(['info', ours / total], ['other', others / total]),
     h('dl.rows', row('swatch.info', 'Cairn, all copies', bytes(ours)),
       row('swatch.other', 'Other data on the disks', bytes(others)),
@@ -259,7 +261,8 @@ function clients(last) {
   const rows = shown.map(one => [
     [one.name, where(one) && note(where(one))], figure(rate, one.read), figure(rate, one.write),
     figure(count, one.calls), figure(latency, one.mean_us),
-    [one.busiest_file, one.busiest_uid != null && note(`uid ${one.busiest_uid}`)]]);
+    one.heard_ms > 3000 ? note(`silent for ${duration(one.heard_ms)}`)
+      : [one.busiest_file, one.busiest_uid != null && note(`uid ${one.busiest_uid}`)]]);
   return card('clients', 'Clients', rows.length > 0 && `${count(last.clients.length)}, by load`,
               rows.length ? table(columns, rows) : note('Nobody has mounted the cluster.'), more);
 }
@@ -275,7 +278,7 @@ function metaservers({metaservers: list, last}) {
               : badge('good', 'check', meta ? 'Follower' : 'Up'),
             lag == null ? '–' : count(lag)];
   });
-  return card('metaservers', 'Metaservers', meta ? null : 'no leader',
+  return card('metaservers', 'Metaservers', meta ? null : page.failure ? 'old figures' : 'no leader',
               table([['Server'], ['State'], ['Entries behind', 'number']], rows));
 }
 

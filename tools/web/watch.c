@@ -61,10 +61,13 @@ static void ask_metas(struct attempt *a)
         struct msg_meta_member_r said;
         struct err_text why = {""};
         bytes_clear(&bytes);
-        one->is_up = member_ask(&a->key, one->address, MSG_meta_member, slice_of(NULL, 0),
-                                META_ASK_MS, MSG_meta_member_r, &bytes, &why) == 0;
-        if (one->is_up && one->node == 0 && decode_meta_member_r(bytes_slice(&bytes), &said) == 0 &&
-            said.metas.count > 0) {
+        int status = member_ask(&a->key, one->address, MSG_meta_member, slice_of(NULL, 0),
+                                META_ASK_MS, MSG_meta_member_r, &bytes, &why);
+        one->is_up = status == 0 || status == -ERR_WRONG_CLUSTER;
+        if (status == -ERR_WRONG_CLUSTER) /* it runs: the fault is our key */
+            a->work.status = err_set(ERR_WRONG_CLUSTER, &a->why, "a metaserver refuses the key");
+        if (status == 0 && one->node == 0 &&
+            decode_meta_member_r(bytes_slice(&bytes), &said) == 0 && said.metas.count > 0) {
             list_metas(said.metas, &a->metas);
             i = 0;
         }

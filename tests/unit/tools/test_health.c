@@ -287,6 +287,15 @@ static void checkpoints_of_members(void)
     health_release(&r);
 }
 
+static void a_disk_at_its_reserve_warns(void)
+{
+    healthy();
+    targets[0].figures.bytes_reserve = 150;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    targets[0].figures.bytes_used = 845;
+    expect_one(HEALTH_WARN, "NEARLY_FULL  c1 has little more than its reserve");
+}
+
 static void few_shards_are_told(void)
 {
     healthy();
@@ -462,6 +471,7 @@ static void old_backups_warn(void)
     T(new_leader_does_not_know)    \
     T(lost_copies_and_checkpoints) \
     T(orders_are_no_alarm)         \
+    T(a_disk_at_its_reserve_warns) \
     T(few_shards_are_told)         \
     T(blocked_jobs_warn)           \
     T(checks_of_files_are_judged)  \

@@ -6,6 +6,7 @@
 #include "tools/web/replies.h"
 
 #include "common/base/banned.h"
+#include "tools/cluster/targets.h"
 
 static struct watch watch;
 static struct look look;
@@ -50,6 +51,24 @@ static void power_off_is_safe_only_when_true(void)
     drained();
     look.at_ms -= 60000;
     CU_ASSERT_FALSE(says_safe());
+}
+
+static void a_needed_metaserver_forbids_it(void)
+{
+    struct rec_meta_status metas[] = {
+        {.node = 1, .address = slice_str("10.0.0.1:7001"), .up = 1, .voter = 1},
+        {.node = 2, .address = slice_str("10.0.0.2:7001"), .up = 1, .voter = 1},
+        {.node = 3, .address = slice_str("10.0.0.3:7001"), .up = 1, .voter = 1}};
+    for (uint8_t is_up = 0; is_up <= 1; is_up++) {
+        struct bytes list = {0};
+        metas[1].up = is_up;
+        for (unsigned i = 0; i < 3; i++)
+            put_rec_meta_status(&list, &metas[i]);
+        struct msg_status_r s = {.metas = {.count = 3, .raw = bytes_slice(&list)}};
+        CU_ASSERT_EQUAL(metaserver_needed_at(&s, slice_str("10.0.0.3:7101")), is_up ? 0 : 3);
+        CU_ASSERT_EQUAL(metaserver_needed_at(&s, slice_str("10.0.0.33:7101")), 0);
+        bytes_release(&list);
+    }
 }
 
 static void old_figures_are_not_current(void)
@@ -100,6 +119,7 @@ static void history_keeps_an_hour(void)
 
 #define TESTS(T)                        \
     T(power_off_is_safe_only_when_true) \
+    T(a_needed_metaserver_forbids_it)   \
     T(old_figures_are_not_current)      \
     T(names_stay_in_their_labels)       \
     T(history_keeps_an_hour)
