@@ -6,29 +6,7 @@ begin t0076-upgrade
 stand_ins=${CAIRN_NEXT:-$work/stand-ins}
 [ -d "$stand_ins/later" ] || "$here/../lib/next_release.py" "$stand_ins" > /dev/null || { not_ok "the stand-ins are built"; exit 1; }
 old=$cairn new=$stand_ins/next/tools/cairn later=$stand_ins/later/tools/cairn
-RANDOM=${SEED:=$RANDOM}
-echo "# SEED=$SEED"
-second=$work/second
-mkdir "$second"
-trap 'code=$?; touch "$work/stop"; "$cairn" umount --force "$second" > /dev/null 2>&1; (exit $code); finish' EXIT
-
-pid_of() { "$old" dev status --dir "$D" -o json | python3 -c "
-import json, sys
-print(*[p['pid'] for p in json.load(sys.stdin) if p['name'] == '$1' and p['pid']])"; }
-is_stopped() { [ -z "$(pid_of "$1")" ]; }
-stop() { kill "$(pid_of "$1")" && wait_for 60 is_stopped "$1"; }
-is_whole() { all_copies && "$old" upgrade --cluster "$D" | grep -q 'servers' && ! "$old" upgrade --cluster "$D" | grep -E '\b[mc][0-9] \(does not answer'; }
-restart() { stop "$2" && "$1" dev start --dir "$D" "$2" && wait_for 60 is_whole; } # TOOL NAME
-roll() { # TOOL NAME...
-    local tool=$1 names=("${@:2}") at
-    while [ ${#names[@]} -gt 0 ]; do
-        at=$((RANDOM % ${#names[@]}))
-        restart "$tool" "${names[at]}" || { echo "at ${names[at]}"; return 1; }
-        names=("${names[@]:0:at}" "${names[@]:at+1}")
-    done
-}
-says() { "${@:2}" --cluster "$D" | grep -E "$1"; } # PATTERN COMMAND...
-servers=(m1 m2 m3 c1 c2 c3)
+. "$here/rolling.sh"
 
 few_shards 64 --chunk 3
 cluster_up

@@ -9,5 +9,6 @@ build asan-tests build/asan "$asan" check-programs
 [ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" tests/lib/debian_once.sh packages "$out/packages"
 [ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" tests/lib/debian_once.sh tree "$out/tree"
 [ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" tests/lib/next_release.py "$out/next"
+[ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" tests/lib/last_release.sh "$out/last"
 build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net tests/unit/chunkserver/store/test-chunkserver-store tests/unit/metaserver/test-metaserver-queries" \
     --enable-sanitize=thread CFLAGS="-Og -g1"

@@ -23,6 +23,8 @@ for script in $(for number in $longest $few t0; do ls tests/integration/"$number
             unshare --mount --propagation slave bash "$script" ;;
     t0076-*) job "integration/$name" waits 900 "$needs build/next" env "CAIRN_ASAN=$directory" "CAIRN_NEXT=${CAIRN_NEXT:-$out/next}" \
         tests/lib/own_network.sh bash "$script" ;;
+    t0082-*) job "integration/$name" waits 900 "$needs build/last" env "CAIRN_ASAN=$directory" "CAIRN_LAST=${CAIRN_LAST:-$out/last}" \
+        tests/lib/own_network.sh bash "$script" ;;
     *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$directory" tests/lib/own_network.sh bash "$script" ;;
     esac
 done

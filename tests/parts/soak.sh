@@ -32,6 +32,7 @@ t0054-locks                  CYCLES=10000
 t0056-write-behind           ROUNDS=50
 t0057-spoilt-disks           ROUNDS=100
 t0076-upgrade                ROUNDS=20
+t0082-last-release           ROUNDS=20
 t0067-scrub                  FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100
 t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000

@@ -1,0 +1,33 @@
+#!/bin/bash
+# Makes VERSION.tar.xz: the data directories of a small cluster of this release, a backup, and the list of its files.
+# t0083 starts each of them for ever, so never make one again after its release. The key in it protects nothing.
+# usage: CAIRN_BUILD=... tests/lib/own_network.sh tests/golden/releases/make.sh
+. "$(dirname "$0")/../../integration/lib.sh"
+begin release
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
+
+few_shards 16 --chunk 3
+cluster_up
+check "everything that a file system can hold" env LEVELS=20 python3 "$here/everything.py" "$M/tree" 30
+mkdir "$M/three"
+echo three > "$M/three/file"
+check "another number of replicas, by a job" "$cairn" replicas set -r --wait 3 "$M/three"
+check "a client with an export" "$cairn" client add web --only /export
+check "a policy" "$cairn" config set scrub_every 7d
+for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
+# These are in the log only.
+mv "$M/three/file" "$M/three/renamed"
+echo later > "$M/later"
+echo gone > "$M/gone"
+sync "$M/gone"
+rm "$M/gone"
+sync "$M"
+python3 "$here/tree.py" "$M" > "$D/listing"
+"$cairn" umount "$M"
+check "all stops" cluster_down
+tar -C "$D" -cSf "$work/all.tar" key listing m{1,2,3}/data c{1,2,3}/data
+cluster_up
+check "a backup" "$cairn" meta backup "$work/backup"
+tar -C "$work" -rf "$work/all.tar" backup
+[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$here/../golden/releases/$version.tar.xz"

@@ -1,0 +1,33 @@
+#!/bin/bash
+# The data directories and the backup of each release (tests/golden/releases) start and read right, for ever.
+. "$(dirname "$0")/lib.sh"
+begin t0083-old-directories
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+is_as_listed() { python3 "$here/tree.py" "$M" | diff -a "$D/listing" -; }
+unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
+
+cluster_up --chunk 3
+for archive in "$here"/../golden/releases/*.tar.xz; do
+    release=$(basename "$archive" .tar.xz)
+    unpack "$archive"
+    rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
+    cluster_up
+    check "$release: all files are as they were" is_as_listed
+    check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
+    check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
+    check "$release: all copies get in sync" wait_for 60 all_copies
+    check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
+    check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
+    check "$release: no file is damaged" "$cairn" damage ls
+    check "$release: the metadata is sound" "$cairn" fsck
+
+    unpack "$archive"
+    rm -r "$D"/m?/data
+    "$cairn" dev start c1 c2 c3 > /dev/null
+    check "$release: its backup is restored" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
+    cluster_up
+    check "$release: with all files" is_as_listed
+    cluster_down
+    rm -r "$D"
+    cluster_up --chunk 3
+done
