@@ -8,7 +8,7 @@ static void begin(void)
     machine_start(&m, kv_mem_create());
     CU_ASSERT_EQUAL(fs_level(m.fs), 0);
     machine_init_cluster(&m);
-    CU_ASSERT_EQUAL(fs_level(m.fs), 1);
+    CU_ASSERT_EQUAL(fs_level(m.fs), this_program.level_max);
 }
 
 /* Of m.body. The entry is not applied, and the state stays before it. */
