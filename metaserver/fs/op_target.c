@@ -176,6 +176,8 @@ static int load_shards(struct shard_table *table, struct fs_view *v)
 
 int table_load(struct shard_table *table, const struct fs_state *s, struct fs_view *v)
 {
+    if (s->shard_count > SHARD_COUNT_MAX)
+        return -ERR_CORRUPT;
     shard_table_release(table);
     shard_table_init(table, s->shard_count ? s->shard_count : 1);
     int status = load_targets(table, v);
