@@ -65,6 +65,7 @@ static void reply(struct fsck *f)
                            .file_bytes = c->file_bytes,
                            .garbage = c->garbage,
                            .orphans = c->orphans,
+                           .trash_names = c->trash_names,
                            .sessions = c->sessions,
                            .targets = (uint32_t)c->targets,
                            .shards = (uint32_t)c->shards,

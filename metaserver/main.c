@@ -18,6 +18,7 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/daemon.h"
@@ -134,6 +135,7 @@ static void on_tick(void *arg)
     targets_tick(m);
     jobs_tick(m);
     copies_tick(m);
+    expiry_tick(m);
     garbage_tick(m);
 }
 
@@ -287,6 +289,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->space = space_create(m);
     m->dumper = dumper_create();
     m->garbage = garbage_create();
+    m->expiry = expiry_create(m);
     m->planner = planner_create();
     m->jobs = jobs_create();
     m->copies = copies_create(m);
@@ -329,6 +332,7 @@ static void stop(struct metaserver *m, bool is_clean)
     if (m->server)
         rpc_server_destroy(m->server);
     garbage_destroy(m->garbage);
+    expiry_destroy(m->expiry);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);
     copies_destroy(m);

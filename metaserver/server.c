@@ -38,6 +38,18 @@ static bool must_wait(struct metaserver *m, const struct rpc_request *request)
     return meta_removes(m, ask.inode) || tickets_is_changing(m, ask.inode);
 }
 
+/* An open of a file in the trash succeeds only when its hold is in the log. The client asks again.
+ */
+static bool awaits_hold(struct metaserver *m, const struct rpc_request *request)
+{
+    struct msg_meta_open ask;
+    if (request->code != MSG_meta_open || decode_meta_open(request->body, &ask) != 0 ||
+        !(ask.flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask.caller.session, ask.inode))
+        return false;
+    claims_opened(m->claims, ask.caller.session, ask.inode, false); /* or it is released at once */
+    return true;
+}
+
 static bool has_session(struct metaserver *m, const struct rpc_request *request)
 {
     struct msg_meta_open ask;
@@ -63,6 +75,8 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
         status = -ERR_NO_SESSION;
     else
         status = fs_query(m->fs, meta_view(m), take_request->code, take_request->body, &code, &out);
+    if (status == 0 && awaits_hold(m, take_request))
+        status = -ERR_BUSY;
     meta_note_status(m, status);
     if (!is_confirmed && !raft_driver_may_read(m->driver)) {
         meta_refuse(m, take_request); /* the lease ran out while the answer was built (R16) */

@@ -163,8 +163,13 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .notes = list_notes(m, notes),
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
+        .trash_names = counts.trash_names,
+        .trash_bytes = counts.trash_bytes,
+        .trash_keep_ms = fs_trash_keep_ms(m->fs),
+        .trash_early_ns = counts.trash_early_ns,
     };
     sessions_tell_skew(m, &r);
+    (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++)
@@ -196,7 +201,13 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
         inodes += its < UINT32_MAX ? its : UINT32_MAX;
     }
     unsigned copies = counts.copies ? counts.copies : 1;
-    inodes /= copies; /* a file with contents needs one for each copy */
+    inodes /= copies;                             /* a file with contents needs one for each copy */
+    if (!fs_config(m->fs, CONFIG_hold_deletes)) { /* the trash gives way, so it counts as free */
+        uint64_t trash = counts.trash_bytes < kept ? counts.trash_bytes : kept;
+        kept -= trash;
+        left += trash;
+        inodes += counts.trash_files;
+    }
     struct msg_meta_statfs_r r = {.bytes_total = (kept + left) / copies,
                                   .bytes_free = left / copies,
                                   .file_count = counts.file_count + counts.directory_count,

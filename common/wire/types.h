@@ -76,7 +76,8 @@ struct wire_attr {
                                   while equal */
     uint32_t chunk_generation; /* generation of chunks that come into being now */
     uint8_t copies;
-    uint8_t extras; /* enum attr_extras */
+    uint8_t extras;    /* enum attr_extras */
+    uint32_t restores; /* how often it has come back from the trash when no client held it */
 };
 typedef struct wire_attr wire_attr;
 
@@ -206,7 +207,13 @@ enum open_flags {
     /* Also if it has no name any more, but this session has it open. Create: the file gets no name
      * (which is ""), and the session may give it one with link while it has it open. */
     OPEN_NAMELESS = 1u << 5,
+    /* Also if it is only in the trash: it has lost its name since the caller looked that up. */
+    OPEN_TRASHED = 1u << 6,
 };
+
+/* Of a directory: whether removed names get into the trash. INHERIT: as in its parent. */
+enum trash_setting { TRASH_INHERIT, TRASH_ON, TRASH_OFF };
+enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
 
 /* Locks of files. The two kinds do not know of each other, as on a local file system. */
 enum lock_kind { LOCK_FLOCK = 1, LOCK_FCNTL };

@@ -9,6 +9,8 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/copies_private.h \
     %D%/copy_tasks.c \
     %D%/dead_chunks.c \
+    %D%/expiry.c \
+    %D%/expiry.h \
     %D%/garbage.c \
     %D%/garbage.h \
     %D%/job_rates.c \

@@ -11,6 +11,7 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/returns.h"
 #include "metaserver/chunkservers/slow.h"
@@ -169,6 +170,7 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
     h->silent_ms = ask->silent_ms;
+    h->lacks_space = ask->lacks_space != 0;
     /* A higher one is from before the metadata was put back. The next checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
     (void)snprintf(h->relays, sizeof h->relays, "%.*s", (int)ask->relays.size,
@@ -230,6 +232,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);
+            r.frees_space = expiry_frees_space(m);
             r.beat_ms = next_beat(m);
             r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }

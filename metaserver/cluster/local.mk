@@ -13,4 +13,5 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/plan.c %D%/plan.h \
     %D%/plan_private.h \
     %D%/replace.c \
-    %D%/summary.c %D%/summary.h
+    %D%/summary.c %D%/summary.h \
+    %D%/trash_plan.c %D%/trash_plan.h

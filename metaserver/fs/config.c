@@ -11,11 +11,13 @@
 static const struct config_row {
     const char *name;
     enum conf_kind kind;
+    uint16_t since;
     const char *initial;
     uint64_t min, max;
     const char *help;
 } table[CONFIG_COUNT] = {
-#define X(name, kind, fallback, min, max, help) {#name, CONF_##kind, fallback, min, max, help},
+#define X(name, kind, since, fallback, min, max, help) \
+    {#name, CONF_##kind, since, fallback, min, max, help},
 #include "metaserver/fs/config.tbl"
 #undef X
 };
@@ -107,11 +109,20 @@ static void put(struct fs *fs, struct row_key key, const struct config_value *v)
 
 /* ---- the command and the question ---- */
 
+/* Rows are only appended, so those of a level are the first ones. */
+static unsigned count_at_level(const struct fs *fs)
+{
+    unsigned count = 0;
+    while (count < CONFIG_COUNT && (table[count].since == 1 || table[count].since <= fs_level(fs)))
+        count++;
+    return count;
+}
+
 int op_config_set(struct op *o, const struct msg_config_set *m)
 {
     struct config_value v = {0};
     unsigned key = find(m->name);
-    if (key == CONFIG_COUNT)
+    if (key >= count_at_level(o->fs))
         return -ERR_NO_ENTRY;
     if (m->value.size >= CONFIG_TEXT_MAX)
         return -ERR_RANGE;
@@ -137,8 +148,9 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
 int query_config_get(struct query *q, const struct msg_config_get *m)
 {
     struct rec_config_entry entries[CONFIG_COUNT];
+    unsigned count = count_at_level(q->fs);
     (void)m;
-    for (unsigned i = 0; i < CONFIG_COUNT; i++) {
+    for (unsigned i = 0; i < count; i++) {
         const struct config_value *v = &q->fs->config.values[i];
         entries[i] = (struct rec_config_entry){
             .name = slice_str(table[i].name),
@@ -147,7 +159,7 @@ int query_config_get(struct query *q, const struct msg_config_get *m)
             .help = slice_str(table[i].help),
         };
     }
-    encode_config_get_r(
-        q->out, &(struct msg_config_get_r){.entries = {.count = CONFIG_COUNT, .items = entries}});
+    encode_config_get_r(q->out,
+                        &(struct msg_config_get_r){.entries = {.count = count, .items = entries}});
     return 0;
 }

@@ -1,6 +1,7 @@
 /* The namespace as records, for dumps: names, extended attributes, chunks, links, inodes, in
- * this order and within each by key. Not in it: sessions and what only they hold (orphans), deleted
- * chunks, the shard table, and the versions of inodes, which are indexes of this cluster's log. */
+ * this order and within each by key. Not in it: sessions and what only they hold (orphans), the
+ * trash, deleted chunks, the shard table, and the versions of inodes, which are indexes of this
+ * cluster's log. */
 #ifndef CAIRN_METASERVER_FS_DUMP_H
 #define CAIRN_METASERVER_FS_DUMP_H
 

@@ -62,10 +62,14 @@ struct fs_status {
     bool formed; /* cluster_init was applied */
     uint8_t copies;
     uint32_t shard_count, initial_targets;
-    uint64_t file_count; /* every inode that is not a directory, orphans too */
-    uint64_t directory_count;
-    uint64_t file_bytes; /* sum of the sizes of regular files */
+    uint64_t file_count;      /* every inode that is not a directory, orphans too; */
+    uint64_t directory_count; /* both without those that are only in the trash */
+    uint64_t file_bytes;      /* sum of the sizes of regular files */
     uint64_t garbage_count, orphan_count;
+    uint64_t garbage_made; /* rows since the cluster began */
+    uint64_t trash_names;
+    uint64_t trash_files, trash_bytes; /* of what is only there; bytes with all copies */
+    int64_t trash_early_ns; /* when a name last left the trash before its time; 0 = never */
     uint32_t session_count;
     uint64_t state_hash;
     uint64_t store_bytes;
@@ -109,7 +113,7 @@ struct fs_result {
     bool table_changed; /* the shard table has a new version */
     bool diverged;      /* this replica's state hash differs: stop it (R28) */
     uint32_t freed_count;
-    uint64_t freed_inode;     /* the last inode that was freed, 0 = none */
+    uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
     uint64_t unlocked_inode;  /* less of it is locked now than before, or may be; 0 = none */
     uint64_t session_ended;   /* session closed or expired by this entry, 0 = none */
@@ -200,6 +204,14 @@ int fs_next_client(struct fs_view *view, const struct uuid *after, struct fs_cli
 uint64_t fs_block_of(struct fs_view *view, uint64_t session);
 /* The first orphan hold of `session` with inode > after; -ERR_NO_ENTRY. */
 int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_t *ret_inode);
+
+/* The policy trash_keep; 0 also below the level of the trash. */
+uint64_t fs_trash_keep_ms(const struct fs *fs);
+/* When the first entry of the trash was removed; -ERR_NO_ENTRY. */
+int fs_trash_oldest(struct fs_view *view, int64_t *ret_time_ns);
+/* True if it is a regular file that only the trash keeps from the session: a purge could free it.
+ */
+bool fs_lacks_hold(struct fs_view *view, uint64_t session, uint64_t inode);
 
 struct fs_lock {
     uint64_t session, inode;

@@ -63,8 +63,16 @@ static int compare_counts(struct walk *w)
     const struct fs_state *a = &w->state;
     const struct fs_check_counts *b = w->counts;
     uint64_t files = b->files + b->links + b->others;
-    if (a->file_count != files || a->directory_count != b->directories ||
-        a->file_bytes != b->file_bytes || a->garbage_count != b->garbage ||
+    const struct trash_state *t = &w->trash;
+    if (a->trash.names != b->trash_names || a->trash.files != t->files ||
+        a->trash.directories != t->directories || a->trash.bytes != t->bytes)
+        return WRONG(w, "counters of the trash: names %llu/%llu files %llu/%llu bytes %llu/%llu",
+                     (unsigned long long)a->trash.names, (unsigned long long)b->trash_names,
+                     (unsigned long long)a->trash.files, (unsigned long long)t->files,
+                     (unsigned long long)a->trash.bytes, (unsigned long long)t->bytes);
+    if (a->file_count != files + t->files ||
+        a->directory_count != b->directories + t->directories ||
+        a->file_bytes != b->file_bytes + w->trash_file_bytes || a->garbage_count != b->garbage ||
         a->orphan_count != w->orphans || a->session_count != b->sessions)
         return WRONG(w,
                      "counters: files %llu/%llu bytes %llu/%llu garbage %llu/%llu orphans "

@@ -9,7 +9,7 @@
 #include "metaserver/fs/fs.h"
 
 enum {
-    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* 72 bytes each */
+    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* about 100 bytes each */
     FS_CHECK_FINDINGS_MAX = 100,
 };
 
@@ -28,6 +28,7 @@ struct fs_check_counts {
     uint64_t index, term;                       /* of the last entry in the state */
     uint64_t files, directories, links, others; /* links: symbolic ones */
     uint64_t names, chunks, file_bytes, garbage, orphans, sessions, answers, targets, shards;
+    uint64_t trash_names; /* the counts of inodes and file_bytes leave out what is only there */
     unsigned findings;
     bool is_broken_off; /* findings_max was reached: there may be more */
 };

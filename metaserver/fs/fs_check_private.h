@@ -3,7 +3,7 @@
 #define CAIRN_METASERVER_FS_FS_CHECK_PRIVATE_H
 
 #include "metaserver/fs/fs_check.h"
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/trash.h"
 
 /* What the walk learns about one inode. */
 struct seen {
@@ -13,7 +13,10 @@ struct seen {
     uint32_t chunk_total, chunk_generation;
     uint64_t blocks, slot_blocks; /* with data: as the inode says, and of its slots */
     uint32_t names, subdirectories, slots, holds;
-    uint8_t extras; /* that no row E was seen for yet */
+    uint32_t trash_names;   /* as the inode says; the rows V that are seen are taken off */
+    uint64_t trash_entries; /* the same */
+    bool is_trashed;        /* it has no name but in the trash */
+    uint8_t extras;         /* that no row E was seen for yet */
 };
 
 struct walk {
@@ -27,8 +30,10 @@ struct walk {
     struct seen *seen;
     uint64_t seen_count, seen_max, first, last;
     uint64_t orphans;
-    int64_t client_sessions; /* of hosts with a key of their own; those that their rows count are
-                                taken off */
+    struct trash_state trash;
+    uint64_t trash_file_bytes; /* sizes of the files that are only there */
+    int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
+                                  taken off */
     uint64_t by_copies[COPIES_MAX + 1]; /* files, directories and deleted chunks */
 };
 

@@ -27,10 +27,20 @@ static bool in_range(const struct walk *w, uint64_t number)
 
 /* ---- the inodes of a range ---- */
 
+static void count_trashed(struct walk *w, const struct inode *i)
+{
+    w->trash.directories += S_ISDIR(i->mode);
+    w->trash.files += !S_ISDIR(i->mode);
+    w->trash.bytes += i->trash.bytes;
+    w->trash_file_bytes += S_ISREG(i->mode) ? i->size : 0;
+}
+
 static void count_inode(struct walk *w, const struct inode *i)
 {
     struct fs_check_counts *c = w->counts;
-    if (S_ISDIR(i->mode))
+    if (trash_is_only_name(i))
+        count_trashed(w, i);
+    else if (S_ISDIR(i->mode))
         c->directories++;
     else if (S_ISREG(i->mode))
         c->files++;
@@ -39,7 +49,7 @@ static void count_inode(struct walk *w, const struct inode *i)
     else
         c->others++;
     if (S_ISREG(i->mode)) {
-        c->file_bytes += i->size;
+        c->file_bytes += trash_is_only_name(i) ? 0 : i->size;
         c->chunks += i->first_generation ? 1 : 0;
     }
     if (inode_needs_table(i->mode) && i->copies <= COPIES_MAX)
@@ -68,6 +78,9 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
                        .slots = i.first_generation ? 1 : 0,
                        .blocks = i.blocks,
                        .slot_blocks = i.first_blocks,
+                       .trash_names = i.trash.names,
+                       .trash_entries = i.trash.entries,
+                       .is_trashed = trash_is_only_name(&i),
                        .extras = i.extras};
     if (number == 0 || !inode_was_given(&w->state, number))
         return WRONG(w, "inode %llu: number not given out", (unsigned long long)number);
@@ -91,7 +104,7 @@ static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
     struct seen *dir = find(w, parent);
     struct dentry found;
     w->counts->names++;
-    if (!dir || !S_ISDIR(dir->mode))
+    if (!dir || !S_ISDIR(dir->mode) || dir->nlink == 0)
         return WRONG(w, "directory entry in %llu, which is not a directory",
                      (unsigned long long)parent);
     if (d->type == INODE_DIRECTORY)
@@ -121,6 +134,35 @@ static int see_name(struct walk *w, struct slice key, struct slice value)
                      (unsigned long long)parent, (unsigned long long)d.inode);
     s->names++;
     s->named_in = parent;
+    return 0;
+}
+
+/* A directory in the trash knows its row, which is younger than the rows in it. */
+static bool has_place(struct walk *w, const struct trash_row *row)
+{
+    struct inode i, dir;
+    if (inode_get(w->view, row->inode, &i) != 0 || inode_get(w->view, row->dir, &dir) != 0 ||
+        !S_ISDIR(dir.mode) || (dir.nlink == 0 && dir.trash.row <= row->number))
+        return false;
+    return !S_ISDIR(i.mode) || (i.nlink == 0 && i.trash.row == row->number && i.parent == row->dir);
+}
+
+static int see_trash(struct walk *w, struct slice key, struct slice value)
+{
+    struct trash_row row = {.number = key_u64(key, 1)};
+    struct seen *s;
+    bool is_read = trash_unpack(key, value, &row) == 0;
+    if (is_read && (s = find(w, row.inode)))
+        s->trash_names--;
+    if (is_read && (s = find(w, row.dir)))
+        s->trash_entries--;
+    if (w->first != 0) /* the first range has judged the row itself */
+        return 0;
+    w->counts->trash_names++;
+    if (!is_read || name_check(row.name) != 0 || row.number > w->state.trash.last_row ||
+        !has_place(w, &row))
+        return WRONG(w, "trash row %llu: unreadable, or without its inode or directory",
+                     (unsigned long long)row.number);
     return 0;
 }
 
@@ -213,11 +255,14 @@ static int judge(struct walk *w, const struct seen *s)
     if (s->extras)
         status = WRONG(w, "inode %llu: its extended attributes are missing",
                        (unsigned long long)s->number);
-    if (status == 0 && S_ISDIR(s->mode))
+    if (status == 0 && (s->trash_names != 0 || s->trash_entries != 0))
+        status = WRONG(w, "inode %llu: its counts differ from the rows of the trash",
+                       (unsigned long long)s->number);
+    if (status == 0 && S_ISDIR(s->mode) && !s->is_trashed)
         return judge_directory(w, s);
-    if (s->nlink == 0)
-        w->orphans++;
-    if (status == 0 && (s->nlink != s->names || (s->nlink == 0) != (s->holds > 0)))
+    bool needs_hold = s->nlink == 0 && !s->is_trashed;
+    w->orphans += needs_hold || s->holds > 0;
+    if (status == 0 && (s->nlink != s->names || (needs_hold && s->holds == 0)))
         status = WRONG(w, "inode %llu: nlink %u, %u directory entries, %u holds",
                        (unsigned long long)s->number, s->nlink, s->names, s->holds);
     if (status == 0 && S_ISREG(s->mode) && s->slots != s->chunk_total)
@@ -241,6 +286,8 @@ static int walk_range(struct walk *w)
         status = 0;
     if (status == 0)
         status = walk_rows(w, key_of_table('D'), UINT64_MAX, see_name);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('V'), UINT64_MAX, see_trash);
     if (status == 0)
         status = walk_rows(w, key_of_u64('E', w->first), w->last, see_xattrs);
     if (status == 0)

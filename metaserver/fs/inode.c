@@ -3,6 +3,7 @@
 
 #include "common/base/check.h"
 #include "common/ring/ring.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/banned.h"
 
@@ -13,7 +14,11 @@ enum {
     FILE_TAIL_SIZE = 12,
     MOVED_SIZE = 4,   /* behind the tail of a file that was moved, */
     SPARSE_SIZE = 14, /* and then of one with holes */
-    INODE_SIZE_MAX = INODE_FIXED_SIZE + FILE_TAIL_SIZE + MOVED_SIZE + SPARSE_SIZE,
+    HAS_TRASH = 0x40, /* beside the extras: the record ends with struct inode_trash */
+    TRASH_SIZE = 16,
+    TRASH_DIRECTORY_SIZE = 25,
+    INODE_SIZE_MAX =
+        INODE_FIXED_SIZE + FILE_TAIL_SIZE + MOVED_SIZE + SPARSE_SIZE + TRASH_DIRECTORY_SIZE,
 };
 
 enum inode_type inode_type(uint32_t mode)
@@ -106,6 +111,36 @@ static size_t pack_file(const struct inode *i, uint8_t *tail)
     return size;
 }
 
+static size_t trash_size(uint32_t mode)
+{
+    return S_ISDIR(mode) ? TRASH_DIRECTORY_SIZE : TRASH_SIZE;
+}
+
+static void unpack_trash(struct inode *i, const uint8_t *p)
+{
+    i->trash.names = load_u32(p);
+    i->trash.restores = load_u32(p + 4);
+    if (!S_ISDIR(i->mode)) {
+        i->trash.bytes = load_u64(p + 8);
+        return;
+    }
+    i->trash.entries = load_u64(p + 8);
+    i->trash.row = load_u64(p + 16);
+    i->trash.setting = p[24];
+}
+
+/* 0 = it has nothing to say. */
+static size_t pack_trash(const struct inode *i, uint8_t *p)
+{
+    const struct inode_trash *t = &i->trash;
+    store_u32(p, t->names);
+    store_u32(p + 4, t->restores);
+    store_u64(p + 8, S_ISDIR(i->mode) ? t->entries : t->bytes);
+    store_u64(p + 16, t->row);
+    p[24] = t->setting;
+    return t->names || t->restores || t->entries || t->setting ? trash_size(i->mode) : 0;
+}
+
 int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
 {
     const uint8_t *p = value.data;
@@ -125,9 +160,15 @@ int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
         .ctime_ns = (int64_t)load_u64(p + 39),
         .version = load_u64(p + 47),
         .data_version = load_u64(p + 55),
-        .extras = p[63],
+        .extras = p[63] & ~HAS_TRASH,
     };
     size_t tail = value.size - INODE_FIXED_SIZE;
+    if (p[63] & HAS_TRASH) {
+        if (tail < trash_size(i.mode))
+            return -ERR_CORRUPT;
+        tail -= trash_size(i.mode);
+        unpack_trash(&i, p + INODE_FIXED_SIZE + tail);
+    }
     if (inode_type(i.mode) == 0 || i.moving_copies > COPIES_MAX || tail < tail_size(i.mode) ||
         (!S_ISREG(i.mode) && tail != tail_size(i.mode)))
         return -ERR_CORRUPT;
@@ -165,7 +206,6 @@ void inode_put(struct fs *fs, const struct inode *i)
     store_u64(b + 39, (uint64_t)i->ctime_ns);
     store_u64(b + 47, i->version);
     store_u64(b + 55, i->data_version);
-    b[63] = i->extras;
     size_t size = INODE_FIXED_SIZE + tail_size(i->mode);
     if (S_ISREG(i->mode)) {
         size = INODE_FIXED_SIZE + pack_file(i, tail);
@@ -174,7 +214,9 @@ void inode_put(struct fs *fs, const struct inode *i)
     } else if (S_ISCHR(i->mode) || S_ISBLK(i->mode)) {
         store_u32(tail, i->rdev);
     }
-    row_put(fs, key_of_u64('i', i->number), slice_of(b, size));
+    size_t trash = pack_trash(i, b + size);
+    b[63] = (uint8_t)(i->extras | (trash ? HAS_TRASH : 0));
+    row_put(fs, key_of_u64('i', i->number), slice_of(b, size + trash));
 }
 
 struct wire_attr inode_attr(const struct inode *i)
@@ -196,6 +238,7 @@ struct wire_attr inode_attr(const struct inode *i)
         .chunk_generation = i->chunk_generation,
         .copies = i->copies,
         .extras = i->extras,
+        .restores = i->trash.restores,
     };
 }
 
@@ -349,15 +392,9 @@ int inode_check_victim(const struct op *o, const struct inode *i)
     return is_last && !o->check_only && o->victim != 0 && o->victim != i->number ? -ERR_BUSY : 0;
 }
 
-void inode_drop_link(struct op *o, struct inode *i)
+/* True if there is one. */
+static bool put_holds(struct op *o, const struct inode *i)
 {
-    CHECK(i->nlink > 0 && !S_ISDIR(i->mode));
-    i->nlink--;
-    inode_changed(o, i);
-    if (i->nlink > 0) {
-        inode_put(o->fs, i);
-        return;
-    }
     unsigned holds = 0;
     for (size_t at = 0; at < o->holders.size; at += 8) {
         uint64_t session = load_u64(o->holders.data + at);
@@ -366,13 +403,27 @@ void inode_drop_link(struct op *o, struct inode *i)
             holds++;
         }
     }
-    if (holds == 0) {
+    return holds > 0;
+}
+
+void inode_drop_link(struct op *o, struct inode *i)
+{
+    CHECK(i->nlink > 0);
+    i->nlink = S_ISDIR(i->mode) ? 0 : i->nlink - 1;
+    inode_changed(o, i);
+    trash_count(o->fs, i);
+    if (i->nlink > 0) {
+        inode_put(o->fs, i);
+    } else if (!S_ISDIR(i->mode) && put_holds(o, i)) {
+        o->fs->state.orphan_count++;
+        o->result->orphan_inode = i->number;
+        inode_put(o->fs, i);
+    } else if (i->trash.names > 0) {
+        o->result->freed_inode = i->number;
+        inode_put(o->fs, i);
+    } else {
         inode_free(o, i);
-        return;
     }
-    o->fs->state.orphan_count++;
-    o->result->orphan_inode = i->number;
-    inode_put(o->fs, i);
 }
 
 bool caller_in_group(const struct wire_caller *c, uint32_t gid)
@@ -415,7 +466,9 @@ int directory_get(struct fs_view *v, uint64_t number, struct inode *ret)
     int status = inode_get(v, number, ret);
     if (status)
         return status;
-    return S_ISDIR(ret->mode) ? 0 : -ERR_NOT_DIR;
+    if (!S_ISDIR(ret->mode))
+        return -ERR_NOT_DIR;
+    return ret->nlink == 0 ? -ERR_NO_ENTRY : 0; /* T1: a program may still have its number */
 }
 
 int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c)

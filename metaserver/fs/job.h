@@ -80,7 +80,7 @@ const struct job *fs_job_at_odds(const struct fs *fs, struct fs_view *view,
 uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total);
 
 enum config_key {
-#define X(name, kind, fallback, min, max, help) CONFIG_##name,
+#define X(name, kind, since, fallback, min, max, help) CONFIG_##name,
 #include "metaserver/fs/config.tbl"
 #undef X
     CONFIG_COUNT

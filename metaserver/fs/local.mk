@@ -30,12 +30,14 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_rename.c \
     %D%/op_setattr.c \
     %D%/op_target.c \
+    %D%/op_trash.c \
     %D%/op_xattr.c \
     %D%/ops.tbl \
-    %D%/query.c \
+    %D%/query.c %D%/query_trash.c \
     %D%/restore.c %D%/restore.h %D%/restore_moved.c \
     %D%/rows.c \
     %D%/session.c \
     %D%/snapshot.c \
     %D%/state.h \
+    %D%/trash.c %D%/trash.h \
     %D%/xattr.c

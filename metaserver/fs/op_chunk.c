@@ -97,6 +97,14 @@ static int answer_open(struct query *q, const struct inode *i)
     return status ? status : reply_open(q->view, &s, i, false, i->version, q->out);
 }
 
+static bool may_open_nameless(struct fs_view *v, const struct msg_meta_open *m,
+                              const struct inode *i)
+{
+    if ((m->flags & OPEN_TRASHED) && S_ISREG(i->mode) && i->trash.names > 0)
+        return true;
+    return (m->flags & OPEN_NAMELESS) && hold_exists(v, m->caller.session, i->number);
+}
+
 int query_meta_open(struct query *q, const struct msg_meta_open *m)
 {
     struct inode i;
@@ -108,8 +116,7 @@ int query_meta_open(struct query *q, const struct msg_meta_open *m)
     if (S_ISLNK(i.mode))
         return -ERR_LOOP;
     /* The caller may know the inode by a name that leads to another one by now, or to none. */
-    if (i.nlink == 0 &&
-        !((m->flags & OPEN_NAMELESS) && hold_exists(q->view, m->caller.session, i.number)))
+    if (i.nlink == 0 && !may_open_nameless(q->view, m, &i))
         return -ERR_STALE_HANDLE;
     unsigned want = (m->flags & OPEN_READ ? MAY_READ : 0) |
                     (m->flags & (OPEN_WRITE | OPEN_TRUNCATE) ? MAY_WRITE : 0) |

@@ -1,5 +1,6 @@
 /* New names: create, mknod, mkdir, symlink. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/banned.h"
 
@@ -216,8 +217,10 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.uid = old.uid;
         i.gid = old.gid;
         copies_set(o->fs, &i, old.copies);
-        old.nlink = 0;
-        inode_free(o, &old);
+        i.trash.setting = old.trash.setting;
+        if (old.trash.entries > 0) /* they stay outside the export */
+            trash_add(o, &old, &p.parent, name, root.uid);
+        inode_drop_link(o, &old);
     } else {
         p.parent.nlink++;
     }

@@ -1,5 +1,6 @@
 /* link, unlink, rmdir. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/banned.h"
 
@@ -82,6 +83,7 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
     if (status || o->check_only)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
+    trash_add(o, &i, &dir, m->name, m->caller.uid);
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);
     inode_drop_link(o, &i);
@@ -100,11 +102,10 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
     if (status || o->check_only)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
+    trash_add(o, &i, &dir, m->name, m->caller.uid);
     dir.nlink--;
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);
-    i.nlink = 0;
-    inode_changed(o, &i);
-    inode_free(o, &i);
+    inode_drop_link(o, &i);
     return reply_entry(o, &i);
 }

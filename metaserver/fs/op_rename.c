@@ -1,5 +1,6 @@
 /* rename: move, replace, exchange. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/banned.h"
 
@@ -171,12 +172,10 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
         dentry_remove(o->fs, m->parent, r->from.cookie);
     dentry_put(o->fs, m->new_parent, r->to.cookie, moved->number, moved->mode, m->new_name);
     put_moved(o, moved, &r->to.dir);
-    if (r->to.exists && S_ISDIR(r->to.inode.mode)) {
-        to_links--;
-        r->to.inode.nlink = 0;
-        inode_changed(o, &r->to.inode);
-        inode_free(o, &r->to.inode);
-    } else if (r->to.exists) {
+    if (r->to.exists) {
+        struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir; /* the one that is put */
+        to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
+        trash_add(o, &r->to.inode, dir, m->new_name, m->caller.uid);
         inode_drop_link(o, &r->to.inode);
     }
     put_directories(o, r, -link, to_links);

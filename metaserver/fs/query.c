@@ -159,7 +159,7 @@ int query_meta_statfs(struct query *q, const struct msg_meta_statfs *m)
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_UNAVAILABLE : status;
     struct msg_meta_statfs_r reply = {
-        .file_count = s.file_count + s.directory_count,
+        .file_count = s.file_count + s.directory_count - s.trash.files - s.trash.directories,
         .files_free = UINT64_MAX / 4 - s.file_count, /* no table of inodes to run out of */
     };
     encode_meta_statfs_r(q->out, &reply);

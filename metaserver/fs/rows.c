@@ -162,6 +162,22 @@ static bool get_copies(struct wire_in *in, struct fs_state *s)
     return true;
 }
 
+static bool get_trash(struct wire_in *in, struct trash_state *t)
+{
+    return get_u64(in, &t->last_row) && get_u64(in, &t->names) && get_u64(in, &t->files) &&
+           get_u64(in, &t->directories) && get_u64(in, &t->bytes) && get_i64(in, &t->early_ns);
+}
+
+static void put_trash(struct bytes *out, const struct trash_state *t)
+{
+    put_u64(out, t->last_row);
+    put_u64(out, t->names);
+    put_u64(out, t->files);
+    put_u64(out, t->directories);
+    put_u64(out, t->bytes);
+    put_i64(out, t->early_ns);
+}
+
 static bool get_state(struct wire_in *in, struct fs_state *s)
 {
     return get_u64(in, &s->applied_index) && get_u64(in, &s->applied_term) &&
@@ -173,7 +189,8 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->file_bytes) && get_u64(in, &s->garbage_count) &&
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
-           get_u32(in, &s->target_next) && get_copies(in, s) && in->at == in->end;
+           get_u32(in, &s->target_next) && get_copies(in, s) &&
+           (s->level < 2 || get_trash(in, &s->trash)) && in->at == in->end;
 }
 
 int state_unpack(struct slice value, struct fs_state *ret)
@@ -248,6 +265,8 @@ void state_write(struct fs *fs)
         put_u64(&out, s->by_copies[copies].wanted_index);
         put_u64(&out, s->by_copies[copies].unformed);
     }
+    if (s->level >= 2)
+        put_trash(&out, &s->trash);
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
     struct row_key key = key_of_table('M');
     failed(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), bytes_slice(&out)));

@@ -1,5 +1,6 @@
 /* Sessions: who they are, the answers they may ask for again (R22), the orphans they hold. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/check.h"
 
@@ -158,6 +159,12 @@ bool hold_may_link(struct fs_view *v, uint64_t session, uint64_t inode)
     return row_get(v, key_of_pair('H', session, inode), &value) == 0 && value.size == 1;
 }
 
+bool is_held(struct fs_view *v, uint64_t inode)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('O', inode), 9, &key, &value) != -ERR_NO_ENTRY;
+}
+
 void holds_forget(struct op *o, uint64_t inode)
 {
     struct slice key, value;
@@ -171,18 +178,41 @@ void holds_forget(struct op *o, uint64_t inode)
 
 void hold_drop(struct op *o, uint64_t session, uint64_t inode)
 {
-    struct slice key, value;
+    struct slice value;
     struct inode i;
     if (row_get(o->view, key_of_pair('H', session, inode), &value))
         return;
     row_remove(o->fs, key_of_pair('H', session, inode));
     row_remove(o->fs, key_of_pair('O', inode, session));
-    if (row_seek(o->view, key_of_u64('O', inode), 9, &key, &value) != -ERR_NO_ENTRY ||
-        inode_get(o->view, inode, &i))
+    if (is_held(o->view, inode) || inode_get(o->view, inode, &i))
         return;
     CHECK(i.nlink == 0);
     o->fs->state.orphan_count--;
-    inode_free(o, &i);
+    if (i.trash.names == 0) {
+        inode_free(o, &i);
+        return;
+    }
+    trash_uncount(o->fs, &i); /* its holders may have written to it */
+    trash_count(o->fs, &i);
+    inode_put(o->fs, &i);
+}
+
+bool fs_lacks_hold(struct fs_view *v, uint64_t session, uint64_t inode)
+{
+    struct inode i;
+    return inode_get(v, inode, &i) == 0 && S_ISREG(i.mode) && trash_is_only_name(&i) &&
+           !hold_exists(v, session, inode);
+}
+
+int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
+{
+    if (!o->check_only && session_exists(o->view, m->session) &&
+        fs_lacks_hold(o->view, m->session, m->inode)) {
+        o->fs->state.orphan_count += !is_held(o->view, m->inode);
+        hold_put(o->fs, m->session, m->inode, false);
+        o->result->orphan_inode = m->inode;
+    }
+    return reply_done(o);
 }
 
 void session_end(struct op *o, uint64_t session)

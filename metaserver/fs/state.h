@@ -22,6 +22,7 @@
  *   S session              uuid, uuid owner, str name, str mount, u8 rights, u8 keeps, u64 root
  *   T target               a target of the shard table
  *   U uuid                 u64 session
+ *   V row                  a name in the trash: struct trash_row (trash.h)
  *   W session              struct window: u64 lowest, u64 number, u32 generation
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
@@ -49,6 +50,14 @@ struct copies_state {
     uint64_t unformed;     /* struct shard_table's */
 };
 
+/* Of the trash; in M from level 2 on. */
+struct trash_state {
+    uint64_t last_row;
+    uint64_t names;                     /* rows V */
+    uint64_t files, directories, bytes; /* of the inodes that have no other name */
+    int64_t early_ns;
+};
+
 /* The row M: read at open, written with each batch. */
 struct fs_state {
     uint16_t level; /* an operation writes what a later level has brought only from that level on */
@@ -68,6 +77,7 @@ struct fs_state {
     uint64_t hash_count;
     uint32_t target_next; /* struct shard_table's */
     struct copies_state by_copies[COPIES_MAX + 1];
+    struct trash_state trash;
     uint8_t copies_used; /* not in M: bit n for each row N */
 };
 
@@ -164,6 +174,16 @@ void state_write(struct fs *fs);
 
 /* ---- inodes (inode.c) ---- */
 
+/* What the trash knows of an inode. All zero below level 2. */
+struct inode_trash {
+    uint32_t names;    /* rows V that lead to it; they keep it alive */
+    uint32_t restores; /* as in struct wire_attr */
+    uint64_t bytes;    /* of a file with nlink 0: what it counts for in struct trash_state */
+    uint64_t entries;  /* of a directory, as the next two: rows V of names that stood in it */
+    uint64_t row;      /* the one that leads to it, or 0 */
+    uint8_t setting;   /* enum trash_setting */
+};
+
 struct inode {
     uint64_t number;
     uint32_t mode;
@@ -184,6 +204,7 @@ struct inode {
      * (docs/internals/replicas.md). */
     uint8_t moving_copies;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
+    struct inode_trash trash;
 };
 int inode_get(struct fs_view *v, uint64_t number, struct inode *ret);     /* -ERR_NO_ENTRY */
 int inode_unpack(uint64_t number, struct slice value, struct inode *ret); /* -ERR_CORRUPT */
@@ -205,7 +226,8 @@ void inode_changed(struct op *o, struct inode *i);          /* ctime, version */
 void inode_contents_changed(struct op *o, struct inode *i); /* and mtime, data_version */
 /* -ERR_BUSY when the file would lose its last link and o->holders is about another inode. */
 int inode_check_victim(const struct op *o, const struct inode *i);
-/* One link less: an orphan while sessions of o->holders live, freed without them. */
+/* One name less. Without a name it is freed, unless the trash or a session of o->holders needs it.
+ */
 void inode_drop_link(struct op *o, struct inode *i);
 void inode_free(struct op *o, struct inode *i);
 
@@ -230,8 +252,9 @@ uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c);
 /* As the kernel decides; 0 if it has. -ERR_ACCESS, or the store's error with an ACL. */
 int inode_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
                  unsigned want);
-/* write and search permission in a directory whose entries change; -ERR_NOT_DIR */
-int directory_get(struct fs_view *v, uint64_t number, struct inode *ret); /* -ERR_NO_ENTRY */
+/* -ERR_NOT_DIR; -ERR_NO_ENTRY, also for one that is in the trash. */
+int directory_get(struct fs_view *v, uint64_t number, struct inode *ret);
+/* Write and search permission in a directory whose entries change. */
 int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c);
 /* The sticky bit's rule for removing or moving `i` out of `dir`; `seen` is the caller's flag for
  * this name. -ERR_PERMISSION; or -ERR_STALE_HANDLE, upon which the caller's kernel looks again
@@ -373,13 +396,14 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret); /* -ERR
 void window_put(struct fs *fs, uint64_t session, const struct window *w);
 /* With all that it holds. */
 void session_end(struct op *o, uint64_t session);
-/* Takes back one hold; frees the inode when it was the last. */
+/* Takes back one hold; frees the inode when it was the last, and the trash does not have it. */
 void hold_drop(struct op *o, uint64_t session, uint64_t inode);
 /* may_link: the file was made without a name, and this session may give it one. */
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link);
 bool hold_may_link(struct fs_view *v, uint64_t session, uint64_t inode);
 /* An orphan gets a name: nobody needs to hold it any more. */
 void holds_forget(struct op *o, uint64_t inode);
+bool is_held(struct fs_view *v, uint64_t inode); /* by any session */
 bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode);
 
 /* ---- locks (op_lock.c) ---- */

@@ -53,7 +53,9 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
                               .is_open = ask.is_open != 0};
     list_append(&m->waiting_claims, &w->node);
     claims_add(m->claims, &w->claim, loop_now_ms());
-    if (!ask.is_open)
+    if (ask.is_open)
+        (void)sessions_hold_trashed(m, ask.caller.session, ask.inode);
+    else
         sessions_closed(m, ask.caller.session);
     leasing_go_on(m);
 }

@@ -48,6 +48,7 @@ static enum kind kind_of(uint16_t code)
     case MSG_meta_rename:
         return KIND_RENAME;
     case MSG_meta_link:
+    case MSG_trash_restore:
         return KIND_LINK;
     case MSG_meta_read_times:
         return KIND_TIMES;
@@ -76,6 +77,9 @@ static bool skip_head(uint16_t code, struct wire_in *in)
     struct uuid client;
     struct slice text;
     uint8_t rights;
+    uint64_t top;
+    if (code == MSG_trash_restore)
+        return get_caller(in, &caller) && get_u64(in, &top);
     if (code == MSG_client_add)
         return get_uuid(in, &client) && get_str(in, &text) && get_u8(in, &rights) &&
                get_str(in, &text);
@@ -209,6 +213,17 @@ static uint64_t session_of(const struct rpc_request *request)
     return request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
 }
 
+/* The session that learns of the change from its reply, and so keeps its leases; 0 = none. A
+ * restore comes past the cache of its mount and that kernel, so these are recalled like all
+ * others (T6). */
+static uint64_t changer_of(struct metaserver *m, const struct rpc_request *request)
+{
+    if (request->code == MSG_trash_restore)
+        return 0;
+    return fs_has_caller(request->code) ? session_of(request)
+                                        : leases_session_at(m->leases, request->remote->connection);
+}
+
 static void begin(struct metaserver *m, struct leasing_change *c)
 {
     if (leases_begin(m->leases, &c->change))
@@ -256,9 +271,7 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
         return;
     }
     if (request) {
-        c->change.session = fs_has_caller(code)
-                                ? session_of(request)
-                                : leases_session_at(m->leases, request->remote->connection);
+        c->change.session = changer_of(m, request);
         read_names(c, code, body);
     }
     if (leases_queue(m->leases, &c->change))
@@ -332,8 +345,8 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
     unsigned count = c->change.count;
     if (m->leases && request->code == MSG_meta_many)
         leasing_made(m, request);
-    if (!m->leases || count == 0 || count > LEASING_FEW)
-        return; /* the answers to changes of many files tell of none */
+    if (!m->leases || count == 0 || count > LEASING_FEW || request->code == MSG_trash_restore)
+        return; /* the answers to changes of many files tell of none, nor does that to a restore */
     memcpy(inodes, c->few, count * sizeof inodes[0]);
     if ((code == MSG_meta_entry_r || code == MSG_meta_open_r) && body.size >= sizeof(uint64_t))
         inodes[count++] = load_u64(body.data); /* what it has made, or a create has opened */

@@ -47,6 +47,7 @@ struct leases;
 struct meta_results;
 struct target_heard;
 struct garbage;
+struct expiry;
 struct checkpointer;
 struct fsck;
 struct space;
@@ -140,6 +141,7 @@ struct metaserver {
     } returns;
     uint64_t plan_at_ms, moving_until_ms;
     struct garbage *garbage;
+    struct expiry *expiry;
     struct checkpointer *checkpointer;
     struct fsck *fsck;
     struct space *space;
@@ -257,6 +259,9 @@ bool sessions_have_told(const struct metaserver *m);
 /* An inode stopped having a name while sessions may hold it: those that turn out not to are
  * released. */
 void sessions_orphaned(struct metaserver *m);
+/* T7: the session has the file open. If only the trash keeps that for it, the leader proposes a
+ * hold, so that no purge frees it. True: it has done so. */
+bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode);
 /* Is the session that it names, if any, the sender's own (S9)? One that is unknown here is judged
  * by the operation itself. */
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request);

@@ -252,6 +252,17 @@ void sessions_orphaned(struct metaserver *m)
         ((struct session_state *)e->value)->reconcile = true;
 }
 
+bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    struct bytes body = {0};
+    if (!fs_lacks_hold(meta_view(m), session, inode))
+        return false;
+    encode_orphan_hold(&body, &(struct msg_orphan_hold){.session = session, .inode = inode});
+    meta_propose_command(m, MSG_orphan_hold, bytes_slice(&body), NULL, NULL);
+    bytes_release(&body);
+    return true;
+}
+
 /* ---- releasing what is not held ---- */
 
 static void *as_arg(uint64_t session)
@@ -466,6 +477,7 @@ static void take_set(struct metaserver *m, struct session_state *s,
     while (rec_inode_ref_next(&cursor, &ref)) {
         bool writes = !s->keeps && ref.writers > 0;
         claims_opened(m->claims, s->id, ref.inode, writes);
+        (void)sessions_hold_trashed(m, s->id, ref.inode);
         if (writes)
             tickets_wanted(m, ref.inode);
     }

@@ -1,12 +1,22 @@
 /* Whatever rows a checkpoint or the database holds: the state is refused, or it can be checked,
  * dumped and asked without a crash. Input: changes to the rows of a small state with all tables. */
+#include "common/base/level.h"
 #include "metaserver/fs/dump.h"
 #include "metaserver/fs/fs_check.h"
 #include "metaserver/fs/job.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
-enum { ROWS_MAX = 64, CHANGES_MAX = 8, DIRECTORY = ROOT_INODE + 1, REGULAR, LINK, DELETED, ORPHAN };
+enum {
+    ROWS_MAX = 64,
+    CHANGES_MAX = 8,
+    DIRECTORY = ROOT_INODE + 1,
+    REGULAR,
+    LINK,
+    DELETED,
+    ORPHAN,
+    TRASHED
+};
 enum change { CHANGE_VALUE, CHANGE_VALUE_SIZE, CHANGE_KEY, CHANGE_KEY_SIZE, REMOVE, GROW, KINDS };
 
 static struct row {
@@ -20,7 +30,9 @@ static unsigned row_count;
 static void make_cluster(struct machine *m)
 {
     struct msg_session_open_r opened;
-    MUST(cluster_init, .copies = 2, .shard_count = 2, .initial_targets = 3);
+    MUST(cluster_init, .copies = 2, .shard_count = 2, .initial_targets = 3,
+         .level = this_program.level_max);
+    MUST(config_set, S("trash_keep"), S("0s"));
     MUST(session_open, .client = {{1}}, .name = S("host"), .mount = S("/m"));
     CHECK(decode_session_open_r(m->result.body, &opened) == 0);
     m->session = opened.session;
@@ -44,6 +56,7 @@ static void make_files(struct machine *m)
     MUST(meta_symlink, ROOT, DIRECTORY, S("l"), S("f"));
     MUST(meta_mknod, ROOT, DIRECTORY, S("deleted"), S_IFREG | 0644);
     MUST(meta_mknod, ROOT, DIRECTORY, S("orphan"), S_IFREG | 0644);
+    MUST(meta_mkdir, ROOT, DIRECTORY, S("trashed"), 0755);
     MUST(meta_commit, ROOT, REGULAR, CHUNK_SIZE + 10, 0, {.count = 2, .items = chunks});
     MUST(meta_commit, ROOT, DELETED, 10, 0, {.count = 1, .items = chunks});
     MUST(meta_set_xattr, ROOT, REGULAR, S("user.a"), S("value"));
@@ -53,6 +66,10 @@ static void make_files(struct machine *m)
     MUST(meta_unlink, ROOT, DIRECTORY, S("deleted"));
     m->holders = slice_of(&m->session, sizeof m->session);
     MUST(meta_unlink, ROOT, DIRECTORY, S("orphan"));
+    MUST(config_set, S("trash_keep"), S("1h"));
+    MUST(meta_link, ROOT, REGULAR, TRASHED, S("f"));
+    MUST(meta_unlink, ROOT, TRASHED, S("f"));
+    MUST(meta_rmdir, ROOT, DIRECTORY, S("trashed"));
 }
 
 static void make_rows(void)

@@ -223,7 +223,7 @@ static int set_up(bool with_faults)
     connect_to_daemons();
     f.failures = 0;
     (void)daemons_leader();
-    return 0;
+    return daemons_set_policy("trash_keep", "0s"); /* most tests wait for files to be freed */
 }
 
 int daemons_setup(void)
@@ -367,6 +367,30 @@ void pause_ms(unsigned ms)
 }
 
 /* ---- what tests ask for ---- */
+
+bool file_becomes(uint64_t inode, bool is_there, unsigned within_ms)
+{
+    uint64_t end = loop_now_ms() + within_ms;
+    do {
+        if ((file_stat(inode) == 0) == is_there)
+            return true;
+        pause_ms(50);
+    } while (loop_now_ms() < end);
+    return false;
+}
+
+int daemons_set_policy(const char *name, const char *value)
+{
+    int status = -ERR_BUSY; /* a new cluster has no level until its first entry is applied */
+    for (unsigned i = 0; i < 100 && status != 0; i++) {
+        struct bytes body = {0};
+        if (i > 0)
+            pause_ms(50);
+        ENCODE(config_set, &body, .name = slice_str(name), .value = slice_str(value));
+        status = ask(MSG_config_set, &body)->status;
+    }
+    return status;
+}
 
 int status_get(struct msg_status_r *ret)
 {

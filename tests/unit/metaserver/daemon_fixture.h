@@ -91,6 +91,9 @@ int file_release(struct client_session *s, uint64_t inode);
 int session_alive(struct client_session *s, bool is_set, const struct rec_inode_ref *set,
                   unsigned count, bool *ret_wanted);
 
+/* True when file_stat says so within the time. */
+bool file_becomes(uint64_t inode, bool is_there, unsigned within_ms);
+int daemons_set_policy(const char *name, const char *value); /* the fixture turns the trash off */
 int status_get(struct msg_status_r *ret);
 
 /* Two tests in test_daemon_targets.c with another one between them that takes half a minute. */
@@ -99,6 +102,6 @@ void stall_is_no_silence(void);
 
 extern CU_TestInfo daemon_job_tests[], daemon_client_tests[], daemon_lock_tests[],
     daemon_move_tests[], daemon_target_tests[], daemon_expiry_tests[], daemon_space_tests[],
-    daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[];
+    daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[], daemon_trash_tests[];
 
 #endif

@@ -26,7 +26,8 @@ check_PROGRAMS += %D%/test-metaserver
     %D%/test_daemon_locks.c \
     %D%/test_daemon_moves.c \
     %D%/test_daemon_space.c \
-    %D%/test_daemon_targets.c
+    %D%/test_daemon_targets.c \
+    %D%/test_daemon_trash.c
 %C%_test_metaserver_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)
 
 # Starts metaserver-with-faults: cairn-metaserver with calls of libc that fail on request.

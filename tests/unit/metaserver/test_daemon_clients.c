@@ -5,18 +5,6 @@
 
 static struct client_session one, two;
 
-/* True when file_stat says so within the time. */
-static bool becomes(uint64_t inode, bool is_there, unsigned within_ms)
-{
-    uint64_t end = loop_now_ms() + within_ms;
-    do {
-        if ((file_stat(inode) == 0) == is_there)
-            return true;
-        pause_ms(50);
-    } while (loop_now_ms() < end);
-    return false;
-}
-
 /* A request is answered; the status names three members and no session problem. */
 static void answers(void)
 {
@@ -159,9 +147,9 @@ static void orphan(void)
     CU_ASSERT_EQUAL(session_alive(&two, true, NULL, 0, NULL), 0);
     CU_ASSERT_EQUAL(file_create(&one, "open", &inode), 0);
     CU_ASSERT_EQUAL(file_unlink(&two, "open"), 0);
-    CU_ASSERT_FALSE(becomes(inode, false, 500));
+    CU_ASSERT_FALSE(file_becomes(inode, false, 500));
     CU_ASSERT_EQUAL(file_release(&one, inode), 0);
-    CU_ASSERT_TRUE(becomes(inode, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(inode, false, 3000));
 }
 
 /* A create opens a file that is there, and the unlink right behind it does not free it. */
@@ -188,7 +176,7 @@ static void create_then_unlink(void)
         CU_ASSERT_EQUAL(r.attr.inode, inode);
         CU_ASSERT_EQUAL(file_stat(inode), 0);
         CU_ASSERT_EQUAL(file_release(&one, inode), 0);
-        CU_ASSERT_TRUE(becomes(inode, false, 3000));
+        CU_ASSERT_TRUE(file_becomes(inode, false, 3000));
         bytes_release(&created.body);
         bytes_release(&removed.body);
         created.body = removed.body = (struct bytes){0};
@@ -206,18 +194,18 @@ static void orphan_over_leader_change(void)
     daemons_change_leader();
     CU_ASSERT_EQUAL(file_unlink(&two, "held"), 0);
     CU_ASSERT_EQUAL(file_unlink(&two, "unheld"), 0);
-    CU_ASSERT_FALSE(becomes(unheld, false, 500));
+    CU_ASSERT_FALSE(file_becomes(unheld, false, 500));
     CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, &wanted), 0);
     CU_ASSERT_TRUE(wanted);
     struct rec_inode_ref set = {.inode = held};
     CU_ASSERT_EQUAL(session_alive(&one, true, &set, 1, &wanted), 0);
     CU_ASSERT_FALSE(wanted);
-    CU_ASSERT_FALSE(becomes(unheld, false, 300)); /* the other may hold it */
+    CU_ASSERT_FALSE(file_becomes(unheld, false, 300)); /* the other may hold it */
     CU_ASSERT_EQUAL(session_alive(&two, true, NULL, 0, &wanted), 0);
-    CU_ASSERT_TRUE(becomes(unheld, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(unheld, false, 3000));
     CU_ASSERT_EQUAL(file_stat(held), 0);
     CU_ASSERT_EQUAL(file_release(&one, held), 0);
-    CU_ASSERT_TRUE(becomes(held, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(held, false, 3000));
 }
 
 /* A set made before the answer to an open had arrived does not take the open back. Nor does a later
@@ -228,19 +216,19 @@ static void sets(void)
     CU_ASSERT_EQUAL(file_create(&one, "fresh", &fresh), 0);
     CU_ASSERT_EQUAL(session_alive(&one, true, NULL, 0, NULL), 0);
     CU_ASSERT_EQUAL(file_unlink(&two, "fresh"), 0);
-    CU_ASSERT_FALSE(becomes(fresh, false, 500));
+    CU_ASSERT_FALSE(file_becomes(fresh, false, 500));
     CU_ASSERT_EQUAL(file_release(&one, fresh), 0);
-    CU_ASSERT_TRUE(becomes(fresh, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(fresh, false, 3000));
     CU_ASSERT_EQUAL(file_create(&one, "stale", &stale), 0);
     CU_ASSERT_EQUAL(file_release(&one, stale), 0);
     struct rec_inode_ref set = {.inode = stale};
     CU_ASSERT_EQUAL(session_alive(&one, true, &set, 1, NULL), 0);
     CU_ASSERT_EQUAL(file_unlink(&two, "stale"), 0);
-    CU_ASSERT_FALSE(becomes(stale, false, 500));
+    CU_ASSERT_FALSE(file_becomes(stale, false, 500));
     CU_ASSERT_EQUAL(session_alive(&one, true, NULL, 0, NULL), 0);
-    CU_ASSERT_FALSE(becomes(stale, false, 500));
+    CU_ASSERT_FALSE(file_becomes(stale, false, 500));
     CU_ASSERT_EQUAL(file_release(&one, stale), 0);
-    CU_ASSERT_TRUE(becomes(stale, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(stale, false, 3000));
 }
 
 /* D4: who was told of an entry that this log does not hold knows a state that is gone; who was told
@@ -394,9 +382,9 @@ static void removed_while_held(void)
     CU_ASSERT_EQUAL(file_stat(inode), -ERR_STALE_HANDLE);
     CU_ASSERT_EQUAL(file_create(&keeper, "own open", &inode), 0);
     CU_ASSERT_EQUAL(keeper_removes("own open", 0), 0);
-    CU_ASSERT_FALSE(becomes(inode, false, 500));
+    CU_ASSERT_FALSE(file_becomes(inode, false, 500));
     CU_ASSERT_EQUAL(file_release(&keeper, inode), 0);
-    CU_ASSERT_TRUE(becomes(inode, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(inode, false, 3000));
     CU_ASSERT_EQUAL(file_create(&keeper, "closed", &inode), 0);
     ENCODE(meta_unlink, &body, .caller = caller_of(&two, true), .parent = ROOT_INODE,
            .name = slice_str("closed"));
@@ -407,9 +395,9 @@ static void removed_while_held(void)
     }
     wait_answer(&removed);
     CU_ASSERT_TRUE(removed.status == 0 && contents_asked == inode);
-    CU_ASSERT_FALSE(becomes(inode, false, 500));
+    CU_ASSERT_FALSE(file_becomes(inode, false, 500));
     CU_ASSERT_EQUAL(file_release(&keeper, inode), 0);
-    CU_ASSERT_TRUE(becomes(inode, false, 3000));
+    CU_ASSERT_TRUE(file_becomes(inode, false, 3000));
     ENCODE(session_close, &body, .session = keeper.id);
     CU_ASSERT_EQUAL(ask(MSG_session_close, &body)->status, 0);
     wait_answer(&alive);
@@ -581,7 +569,7 @@ static void session_expires(void)
         pause_ms(5000);
     }
     CU_ASSERT_EQUAL(session_alive(&two, false, NULL, 0, NULL), 0);
-    CU_ASSERT_TRUE(becomes(inode, false, 5000));
+    CU_ASSERT_TRUE(file_becomes(inode, false, 5000));
     CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), -ERR_NO_SESSION);
     CU_ASSERT_EQUAL(session_alive(&two, false, NULL, 0, NULL), 0);
     CU_ASSERT_EQUAL(session_alive(&killed, false, NULL, 0, NULL), -ERR_NO_SESSION);

@@ -10,6 +10,7 @@
 #include "common/wire/frame.h"
 #include "common/wire/prim.h"
 #include "tests/lib/tap.h"
+#include "tests/unit/common/wire/levels.h"
 
 /* ---- random values of every field type ---- */
 
@@ -78,6 +79,7 @@ static struct wire_attr make_attr(void)
     struct wire_attr a = {.inode = make_u64(), .mode = make_u32(), .size = make_u64()};
     a.mtime_ns = make_i64();
     a.copies = make_u8();
+    a.restores = make_u32();
     return a;
 }
 static struct wire_shardref make_shardref(void)
@@ -192,7 +194,7 @@ static void every_message_round_trips(void)
             bytes_clear(&first);
             bytes_clear(&second);
             samples[i].sample(&first);
-            CU_ASSERT_EQUAL(msg_reencode(samples[i].code, bytes_slice(&first), &second), 1);
+            CU_ASSERT(is_known(msg_reencode(samples[i].code, bytes_slice(&first), &second)));
             CU_ASSERT(slice_equal(bytes_slice(&first), bytes_slice(&second)));
         }
     }
@@ -200,21 +202,25 @@ static void every_message_round_trips(void)
     bytes_release(&second);
 }
 
-/* Every truncation of every message is refused. An appended byte is a field of a later level. */
+/* Every truncation of every message is refused, but between two fields of its tail. An appended
+ * byte is a field of a later level. */
 static void every_truncation_is_refused(void)
 {
     struct bytes body = {0};
     for (size_t i = 0; i < SAMPLE_COUNT; i++) {
         bytes_clear(&body);
         samples[i].sample(&body);
+        bool may_end_early = has_tail(samples[i].code);
         for (size_t size = 0; size < body.size; size++) {
             uint8_t *exact = malloc(size ? size : 1); /* so that ASan sees a read beyond the end */
             memcpy(exact, body.data, size);
-            CU_ASSERT_EQUAL(msg_level(samples[i].code, slice_of(exact, size)), -ERR_PROTOCOL);
+            int level = msg_level(samples[i].code, slice_of(exact, size));
+            CU_ASSERT(level == -ERR_PROTOCOL || (may_end_early && is_known(level)));
             free(exact);
         }
         bytes_append(&body, "x", 1);
-        CU_ASSERT_EQUAL(msg_level(samples[i].code, bytes_slice(&body)), WIRE_LEVEL_UNKNOWN);
+        CU_ASSERT(may_end_early ||
+                  msg_level(samples[i].code, bytes_slice(&body)) == WIRE_LEVEL_UNKNOWN);
     }
     bytes_release(&body);
 }
@@ -318,8 +324,10 @@ static void lists_skip_unknown_fields(void)
     struct msg_meta_readdir_r list;
     struct rec_dirent entry;
     put_rec_dirent(&raw, &(struct rec_dirent){.cookie = 1, .attr.inode = 10});
-    raw.size -= 2; /* the two empty tails */
-    bytes_append(&raw, "\3abc\2de", 7);
+    raw.size -= 2;     /* the two empty tails */
+    put_u8(&raw, 100); /* more than the known fields of the attributes take */
+    bytes_append(&raw, pool, 100);
+    bytes_append(&raw, "\2de", 3);
     put_rec_dirent(&raw, &(struct rec_dirent){.cookie = 2, .attr.inode = 20});
     encode_meta_readdir_r(
         &body, &(struct msg_meta_readdir_r){.entries = {.count = 2, .raw = bytes_slice(&raw)}});

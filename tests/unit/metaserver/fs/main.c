@@ -20,6 +20,7 @@ int main(int argc, char **argv)
                              {"fs/dead", NULL, NULL, NULL, NULL, dead_tests},
                              {"fs/restore", NULL, NULL, NULL, NULL, restore_tests},
                              {"fs/dump", NULL, NULL, NULL, NULL, dump_tests},
+                             {"fs/trash", NULL, NULL, NULL, NULL, trash_tests},
                              {"fs/acl", NULL, NULL, NULL, NULL, acl_tests},
                              {"fs/xattr", NULL, NULL, NULL, NULL, xattr_tests},
                              CU_SUITE_INFO_NULL};

@@ -1,0 +1,14 @@
+/* The leader purges the oldest names of the trash: after the policy trash_keep, and earlier when
+ * space is short (metaserver/cluster/trash_plan.h). On the loop. */
+#ifndef CAIRN_METASERVER_CHUNKSERVERS_EXPIRY_H
+#define CAIRN_METASERVER_CHUNKSERVERS_EXPIRY_H
+
+#include "metaserver/node/metaserver.h"
+
+struct expiry *expiry_create(struct metaserver *m);
+void expiry_destroy(struct expiry *e);  /* NULL is allowed */
+void expiry_tick(struct metaserver *m); /* of a leader that is ready */
+/* True while a write that finds no space shall wait for a purge. */
+bool expiry_frees_space(const struct metaserver *m);
+
+#endif

@@ -1,0 +1,64 @@
+/* The trash inside the state machine (docs/internals/trash.md). A removed name waits in a row V,
+ * and keeps its inode alive. The directory that it stood in has a name or a row of its own, so each
+ * row has a path. All of it on the thread of its view; errors are those of the store unless named.
+ */
+#ifndef CAIRN_METASERVER_FS_TRASH_H
+#define CAIRN_METASERVER_FS_TRASH_H
+
+#include "metaserver/fs/state.h"
+
+enum { TRASH_LEVEL = 2 };
+
+struct trash_row {
+    uint64_t number; /* its key; rises with each removal */
+    int64_t time_ns;
+    uint32_t uid; /* who removed it */
+    uint64_t dir, inode;
+    int64_t dir_mtime_ns; /* before the removal */
+    struct slice name;    /* in the store: valid until the next change */
+};
+int trash_unpack(struct slice key, struct slice value, struct trash_row *ret); /* -ERR_CORRUPT */
+int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret);      /* -ERR_NO_ENTRY */
+/* The first with a number above `after`; -ERR_NO_ENTRY. */
+int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret);
+
+/* Whether names that are removed from this directory get into the trash. */
+bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir);
+/* `i` loses `name` in `dir`: adds a row, if the trash takes it. Call it before the times of `dir`
+ * change, and before inode_drop_link. The caller puts `dir`. */
+void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name, uint32_t uid);
+/* Removes the row of `i` and `dir`. The caller puts or frees both. */
+void trash_remove(struct fs *fs, uint64_t number, struct inode *i, struct inode *dir);
+
+static inline bool trash_is_only_name(const struct inode *i)
+{
+    return i->nlink == 0 && i->trash.names > 0;
+}
+/* Adds an inode to struct trash_state, or takes it off; nothing unless trash_is_only_name. The
+ * caller puts it. */
+void trash_count(struct fs *fs, struct inode *i);
+void trash_uncount(struct fs *fs, struct inode *i);
+
+/* ---- who may see what ---- */
+
+/* One caller's view of the trash, for one request. */
+struct trash_scope {
+    struct fs_view *view;
+    struct wire_caller caller;
+    struct inode top;
+    unsigned reads; /* of inodes, so far */
+    /* The last directory that was asked for. A removed tree has many names in each. */
+    struct inode dir;
+    int status;
+    struct inode branch; /* the entry of `top` that leads to it; number 0 = it is `top` */
+};
+/* -ERR_NO_ENTRY, -ERR_NOT_DIR, -ERR_ACCESS: the caller may not search `top`. */
+int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire_caller *caller,
+                     uint64_t top);
+/* Sets s->dir and s->branch. -ERR_NO_ENTRY: it does not lie below `top`; -ERR_ACCESS: the caller
+ * may not search it, or one on the way. It may be in the trash. */
+int trash_scope_enter(struct trash_scope *s, uint64_t dir);
+/* Enters the row's directory, and reads its inode. -ERR_NO_ENTRY: it is hidden from the caller. */
+int trash_scope_see(struct trash_scope *s, const struct trash_row *row, struct inode *ret_inode);
+
+#endif
