@@ -242,6 +242,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
         return;
     }
     h->lease_ms = m->lease_ms;
+    h->frees_space = m->frees_space != 0;
     lacking_told(cs, b->lacking_end);
     cs->rot.told = b->rot_found;
     scrub_set_every(cs, m->scrub_every_ms);
@@ -336,6 +337,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .silent_ms = disk_silent_ms(cs),
                               .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
+                              .lacks_space = h->lacks_space,
                               .rotted = cs->rot.found > cs->rot.told,
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
@@ -350,6 +352,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                        .failed = failed,
                        .has_strangers = cs->strangers != NULL};
     h->beat_ms = loop_now_ms();
+    h->lacks_space = false; /* if this one is lost, the writer's next try sets it again */
     struct rpc_call_options options = {.code = MSG_heartbeat,
                                        .body = bytes_slice(&cs->body),
                                        .deadline_ms = loop_now_ms() + HEARTBEAT_DEADLINE_MS};

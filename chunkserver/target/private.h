@@ -48,6 +48,7 @@ struct driver_action {
 
 struct store_action {
     struct driver_action action;
+    bool lacks_space; /* for a reservation, which does not fail the action */
     struct work work;
     struct chunkserver *cs;
     struct chain_work item; /* payload referenced, crcs not valid: see crcs */
@@ -139,7 +140,9 @@ struct heartbeat {
     bool seeing;
     struct work see_work, number_work;
     bool failing;
-    bool silent; /* because the disk hangs */
+    bool lacks_space; /* for the next heartbeat */
+    bool frees_space; /* of the last reply */
+    bool silent;      /* because the disk hangs */
     char address[SOCK_TEXT_SIZE];
 };
 

@@ -143,7 +143,8 @@ static void reply_plain(struct pending *p, struct chunk_version version)
         struct msg_chunk_write_r m = {.version_epoch = version.epoch,
                                       .version_seq = version.seq,
                                       .blocks = p->data_blocks,
-                                      .reserved = p->reserved};
+                                      .reserved = p->reserved,
+                                      .frees_space = p->cs->heartbeat.frees_space};
         metric_add(&p->cs->metrics.write_bytes, p->payload_size);
         encode_chunk_write_r(body, &m);
         rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(body), NULL, 0);
@@ -162,6 +163,11 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
 {
     struct pending *p = take_pending;
     CHECK_OBJ(p, PENDING_MAGIC);
+    if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
+        p->cs->heartbeat.lacks_space = true;
+        if (p->cs->heartbeat.frees_space)
+            status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
+    }
     if (!p->rpc)
         p->done(p->arg, status, result);
     else if (status != 0)

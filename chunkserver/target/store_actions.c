@@ -57,6 +57,7 @@ static int run_write(struct store_action *a)
         return status;
     status = store_reserve(a->cs->store, &w->chunk, map_of(a));
     a->action.done.reserved = status == 0;
+    a->lacks_space = status == -ERR_NO_SPACE;
     return status == -ERR_TARGET_FAILED ? status : 0;
 }
 
@@ -479,6 +480,8 @@ static void finished(struct store_action *a, int status)
     }
     if (a->item.kind == CHAIN_WORK_STORE_READ && status != 0)
         a->action.done.damaged = a->fault.header;
+    if (a->lacks_space)
+        cs->heartbeat.lacks_space = true;
     log_fault(cs, a, status);
     repair_in_the_way(cs, a, status);
     if (a->item.kind == CHAIN_WORK_RESYNC_COPY && status == 0)

@@ -171,7 +171,11 @@ static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
     io->version_epoch = r.version_epoch;
     io->blocks = r.blocks;
     io->reserved = r.reserved != 0;
-    return 0;
+    bool lacks_space = io->reserve_end > io->reserve_first && !io->reserved;
+    if (!lacks_space || !r.frees_space || loop_now_ms() + 2 * PAUSE_MAX_MS >= io->deadline_ms)
+        return 0;
+    io->op = ++io->c->peers->next_op; /* the chain would only repeat its reply */
+    return -ERR_BUSY;
 }
 
 /* The head has flushed what it has. It replies in the epoch of the request, so the table of that
