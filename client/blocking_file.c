@@ -277,6 +277,20 @@ static void start_leader_call(struct blocking_call *call, struct client *c, void
     client_leader_call(c, a->code, a->name, on_reply, a);
 }
 
+static void start_trash(struct blocking_call *call, struct client *c, void *arg)
+{
+    struct file_args *a = arg;
+    a->call = call;
+    client_trash(c, a->who, a->inode, a->code, a->name, on_reply, a);
+}
+
+int blocking_trash(struct blocking_client *b, const struct client_caller *who, uint64_t top,
+                   uint16_t code, struct slice body, struct bytes *out)
+{
+    struct file_args a = {.who = who, .inode = top, .code = code, .name = body, .out = out};
+    return blocking_run(b, start_trash, &a);
+}
+
 int blocking_leader_call(struct blocking_client *b, uint16_t code, struct slice body,
                          uint16_t *ret_code, struct bytes *out, struct err_text *why)
 {

@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/api/client.h \
     %D%/api/page_cache.h \
     %D%/api/range.h \
+    %D%/api/trash_ioctl.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
     %D%/chunk/chunk_peer.c \
@@ -47,6 +48,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/readdir.c \
     %D%/ops/replicas.c \
     %D%/ops/setattr.c \
+    %D%/ops/trash.c \
     %D%/ops/write_behind.c %D%/ops/write_behind.h \
     %D%/ops/xattr.c \
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \

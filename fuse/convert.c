@@ -54,7 +54,7 @@ struct fuse_entry_param convert_entry(const struct wire_attr *attr, unsigned val
 {
     return (struct fuse_entry_param){
         .ino = attr->inode,
-        .generation = 1, /* inode numbers are never used twice */
+        .generation = 1 + (uint64_t)attr->restores, /* inode numbers are never used twice */
         .attr = convert_stat(attr),
         .attr_timeout = valid_ms / 1000.0,
         .entry_timeout = valid_ms / 1000.0,

@@ -6,6 +6,8 @@
 #ifndef CAIRN_FUSE_DIRECTORY_H
 #define CAIRN_FUSE_DIRECTORY_H
 
+#include <sys/types.h>
+
 #include "common/base/bytes.h"
 #include "client/api/client.h"
 
@@ -18,6 +20,9 @@ struct directory {
     uint64_t batch_end_ms; /* the batch may be used until then */
     uint64_t name_changes; /* client_name_changes when it was asked for */
     uint64_t losses_told;  /* for client_has_lost */
+    pid_t opened_by;       /* a thread, */
+    uint32_t uid;          /* and its user */
+    bool is_writable;      /* TRASH_XATTR_WRITABLE was set */
     bool batch_is_last;    /* no entry follows */
     unsigned count;
     struct client_dirent *entries; /* the entries' names point into `names` */

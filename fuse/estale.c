@@ -82,3 +82,21 @@ bool estale_take_refusal(struct estale *e, pid_t thread, uint64_t inode)
     row->refused_to = 0;
     return row->refused == inode;
 }
+
+void estale_note_lookup(struct estale *e, pid_t thread)
+{
+    struct estale_thread *row = row_of(e, thread);
+    if (thread == 0 || row->refused_to != thread)
+        return;
+    row->refused_to = 0;
+    row->retried_by = thread;
+}
+
+bool estale_take_retry(struct estale *e, pid_t thread, uint64_t inode)
+{
+    struct estale_thread *row = row_of(e, thread);
+    if (thread == 0 || row->retried_by != thread)
+        return false;
+    row->retried_by = 0;
+    return row->looked_up_by == thread && row->found == inode;
+}

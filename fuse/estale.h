@@ -7,6 +7,8 @@
  *   - The last unlinked inode that it was refused. The kernel opens by inode number what it knows
  *     by a name, which may lead elsewhere by now. A file that is reached through /proc/self/fd has
  *     no name to look up: the kernel asks for the same inode again at once, and then means it.
+ *     After a new lookup the kernel does not try a third time. So that open takes what the lookup
+ *     has found, also if that is in the trash by now.
  *
  * Both tables are direct-mapped: a collision forgets the older entry. On the mount's loop. */
 #ifndef CAIRN_FUSE_ESTALE_H
@@ -22,10 +24,10 @@ enum { ESTALE_THREADS = 64, ESTALE_NAMES = 1024 };
 
 struct estale {
     struct estale_thread {
-        pid_t looked_up_by, refused_to; /* thread ids; 0 = none */
-        uint32_t name;                  /* estale_name of the last lookup, */
-        uint64_t found;                 /* and its inode */
-        uint64_t refused;               /* inode */
+        pid_t looked_up_by, refused_to, retried_by; /* thread ids; 0 = none */
+        uint32_t name;                              /* estale_name of the last lookup, */
+        uint64_t found;                             /* and its inode */
+        uint64_t refused;                           /* inode */
     } threads[ESTALE_THREADS];
     struct {
         uint32_t name, uid;
@@ -50,8 +52,12 @@ bool estale_is_foreign(const struct estale *e, uint32_t name, uint32_t uid);
 
 /* Records an ESTALE for `inode`. A thread of another pid namespace is 0, and gets no retry. */
 void estale_note_refusal(struct estale *e, pid_t thread, uint64_t inode);
-/* True if `inode` was the last thing refused to the thread. Forgets the refusal; a lookup calls it
- * with inode 0 for that. */
+/* True if `inode` was the last thing refused to the thread. Forgets the refusal. */
 bool estale_take_refusal(struct estale *e, pid_t thread, uint64_t inode);
+/* The thread begins a lookup. After a refusal that makes it a second try by name. */
+void estale_note_lookup(struct estale *e, pid_t thread);
+/* True if the thread is in such a second try, and its last lookup has found `inode`. Ends the try.
+ */
+bool estale_take_retry(struct estale *e, pid_t thread, uint64_t inode);
 
 #endif

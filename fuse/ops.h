@@ -60,6 +60,12 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
 void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi);
 
+/* ops_trash.c */
+struct directory;
+void ops_mark_writable(fuse_req_t req, fuse_ino_t inode);
+/* `in`: a struct trash_ioctl, as a program has written it. */
+void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, struct slice in);
+
 /* ops_lock.c */
 void ops_getlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, struct flock *lock);
 void ops_setlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, struct flock *lock,

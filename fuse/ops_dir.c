@@ -139,6 +139,8 @@ void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     struct directory *d = xcalloc(1, sizeof *d);
     d->inode = inode;
+    d->opened_by = fuse_req_ctx(req)->pid;
+    d->uid = fuse_req_ctx(req)->uid;
     d->losses_told = client_losses_told(request_mount(req)->client);
     list_append(&request_mount(req)->directories, &d->node);
     fi->fh = (uintptr_t)d;

@@ -110,6 +110,8 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     r->notes_read = notes_read(r->m, fi);
     if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
         flags |= OPEN_NAMELESS;
+    if (estale_take_retry(&r->m->estale, fuse_req_ctx(req)->pid, inode))
+        flags |= OPEN_TRASHED;
     client_open(r->m->client, &who, inode, flags, on_open, r);
 }
 

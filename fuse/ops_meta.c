@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "fuse/caller.h"
+#include "client/api/trash_ioctl.h"
 #include "fuse/convert.h"
 #include "fuse/directory.h"
 #include "fuse/moved.h"
@@ -172,7 +173,7 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    (void)estale_take_refusal(&request_mount(req)->estale, fuse_req_ctx(req)->pid, 0);
+    estale_note_lookup(&request_mount(req)->estale, fuse_req_ctx(req)->pid);
     look_up(request_in(req, parent, name));
 }
 
@@ -453,7 +454,11 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
                struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
                size_t out_size)
 {
-    (void)inode, (void)fi, (void)flags, (void)in, (void)in_size, (void)out_size;
+    (void)out_size;
+    if (command == TRASH_IOCTL && (flags & FUSE_IOCTL_DIR)) {
+        ops_trash(req, inode, (struct directory *)(uintptr_t)fi->fh, slice_of(in, in_size));
+        return;
+    }
     if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0) {
         fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "client/api/trash_ioctl.h"
 #include "common/base/bytes.h"
 #include "fuse/raw.h"
 
@@ -190,7 +191,9 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
     struct client_caller who = setter(req, inode, name);
     if (!request_mount(req)->hears_kill_sgid && strcmp(name, XATTR_ACL) == 0)
         who.flags = 0;
-    if (strcmp(name, replicas_name) != 0)
+    if (strcmp(name, TRASH_XATTR_WRITABLE) == 0)
+        ops_mark_writable(req, inode);
+    else if (strcmp(name, replicas_name) != 0)
         client_set_xattr(request_mount(req)->client, &who, inode, slice_str(name),
                          slice_of(value, size), convert_flags(flags), request_on_done,
                          request_new(req));

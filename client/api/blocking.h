@@ -86,6 +86,9 @@ int blocking_places(struct blocking_client *b, struct client_handle *h,
                     struct client_places *ret_places);
 
 /* ---- raw requests ---- */
+/* Like client_trash. Appends the reply's body to `out`. */
+int blocking_trash(struct blocking_client *b, const struct client_caller *who, uint64_t top,
+                   uint16_t code, struct slice body, struct bytes *out);
 /* Like client_leader_call. Appends the reply's body to `out`. `why` may be NULL. */
 int blocking_leader_call(struct blocking_client *b, uint16_t code, struct slice body,
                          uint16_t *ret_code, struct bytes *out, struct err_text *why);

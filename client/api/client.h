@@ -413,7 +413,7 @@ struct client_places {
 /* Reports where the copies of an open file are, according to the shard table. */
 void client_places(const struct client_handle *h, struct client_places *ret_places);
 
-/* ---- for tools ---- */
+/* ---- the trash (docs/internals/trash.md), and any request for tools ---- */
 /* Receives the msg_ code and the encoded body of the reply. client_leader_call sends any request of
  * messages.tbl to the leader. If the message may be repeated, it retries until the deadline. */
 typedef void client_reply_fn(void *arg, int status, uint16_t code, struct slice body,
@@ -431,6 +431,12 @@ struct client_call {
 };
 /* A mount reports each request of the kernel. The client counts the requests of a tool itself. */
 void client_count_call(struct client *c, const struct client_call *call);
+
+/* Sends one of the trash_ requests of messages.tbl, after all queued changes. The client replaces
+ * the caller and `top` in `body`, so that a mount can pass on what any program has written.
+ * -ERR_INVALID for another code. The client's cache follows by recalls. */
+void client_trash(struct client *c, const struct client_caller *who, uint64_t top, uint16_t code,
+                  struct slice body, client_reply_fn *done, void *arg);
 
 struct client_counters {
     uint64_t metadata_calls, metadata_repeats; /* rpcs sent; rpcs sent again */

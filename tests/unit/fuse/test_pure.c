@@ -157,8 +157,13 @@ static void refused_threads(void)
     CU_ASSERT_TRUE(estale_take_refusal(&r, 7, 100));
     CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 100));
     estale_note_refusal(&r, 7, 100);
-    CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 0));
+    estale_note_lookup(&r, 7);
     CU_ASSERT_FALSE(estale_take_refusal(&r, 7, 100));
+    (void)estale_found_twice(&r, 7, 1, &(struct wire_attr){.inode = 101, .nlink = 1});
+    CU_ASSERT_FALSE(estale_take_retry(&r, 8, 101));
+    CU_ASSERT_TRUE(estale_take_retry(&r, 7, 101));
+    estale_note_lookup(&r, 7); /* without a refusal it is a first try */
+    CU_ASSERT_FALSE(estale_take_retry(&r, 7, 101));
     estale_note_refusal(&r, 0, 100);
     CU_ASSERT_FALSE(estale_take_refusal(&r, 0, 100));
 }

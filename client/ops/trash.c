@@ -1,0 +1,46 @@
+/* Requests about the trash, passed on in the name of a caller. */
+#include "client/core/meta_op.h"
+#include "common/wire/prim.h"
+
+#include "common/base/banned.h"
+
+static void finish(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    if (reply && status == 0)
+        op->fn.reply(op->arg, 0, reply->code, reply->body, "");
+    else
+        op->fn.reply(op->arg, status, 0, slice_of(NULL, 0), reply ? reply->detail : "");
+}
+
+/* A listing shows what this client has just removed. */
+static void on_synced(void *arg, int status)
+{
+    if (status == 0)
+        meta_op_start(arg, META_READ, MSG_trash_list);
+    else
+        meta_op_fail(arg, status);
+}
+
+void client_trash(struct client *c, const struct client_caller *who, uint64_t top, uint16_t code,
+                  struct slice body, client_reply_fn *done, void *arg)
+{
+    bool is_change = code == MSG_trash_restore || code == MSG_trash_purge || code == MSG_trash_set;
+    struct wire_in in = wire_in_of(body);
+    struct wire_caller claimed;
+    uint64_t claimed_top;
+    /* T3: a mount passes on no other request, and none in another name. */
+    if ((!is_change && code != MSG_trash_list && code != MSG_trash_dir) ||
+        !get_caller(&in, &claimed) || !get_u64(&in, &claimed_top)) {
+        done(arg, -ERR_INVALID, 0, slice_of(NULL, 0), "");
+        return;
+    }
+    struct meta_op *op = meta_op_new(c, finish, arg);
+    op->fn.reply = done;
+    put_caller(&op->call.body, meta_caller(who));
+    put_u64(&op->call.body, top);
+    bytes_append(&op->call.body, in.at, (size_t)(in.end - in.at));
+    if (code == MSG_trash_list)
+        client_sync(c, on_synced, op);
+    else
+        meta_op_start(op, is_change ? META_CHANGE : META_READ, code);
+}
