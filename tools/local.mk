@@ -46,6 +46,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/server.c \
     %D%/cmd/status.c \
     %D%/cmd/top.c \
+    %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \
     %D%/cmd/web.c \
     %D%/copy/attributes.c \
@@ -93,6 +94,9 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \
     %D%/report/survey.c %D%/report/survey.h \
+    %D%/trash/listing.c %D%/trash/listing.h \
+    %D%/trash/restore.c %D%/trash/restore.h \
+    %D%/trash/top.c %D%/trash/top.h \
     %D%/web/changes.c %D%/web/changes.h \
     %D%/web/exposition.c %D%/web/exposition.h \
     %D%/web/history.c %D%/web/history.h \

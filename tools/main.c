@@ -81,6 +81,11 @@ static const struct command *const file_commands[] = {
     NULL,
 };
 
+static const struct command *const trash_commands[] = {
+    &command_trash_ls,  &command_trash_restore, &command_trash_purge,
+    &command_trash_off, &command_trash_on,      NULL,
+};
+
 static const struct command dev_group = {
     .name = "dev",
     .summary = "run a test cluster on this machine",
@@ -153,15 +158,22 @@ static const struct command file_group = {
     .subcommands = file_commands,
 };
 
+static const struct command trash_group = {
+    .name = "trash",
+    .summary = "list, restore and purge removed files",
+    .subcommands = trash_commands,
+};
+
 static const struct command *const commands[] = {
-    &dev_group,      &cluster_group,  &command_token,  &command_join,
-    &client_group,   &key_group,      &command_status, &command_health,
-    &command_top,    &command_web,    &server_group,   &target_group,
-    &job_group,      &config_group,   &meta_group,     &command_upgrade,
-    &command_fsck,   &command_scrub,  &damage_group,   &file_group,
-    &command_mount,  &command_umount, &command_ls,     &command_stat,
-    &command_cat,    &command_mkdir,  &command_rm,     &command_mv,
-    &replicas_group, &command_cp,     &command_sync,   NULL,
+    &dev_group,     &cluster_group,  &command_token,  &command_join,
+    &client_group,  &key_group,      &command_status, &command_health,
+    &command_top,   &command_web,    &server_group,   &target_group,
+    &job_group,     &config_group,   &meta_group,     &command_upgrade,
+    &command_fsck,  &command_scrub,  &damage_group,   &file_group,
+    &command_mount, &command_umount, &command_ls,     &command_stat,
+    &command_cat,   &command_mkdir,  &command_rm,     &command_mv,
+    &trash_group,   &replicas_group, &command_cp,     &command_sync,
+    NULL,
 };
 
 int main(int argc, char **argv)

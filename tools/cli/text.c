@@ -155,6 +155,14 @@ void text_table_write(const struct text_table *t, FILE *out, unsigned width)
         fprintf(out, "(a wider window also shows %.*s)\n", (int)spared, t->spare);
 }
 
+int text_print_name(FILE *out, const char *name)
+{
+    int width = 0;
+    for (const unsigned char *at = (const unsigned char *)name; *at; at++)
+        width += *at < ' ' || *at == 0x7f ? fprintf(out, "\\x%02x", *at) : fprintf(out, "%c", *at);
+    return width;
+}
+
 unsigned text_terminal_width(int fd)
 {
     struct winsize size = {0};

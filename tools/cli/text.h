@@ -22,6 +22,10 @@ const char *text_plural(uint64_t count, const char *one, const char *many);
 /* The advice for a metaserver at this address that is down. Static. */
 const char *text_start_metaserver(struct slice address);
 
+/* Names come from users: they must not break the lines, or reach the terminal as commands. Prints
+ * control characters as \xNN, and returns how many bytes it has printed. */
+int text_print_name(FILE *out, const char *name);
+
 /* Columns of the terminal that `fd` is, 80 when it does not say; 0: it is no terminal. */
 unsigned text_terminal_width(int fd);
 /* The same of its lines; 24 when it does not say. */

@@ -33,6 +33,8 @@ extern const struct command command_server_maintenance, command_server_activate,
     command_target_accept;
 extern const struct command command_server_ls, command_target_ls, command_status, command_health;
 extern const struct command command_top;
+extern const struct command command_trash_ls, command_trash_restore, command_trash_purge,
+    command_trash_off, command_trash_on;
 extern const struct command command_upgrade;
 extern const struct command command_web;
 

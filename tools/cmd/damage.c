@@ -21,12 +21,9 @@ static int complain_of_check(const struct disks *d, int status)
                          d->why.text[0] ? d->why.text : err_text(status));
 }
 
-/* Names come from users: they must not break the lines, or reach the terminal as commands. */
 static void print_path(const char *path)
 {
-    int width = 0;
-    for (const unsigned char *at = (const unsigned char *)path; *at; at++)
-        width += *at < ' ' || *at == 0x7f ? printf("\\x%02x", *at) : printf("%c", *at);
+    int width = text_print_name(stdout, path);
     (void)printf("%*s  ", width < PATH_COLUMN ? PATH_COLUMN - width : 0, "");
 }
 

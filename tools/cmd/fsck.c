@@ -20,6 +20,7 @@ static void print_json_report(const struct msg_fsck_r *r)
     NUMBER(node), NUMBER(index), NUMBER(directories), NUMBER(files), NUMBER(links);
     NUMBER(others), NUMBER(names), NUMBER(chunks), NUMBER(file_bytes), NUMBER(garbage);
     NUMBER(orphans), NUMBER(sessions), NUMBER(targets), NUMBER(shards), NUMBER(ms);
+    NUMBER(trash_names);
 #undef NUMBER
     json_object_set_new(report, "complete", json_boolean(!r->is_broken_off));
     json_object_set_new(report, "findings", findings);
@@ -40,10 +41,11 @@ static void print_report(const struct msg_fsck_r *r)
                  text_plural(r->links, "link", "links"), text_count(r->others, d),
                  text_plural(r->others, "other", "others"), text_count(r->names, e),
                  text_plural(r->names, "name", "names"));
-    (void)printf("data       %s in files   %s %s   %s deleted   %s %s\n",
+    (void)printf("data       %s in files   %s %s   %s deleted   %s %s   %s in the trash\n",
                  text_bytes(r->file_bytes, a), text_count(r->chunks, b),
                  text_plural(r->chunks, "chunk", "chunks"), text_count(r->garbage, c),
-                 text_count(r->orphans, d), text_plural(r->orphans, "orphan", "orphans"));
+                 text_count(r->orphans, d), text_plural(r->orphans, "orphan", "orphans"),
+                 text_count(r->trash_names, e));
     (void)printf("cluster    %s %s   %u %s   %u %s\n", text_count(r->sessions, a),
                  text_plural(r->sessions, "session", "sessions"), r->targets,
                  text_plural(r->targets, "target", "targets"), r->shards,

@@ -25,6 +25,21 @@ static void print_checked(const struct msg_status_r *s, const struct health_repo
         (void)printf("   files: not yet\n");
 }
 
+static void print_trash(const struct msg_status_r *s)
+{
+    char count[TEXT_SIZE], bytes[TEXT_SIZE], time[TEXT_SIZE];
+    (void)printf("trash    %s %s   %s with all copies", text_count(s->trash_names, count),
+                 text_plural(s->trash_names, "name", "names"), text_bytes(s->trash_bytes, bytes));
+    if (s->trash_names > 0)
+        (void)printf("   oldest %s", text_duration(trash_age_ms(s), time));
+    if (s->trash_keep_ms == 0)
+        (void)printf("   off\n");
+    else if (s->trash_keep_ms == UINT64_MAX)
+        (void)printf("   kept until space is short\n");
+    else
+        (void)printf("   kept for %s\n", text_duration(s->trash_keep_ms, time));
+}
+
 /* "4m12s ago (1.9 s)", "none yet", "FAILED, the last good one 2h05m ago" */
 static void checkpoint_text(const struct msg_status_r *s, char ret_text[4 * TEXT_SIZE])
 {
@@ -106,6 +121,7 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
                  text_plural(f->resync_chunks, "chunk", "chunks"), text_count(f->crc_errors, c),
                  text_count(f->blocks_repaired, d));
     print_checked(s, r);
+    print_trash(s);
     (void)printf("clients  %u   deletes pending %llu\n", s->session_count,
                  (unsigned long long)s->deletes_pending);
     print_releases(s);

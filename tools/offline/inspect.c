@@ -133,7 +133,7 @@ static void print_counts(const struct fs_check_counts *c, bool json)
 #define COUNT(field) json_object_set_new(line, #field, json_of_number(c->field))
         COUNT(index), COUNT(term), COUNT(directories), COUNT(files), COUNT(links), COUNT(others);
         COUNT(names), COUNT(chunks), COUNT(file_bytes), COUNT(garbage), COUNT(orphans);
-        COUNT(sessions), COUNT(targets), COUNT(shards), COUNT(findings);
+        COUNT(sessions), COUNT(targets), COUNT(shards), COUNT(trash_names), COUNT(findings);
 #undef COUNT
         json_print_line(line);
         return;

@@ -16,7 +16,7 @@
 struct dump {
     struct fs_dump_head head;
     bool has_head;
-    struct map orphans; /* few: files that are open and have no name */
+    struct map orphans; /* inodes without a name: open ones, and those in the trash */
     struct fs_dump_rows rows;
     struct dump_counts counts;
 };

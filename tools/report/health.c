@@ -557,7 +557,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
                 ? "in sync has, reading them is an error; start all servers first, one may have "
                   "them"
                 : "has, reading them is an error; restore their files from a backup, or delete "
-                  "them");
+                  "them, also with cairn trash purge");
     judge_files(s, r);
     judge_waiting(s, r);
     if (s->shards_unavailable > s->shards_waiting)
@@ -586,6 +586,11 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             text_plural(s->slots_no_room, "it", "them"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
         add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
+    if (s->trash_early_ns != 0 && s->time_ns - s->trash_early_ns < INT64_C(3600) * 1000000000)
+        add(r, HEALTH_WARN,
+            "TRASH_SHORT  space is short, so removed files have left the trash early; delete "
+            "files, "
+            "add a server, or set a shorter time: cairn config set trash_keep");
     judge_backup(s, r);
     health_judge_clocks(s, r);
     judge_targets(s, r);

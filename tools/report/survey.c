@@ -112,6 +112,20 @@ static json_t *checked_json(const struct msg_status_r *s, const struct health_re
                      "damaged_files", json_of_number(files.count));
 }
 
+uint64_t trash_age_ms(const struct msg_status_r *s)
+{
+    int64_t age_ns = s->trash_names > 0 ? s->time_ns - s->trash_oldest_ns : 0;
+    return age_ns > 0 ? (uint64_t)age_ns / 1000000 : 0;
+}
+
+static json_t *trash_json(const struct msg_status_r *s)
+{
+    return json_pack(
+        "{s:o s:o s:o s:o}", "names", json_of_number(s->trash_names), "bytes",
+        json_of_number(s->trash_bytes), "oldest_age_ms", json_of_number(trash_age_ms(s)), "keep_ms",
+        s->trash_keep_ms == UINT64_MAX ? json_null() : json_of_number(s->trash_keep_ms));
+}
+
 static json_t *status_json(const struct msg_status_r *s, const struct health_report *r)
 {
     char uuid[UUID_TEXT_SIZE];
@@ -148,5 +162,6 @@ json_t *survey_json(const struct survey *s)
     json_t *all = status_json(&s->status, &s->report);
     json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
+    json_object_set_new(all, "trash", trash_json(&s->status));
     return all;
 }

@@ -32,4 +32,6 @@ struct scrub_state {
 };
 struct scrub_state scrub_state(const struct msg_status_r *s, const struct wire_figures *all);
 
+uint64_t trash_age_ms(const struct msg_status_r *s); /* of its oldest name; 0 if it is empty */
+
 #endif

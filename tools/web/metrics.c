@@ -145,6 +145,12 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     single(e, "level", "gauge", "The level of the cluster's formats.", s->level);
     single(e, "files", "gauge", "Files in the cluster.", (double)s->file_count);
     single(e, "directories", "gauge", "Directories in the cluster.", (double)s->directory_count);
+    single(e, "trash_names", "gauge", "Removed names that can be restored.",
+           (double)s->trash_names);
+    single(e, "trash_bytes", "gauge", "Space used by removed files, with all copies.",
+           (double)s->trash_bytes);
+    single(e, "trash_oldest_age_seconds", "gauge", "How far back the trash reaches.",
+           (double)trash_age_ms(s) / 1000);
     single(e, "metadata_bytes", "gauge", "Size of the metadata.", (double)s->metadata_bytes);
     single(e, "sessions", "gauge", "Mounts, and tools at work.", s->session_count);
     single(e, "pending_deletes", "gauge", "Deletions that chunkservers have still to do.",

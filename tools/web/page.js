@@ -153,6 +153,7 @@ function capacity({status, servers}) {
     bar(['info', ours / total], ['other', others / total]),
     h('dl.rows', row('swatch.info', 'Cairn, all copies', bytes(ours)),
       row('swatch.other', 'Other data on the disks', bytes(others)),
+      row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'name')}`),
       row('', 'Files', count(status.meta.files)),
       row('', 'Directories', count(status.meta.directories))));
 }

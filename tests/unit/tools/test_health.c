@@ -457,6 +457,8 @@ static void old_backups_warn(void)
     status.holds_deletes = 1;
     expect_one(HEALTH_WARN, "DELETES_HELD  ");
     status.holds_deletes = 0;
+    status.trash_early_ns = status.time_ns - day_ns / 25;
+    expect_one(HEALTH_WARN, "TRASH_SHORT  ");
     status.time_ns = 6 * day_ns;
     expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was not saved for 3 days");
 }

@@ -1,0 +1,399 @@
+/* cairn trash: list, restore and purge removed files; turn the trash off and on for a directory. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "common/base/conf.h"
+#include "tools/cli/confirm.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cmd/commands.h"
+#include "tools/trash/restore.h"
+
+#include "common/base/banned.h"
+
+enum { REFUSALS_SHOWN = 20, PURGE_AT_ONCE = 256 };
+
+#define SINCE_OPTION                                                                      \
+    {                                                                                     \
+        "since", 's', OPTION_VALUE, "TIME", "only what was removed in this time, e.g. 1h" \
+    }
+#define ID_OPTION                                                                \
+    {                                                                            \
+        "id", 0, OPTION_VALUE, "ID", "only this entry of ls, and what was in it" \
+    }
+
+/* ---- what all of them do first ---- */
+
+struct run {
+    const struct arguments *a;
+    const char *word;
+    struct blocking_client *client; /* NULL for a path in a mount */
+    struct trash_top top;
+    struct trash_listing listing;
+    unsigned refusals;
+};
+typedef int run_fn(struct run *r); /* returns an exit code */
+
+static bool is_remote(const char *word)
+{
+    return strncmp(word, "cairn:", 6) == 0;
+}
+
+static int with_client(const struct arguments *a, run_fn *then)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct run r = {.a = a, .word = a->word_count ? a->words[0] : "."};
+    int code = is_remote(r.word) ? cluster_of(a, cluster) : EXIT_GOOD;
+    (void)caller_self(); /* before there are threads */
+    if (code == EXIT_GOOD && is_remote(r.word))
+        code = connect_to(cluster, &r.client);
+    if (code == EXIT_GOOD)
+        code = then(&r);
+    if (r.client)
+        (void)blocking_stop(r.client);
+    return code;
+}
+
+static int parse_filter(const struct arguments *a, struct trash_filter *ret)
+{
+    const char *since = option_text(a, "since"), *id = option_text(a, "id");
+    struct err_text why = {""};
+    struct timespec now;
+    uint64_t age_ms = UINT64_MAX;
+    *ret = (struct trash_filter){.since_ns = INT64_MIN};
+    if (since && conf_parse_time(since, &age_ms, &why) != 0)
+        return complain_text(EXIT_USAGE, "--since: %s", why.text);
+    if (id && (conf_parse_number(id, &ret->row, &why) != 0 || ret->row == 0))
+        return complain_text(EXIT_USAGE, "--id: %s is no ID of cairn trash ls", id);
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    if (age_ms / 1000 < (uint64_t)now.tv_sec)
+        ret->since_ns = now.tv_sec * 1000000000 + now.tv_nsec - (int64_t)age_ms * 1000000;
+    return EXIT_GOOD;
+}
+
+static int with_listing(struct run *r, run_fn *then)
+{
+    struct trash_filter filter;
+    int code = parse_filter(r->a, &filter);
+    if (code == EXIT_GOOD)
+        code = trash_top_above(r->client, r->word, &r->top);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = trash_listing_fetch(&r->listing, &r->top, &filter);
+    code = status ? trash_complain(status, r->word) : then(r);
+    trash_listing_release(&r->listing);
+    trash_top_close(&r->top);
+    return code;
+}
+
+/* As a word for these commands; replaces `out`. */
+static const char *path_of(struct run *r, const struct trash_item *item, struct bytes *out)
+{
+    const char *below = trash_listing_path(&r->listing, item);
+    bytes_clear(out);
+    bytes_append(out, "cairn:", r->client ? 6 : 0);
+    bytes_append(out, r->top.path, r->top.path[1] ? strlen(r->top.path) : 0);
+    bytes_append(out, below, strlen(below) + 1);
+    return (const char *)out->data;
+}
+
+static const char *names_text(size_t count, char ret_text[2 * TEXT_SIZE])
+{
+    char number[TEXT_SIZE];
+    (void)snprintf(ret_text, 2 * TEXT_SIZE, "%s %s", text_count(count, number),
+                   text_plural(count, "name", "names"));
+    return ret_text;
+}
+
+/* ---- ls ---- */
+
+static void print_item(const struct rec_trash_entry *e, const char *path)
+{
+    char removed[TEXT_SIZE] = "?", size[TEXT_SIZE];
+    time_t seconds = (time_t)(e->time_ns / 1000000000);
+    struct tm tm;
+    if (localtime_r(&seconds, &tm))
+        (void)strftime(removed, sizeof removed, "%Y-%m-%d %H:%M:%S", &tm);
+    (void)printf("%8llu  %-19s  %6u  %10s  ", (unsigned long long)e->row, removed, e->removed_by,
+                 S_ISREG(e->mode) ? text_bytes(e->size, size) : "-");
+    (void)text_print_name(stdout, path);
+    (void)printf("%s\n", S_ISDIR(e->mode) ? "/" : "");
+}
+
+static json_t *item_json(const struct rec_trash_entry *e, const char *path)
+{
+    return json_pack("{s:o s:o s:I s:I s:o s:i s:I s:o}", "id", json_of_number(e->row), "path",
+                     json_of_text(path), "removed_ns", (json_int_t)e->time_ns, "removed_by",
+                     (json_int_t)e->removed_by, "inode", json_of_number(e->inode), "mode",
+                     (int)e->mode, "uid", (json_int_t)e->uid, "size", json_of_number(e->size));
+}
+
+static int list(struct run *r)
+{
+    struct trash_listing *l = &r->listing;
+    json_t *all = r->a->is_json ? json_array() : NULL;
+    struct bytes path = {0};
+    if (!all && l->chosen_count > 0)
+        (void)printf("%8s  %-19s  %6s  %10s  PATH\n", "ID", "REMOVED", "BY UID", "SIZE");
+    for (const struct trash_item *item = l->items; item < l->items + l->count; item++)
+        if (item->is_chosen && all)
+            (void)json_array_append_new(all, item_json(&item->entry, path_of(r, item, &path)));
+        else if (item->is_chosen)
+            print_item(&item->entry, path_of(r, item, &path));
+    bytes_release(&path);
+    (void)fflush(stdout);
+    if (all)
+        json_print(json_pack("{s:i s:b s:o}", "version", 1, "on", !l->is_off, "entries", all));
+    else if (l->is_off)
+        (void)fprintf(stderr, "the trash is off at %s\n", r->word);
+    return EXIT_GOOD;
+}
+
+static int list_word(struct run *r)
+{
+    return with_listing(r, list);
+}
+
+static int run_trash_ls(const struct arguments *a)
+{
+    return with_client(a, list_word);
+}
+
+const struct command command_trash_ls = {
+    .name = "ls",
+    .run = run_trash_ls,
+    .usage = "[PATH] [--since TIME] [--id ID] [-o json]",
+    .summary = "list what was removed at or below a path, oldest first",
+    .examples = "cairn trash ls /mnt/cairn/proj --since 1h\n",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, SINCE_OPTION, ID_OPTION},
+};
+
+/* ---- restore ---- */
+
+static const char *refusal_text(int status)
+{
+    switch (-status) {
+    case ERR_EXISTS:
+        return "the name is in use; move that away, or use --to DIR";
+    case ERR_NO_ENTRY:
+        return "it has left the trash, or its directory is in another user's; try --to DIR";
+    case ERR_ACCESS:
+        return "permission denied; try --to with a directory of yours";
+    case ERR_CROSS_DEVICE:
+        return "it cannot cross the border of an export";
+    default:
+        return err_text(status);
+    }
+}
+
+static void on_refused(void *arg, const struct trash_item *item, int status)
+{
+    struct run *r = arg;
+    struct bytes path = {0};
+    if (r->refusals++ >= REFUSALS_SHOWN)
+        return;
+    (void)text_print_name(stderr, path_of(r, item, &path));
+    (void)fprintf(stderr, ": %s\n", refusal_text(status));
+    bytes_release(&path);
+}
+
+static int restore_through(struct run *r, const struct trash_top *through, uint64_t to)
+{
+    char names[2 * TEXT_SIZE], count[TEXT_SIZE];
+    struct trash_restore job = {.through = through, .to = to, .refused = on_refused, .arg = r};
+    int status = trash_top_allow_changes(through);
+    if (status != 0)
+        return trash_complain(status, r->word);
+    status = trash_restore(&r->listing, &job);
+    (void)printf("restored %s\n", names_text(job.restored, names));
+    if (job.older > 0)
+        (void)printf("older versions stay in the trash: %s; restore one by --id\n",
+                     text_count(job.older, count));
+    (void)fflush(stdout);
+    if (status != 0)
+        return trash_complain(status, r->word);
+    return job.left == 0 ? EXIT_GOOD
+                         : complain_text(EXIT_PARTIAL, "not restored, and still in the trash: %s",
+                                         names_text(job.left, names));
+}
+
+static int restore(struct run *r)
+{
+    const char *word = option_text(r->a, "to");
+    struct trash_top to, both;
+    if (r->listing.chosen_count == 0)
+        return complain_text(EXIT_NOT_FOUND, "%s: nothing of yours is in the trash there%s",
+                             r->word, r->listing.is_off ? ", and the trash is off" : "");
+    if (!word)
+        return restore_through(r, &r->top, 0);
+    if (is_remote(word) != is_remote(r->word))
+        return complain_text(EXIT_USAGE, "write both places as cairn:/PATH, or both in one mount");
+    int code = trash_top_at(r->client, word, &to);
+    if (code != EXIT_GOOD)
+        return code;
+    code = trash_top_of_both(&r->top, &to, &both);
+    if (code == EXIT_GOOD) {
+        code = restore_through(r, &both, to.inode);
+        trash_top_close(&both);
+    }
+    trash_top_close(&to);
+    return code;
+}
+
+static int restore_word(struct run *r)
+{
+    return with_listing(r, restore);
+}
+
+static int run_trash_restore(const struct arguments *a)
+{
+    return with_client(a, restore_word);
+}
+
+const struct command command_trash_restore = {
+    .name = "restore",
+    .run = run_trash_restore,
+    .usage = "PATH [--since TIME] [--id ID] [--to DIR]",
+    .summary = "bring back what was removed at or below a path; never replaces a file",
+    .examples =
+        "cairn trash restore /mnt/cairn/proj --since 10m\n"
+        "cairn trash restore proj/report.txt --to /mnt/cairn/old   # what a save replaced\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                SINCE_OPTION,
+                ID_OPTION,
+                {"to", 0, OPTION_VALUE, "DIR", "put the topmost names into this directory"}},
+};
+
+/* ---- purge ---- */
+
+/* Oldest first, so that a directory is empty when its turn comes. */
+static int purge_chosen(struct run *r, size_t *purged)
+{
+    const struct trash_listing *l = &r->listing;
+    struct rec_trash_ref rows[PURGE_AT_ONCE];
+    struct bytes body = {0}, out = {0};
+    uint32_t count = 0;
+    int status = trash_top_allow_changes(&r->top);
+    for (size_t next = 0; status == 0 && (next < l->count || count > 0);) {
+        struct msg_trash_purge_r reply = {.taken = 0};
+        for (; next < l->count && count < PURGE_AT_ONCE; next++)
+            if (l->items[next].is_chosen)
+                rows[count++] = (struct rec_trash_ref){.row = l->items[next].entry.row};
+        encode_trash_purge(&body,
+                           &(struct msg_trash_purge){.top = r->top.inode,
+                                                     .rows = {.count = count, .items = rows}});
+        status = trash_ask(&r->top, MSG_trash_purge, &body, &out);
+        if (status == 0 && (decode_trash_purge_r(bytes_slice(&out), &reply) != 0 ||
+                            reply.taken > count || (reply.taken == 0 && count > 0)))
+            status = -ERR_PROTOCOL;
+        if (status != 0)
+            break;
+        *purged += reply.purged;
+        count -= reply.taken;
+        memmove(rows, rows + reply.taken, count * sizeof *rows);
+    }
+    bytes_release(&body);
+    bytes_release(&out);
+    return status;
+}
+
+static int purge(struct run *r)
+{
+    char names[2 * TEXT_SIZE], question[4 * TEXT_SIZE];
+    size_t chosen = r->listing.chosen_count, purged = 0;
+    (void)snprintf(question, sizeof question, "purge %s for ever?", names_text(chosen, names));
+    int code = chosen ? confirm_or_refuse(option_given(r->a, "yes"), question) : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    int status = chosen ? purge_chosen(r, &purged) : 0;
+    (void)printf("purged %s\n", names_text(purged, names));
+    if (status == 0 && purged < chosen)
+        (void)printf("passed over %s: gone meanwhile, or directories with other users' entries\n",
+                     names_text(chosen - purged, names));
+    (void)fflush(stdout);
+    return status ? trash_complain(status, r->word) : EXIT_GOOD;
+}
+
+static int purge_word(struct run *r)
+{
+    return with_listing(r, purge);
+}
+
+static int run_trash_purge(const struct arguments *a)
+{
+    return with_client(a, purge_word);
+}
+
+const struct command command_trash_purge = {
+    .name = "purge",
+    .run = run_trash_purge,
+    .usage = "PATH [--since TIME] [--id ID] [--yes]",
+    .summary = "delete for ever what was removed at or below a path",
+    .examples = "cairn trash purge /mnt/cairn/proj\n"
+                "sudo cairn trash purge cairn:/ --yes\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                SINCE_OPTION,
+                ID_OPTION,
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask"}},
+};
+
+/* ---- off, on ---- */
+
+static int set(struct run *r)
+{
+    struct bytes body = {0}, out = {0};
+    bool is_on = r->a->command == &command_trash_on;
+    int code = trash_top_at(r->client, r->word, &r->top);
+    if (code != EXIT_GOOD)
+        return code;
+    encode_trash_set(&body, &(struct msg_trash_set){.top = r->top.inode,
+                                                    .setting = is_on ? TRASH_ON : TRASH_OFF});
+    int status = trash_top_allow_changes(&r->top);
+    if (status == 0)
+        status = trash_ask(&r->top, MSG_trash_set, &body, &out);
+    bytes_release(&body);
+    bytes_release(&out);
+    trash_top_close(&r->top);
+    if (status == -ERR_PERMISSION)
+        return complain_text(EXIT_NOT_ALLOWED, "%s: only its owner and root may do that", r->word);
+    if (status != 0)
+        return trash_complain(status, r->word);
+    (void)printf("%s: what is removed there %s\n", r->word,
+                 is_on ? "goes into the trash" : "is gone at once");
+    return EXIT_GOOD;
+}
+
+static int run_trash_set(const struct arguments *a)
+{
+    return with_client(a, set);
+}
+
+const struct command command_trash_off = {
+    .name = "off",
+    .run = run_trash_set,
+    .usage = "DIR",
+    .summary = "keep nothing that is removed in a directory or below it",
+    .examples = "cairn trash off /mnt/cairn/proj/build\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER},
+};
+
+const struct command command_trash_on = {
+    .name = "on",
+    .run = run_trash_set,
+    .usage = "DIR",
+    .summary = "keep what is removed there, also if the trash is off above it",
+    .examples = "cairn trash on /mnt/cairn/scratch/results\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER},
+};

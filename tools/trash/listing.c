@@ -1,0 +1,173 @@
+/* The entries of the trash, and their paths. */
+#include "tools/trash/listing.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+/* A directory on the way to entries. */
+struct node {
+    uint64_t parent;
+    struct trash_item *item; /* NULL: it is not in the listing */
+    char name[];
+};
+
+static struct slice first_name(const struct trash_top *top)
+{
+    return slice_of(top->rest, strcspn(top->rest, "/"));
+}
+
+/* ---- paths ---- */
+
+static struct node *add_node(struct trash_listing *l, uint64_t dir, uint64_t parent,
+                             struct slice name)
+{
+    struct node *n = xcalloc(1, sizeof *n + name.size + 1);
+    n->parent = parent;
+    memcpy(n->name, name.data, name.size);
+    free(map_put(&l->dirs, dir, n));
+    return n;
+}
+
+static const struct node *fetch_node(struct trash_listing *l, uint64_t dir)
+{
+    struct msg_trash_dir_r r = {.cookie = 0};
+    struct bytes body = {0}, out = {0};
+    int status;
+    do {
+        encode_trash_dir(
+            &body, &(struct msg_trash_dir){.top = l->top->inode, .dir = dir, .cookie = r.cookie});
+        status = trash_ask(l->top, MSG_trash_dir, &body, &out);
+        if (status == 0)
+            status = decode_trash_dir_r(bytes_slice(&out), &r);
+    } while (status == 0 && r.cookie != 0);
+    if (status != 0)
+        r = (struct msg_trash_dir_r){.parent = l->top_inode};
+    else if (r.parent == l->top_inode && l->top->rest[0])
+        r.name = first_name(l->top);
+    const struct node *n = add_node(l, dir, r.parent, r.name.size ? r.name : slice_str("?"));
+    bytes_release(&body);
+    bytes_release(&out);
+    return n;
+}
+
+/* Directories may move between two requests, and so seem to form a ring. */
+static void set_dir_path(struct trash_listing *l, uint64_t dir)
+{
+    const struct node **way = NULL;
+    size_t count = 0;
+    for (uint64_t at = dir; at != l->top_inode && count <= l->dirs.count; count++) {
+        const struct node *n = map_get(&l->dirs, at);
+        way = xrealloc(way, (count / 64 + 1) * 64 * sizeof(const struct node *));
+        way[count] = n ? n : fetch_node(l, at);
+        at = way[count]->parent;
+    }
+    bytes_clear(&l->path);
+    while (count-- > 0) {
+        bytes_append(&l->path, "/", 1);
+        bytes_append(&l->path, way[count]->name, strlen(way[count]->name));
+    }
+    l->path_dir = dir;
+    l->path_size = l->path.size;
+    free(way);
+}
+
+const char *trash_listing_path(struct trash_listing *l, const struct trash_item *item)
+{
+    if (l->path_dir != item->entry.dir)
+        set_dir_path(l, item->entry.dir);
+    l->path.size = l->path_size;
+    bytes_append(&l->path, "/", 1);
+    bytes_append(&l->path, item->entry.name.data, item->entry.name.size);
+    bytes_append(&l->path, "", 1);
+    return (const char *)l->path.data;
+}
+
+/* ---- fetching ---- */
+
+static void add_item(struct trash_listing *l, struct rec_trash_entry entry)
+{
+    if (l->count == l->capacity) {
+        l->capacity = l->capacity * 2 + 64;
+        l->items = xrealloc(l->items, l->capacity * sizeof *l->items);
+    }
+    entry.name.data = memcpy(xmalloc(entry.name.size + 1), entry.name.data, entry.name.size);
+    l->items[l->count++] = (struct trash_item){.entry = entry};
+}
+
+static int fetch_items(struct trash_listing *l, int64_t since_ns)
+{
+    struct msg_trash_list ask = {
+        .top = l->top->inode, .name = first_name(l->top), .since_ns = since_ns};
+    struct msg_trash_list_r r = {.last = 0};
+    struct rec_trash_entry entry;
+    struct bytes body = {0}, out = {0};
+    int status;
+    do {
+        ask.after = r.last;
+        encode_trash_list(&body, &ask);
+        status = trash_ask(l->top, MSG_trash_list, &body, &out);
+        if (status == 0)
+            status = decode_trash_list_r(bytes_slice(&out), &r);
+        while (status == 0 && rec_trash_entry_next(&r.entries.raw, &entry))
+            add_item(l, entry);
+    } while (status == 0 && r.last != 0);
+    l->top_inode = r.top;
+    l->is_off = r.is_off != 0;
+    bytes_release(&body);
+    bytes_release(&out);
+    return status;
+}
+
+/* The leader has compared the first name. */
+static bool is_at_rest(struct trash_listing *l, const struct trash_item *item)
+{
+    size_t size = strlen(l->top->rest);
+    if (!strchr(l->top->rest, '/'))
+        return true;
+    const char *path = trash_listing_path(l, item) + 1;
+    return strncmp(path, l->top->rest, size) == 0 && (path[size] == '\0' || path[size] == '/');
+}
+
+/* Newest first: a directory is judged before its contents. */
+static void choose(struct trash_listing *l, uint64_t row)
+{
+    for (size_t i = l->count; i-- > 0;) {
+        struct trash_item *item = &l->items[i];
+        const struct rec_trash_entry *e = &item->entry;
+        const struct node *dir = map_get(&l->dirs, e->dir);
+        item->above = dir ? dir->item : NULL;
+        if (S_ISDIR(e->mode))
+            add_node(l, e->inode, e->dir, e->name)->item = item;
+        item->is_chosen = (item->above && item->above->is_chosen) ||
+                          ((row == 0 || row == e->row) && is_at_rest(l, item));
+        l->chosen_count += item->is_chosen;
+    }
+}
+
+int trash_listing_fetch(struct trash_listing *l, const struct trash_top *top,
+                        const struct trash_filter *filter)
+{
+    *l = (struct trash_listing){.top = top};
+    map_init(&l->dirs, random_u64());
+    int status = fetch_items(l, filter->since_ns);
+    if (status == 0)
+        choose(l, filter->row);
+    return status;
+}
+
+void trash_listing_release(struct trash_listing *l)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&l->dirs, &cursor));)
+        free(e->value);
+    map_release(&l->dirs);
+    for (size_t i = 0; i < l->count; i++)
+        free((void *)(uintptr_t)l->items[i].entry.name.data);
+    free(l->items);
+    bytes_release(&l->path);
+}

@@ -1,0 +1,175 @@
+/* A restore: which entries come back, in which order, and the threads that ask for it. */
+#include "tools/trash/restore.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+/* Each name is one log entry. So many in flight share the flushes of the log, and leave room for
+ * the mount's other programs. */
+enum { THREADS = 32 };
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+struct step {
+    struct trash_item *item;
+    int status;
+};
+
+/* ---- the plan ---- */
+
+/* Without `to`, a name needs the removed directories above it. */
+static size_t gather(struct trash_listing *l, uint64_t to, struct step *steps)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < l->count; i++) {
+        struct trash_item *item = &l->items[i];
+        if (!item->is_chosen)
+            continue;
+        if (item->above && to == 0)
+            item->above->is_chosen = true; /* it comes later in the listing */
+        if (item->above && !item->above->is_chosen)
+            item->above = NULL;
+        item->parent = to != 0 && !item->above ? to : item->entry.dir;
+        steps[count++].item = item;
+    }
+    return count;
+}
+
+static int by_place(const struct trash_item *a, const struct trash_item *b)
+{
+    struct slice x = a->entry.name, y = b->entry.name;
+    if (a->parent != b->parent || x.size != y.size)
+        return a->parent != b->parent ? ORDER(a->parent, b->parent) : ORDER(x.size, y.size);
+    return memcmp(x.data, y.data, x.size);
+}
+
+static int by_place_newest_first(const void *left, const void *right)
+{
+    const struct trash_item *a = ((const struct step *)left)->item;
+    const struct trash_item *b = ((const struct step *)right)->item;
+    int order = by_place(a, b);
+    return order ? order : ORDER(b->entry.row, a->entry.row);
+}
+
+/* A directory gets its old mtime with the name that was removed first, after all others. */
+static bool sets_mtime(const struct trash_item *item)
+{
+    return item->above && item->above->oldest == item;
+}
+
+/* The steps of one wave may run in any order. */
+static unsigned wave_of(const struct step *step)
+{
+    return 2 * step->item->depth + sets_mtime(step->item);
+}
+
+static int by_wave(const void *left, const void *right)
+{
+    const struct step *a = left, *b = right;
+    return wave_of(a) != wave_of(b) ? ORDER(wave_of(a), wave_of(b))
+                                    : ORDER(b->item->entry.row, a->item->entry.row);
+}
+
+static size_t plan(struct trash_listing *l, struct trash_restore *r, struct step *steps)
+{
+    size_t chosen = gather(l, r->to, steps), count = 0;
+    qsort(steps, chosen, sizeof *steps, by_place_newest_first);
+    for (size_t i = 0; i < chosen; i++)
+        steps[i].item->is_planned = i == 0 || by_place(steps[i - 1].item, steps[i].item) != 0;
+    for (size_t i = l->count; i-- > 0;) {
+        struct trash_item *item = &l->items[i], *above = item->above;
+        item->is_planned = item->is_planned && (!above || above->is_planned);
+        if (!item->is_planned)
+            continue;
+        if (above) {
+            item->depth = above->depth + 1;
+            above->oldest = item;
+        }
+        steps[count++].item = item;
+    }
+    qsort(steps, count, sizeof *steps, by_wave);
+    r->older = chosen - count;
+    return count;
+}
+
+/* ---- carrying it out ---- */
+
+struct wave {
+    const struct trash_top *through;
+    struct step *steps;
+    size_t count;
+    atomic_size_t next;
+    atomic_int failure;
+};
+
+static bool is_about_the_name(int status)
+{
+    return status == -ERR_EXISTS || status == -ERR_NO_ENTRY || status == -ERR_ACCESS ||
+           status == -ERR_CROSS_DEVICE || status == -ERR_TOO_MANY_LINKS;
+}
+
+static void *work(void *arg)
+{
+    struct wave *w = arg;
+    struct bytes body = {0}, out = {0};
+    for (size_t i; w->failure == 0 && (i = w->next++) < w->count;) {
+        struct trash_item *item = w->steps[i].item;
+        if (item->above && !item->above->is_back)
+            continue;
+        encode_trash_restore(&body, &(struct msg_trash_restore){.top = w->through->inode,
+                                                                .inode = item->entry.inode,
+                                                                .parent = item->parent,
+                                                                .name = item->entry.name,
+                                                                .row = item->entry.row,
+                                                                .sets_mtime = sets_mtime(item)});
+        int status = trash_ask(w->through, MSG_trash_restore, &body, &out);
+        item->is_back = status == 0;
+        if (is_about_the_name(status))
+            w->steps[i].status = status;
+        else if (status != 0)
+            w->failure = status;
+    }
+    bytes_release(&body);
+    bytes_release(&out);
+    return NULL;
+}
+
+static int run_wave(const struct trash_top *through, struct step *steps, size_t count)
+{
+    struct wave w = {.through = through, .steps = steps, .count = count};
+    pthread_t threads[THREADS - 1];
+    size_t started = 0;
+    while (started < THREADS - 1 && started + 1 < count &&
+           pthread_create(&threads[started], NULL, work, &w) == 0)
+        started++;
+    (void)work(&w);
+    while (started > 0)
+        (void)pthread_join(threads[--started], NULL);
+    return w.failure;
+}
+
+int trash_restore(struct trash_listing *l, struct trash_restore *r)
+{
+    struct step *steps = xcalloc(l->count + 1, sizeof *steps);
+    size_t count = plan(l, r, steps);
+    int status = 0;
+    for (size_t first = 0, end = 0; status == 0 && first < count; first = end) {
+        while (end < count && wave_of(&steps[end]) == wave_of(&steps[first]))
+            end++;
+        status = run_wave(r->through, steps + first, end - first);
+    }
+    for (size_t i = 0; i < count; i++) {
+        r->restored += steps[i].item->is_back;
+        if (steps[i].status != 0)
+            r->refused(r->arg, steps[i].item, steps[i].status);
+    }
+    r->left = count - r->restored;
+    free(steps);
+    return status;
+}

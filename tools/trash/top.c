@@ -1,0 +1,197 @@
+/* From a word of the command line to a directory that takes requests about the trash. */
+#define _GNU_SOURCE /* statx */
+#include "tools/trash/top.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "client/api/trash_ioctl.h"
+
+#include "common/base/banned.h"
+
+/* ---- opening ---- */
+
+static int open_in_cluster(struct trash_top *t, const char *path)
+{
+    struct wire_attr attr;
+    int status = blocking_resolve(t->client, caller_self(), path, &attr);
+    if (status != 0 || !S_ISDIR(attr.mode))
+        return status ? status : -ERR_NOT_DIR;
+    t->inode = attr.inode;
+    t->is_root = attr.inode == ROOT_INODE;
+    (void)snprintf(t->path, sizeof t->path, "%s", path);
+    return 0;
+}
+
+/* -ERR_CROSS_DEVICE: it is not in a mount of Cairn. */
+static int open_in_mount(struct trash_top *t, const char *path, int flags)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct statx x = {0};
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags), status = 0;
+    if (fd < 0)
+        return errno == ELOOP || errno == ENOTDIR ? -ERR_NOT_DIR : err_from_errno(errno);
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_INO, &x) != 0 || !realpath(path, t->path))
+        status = err_from_errno(errno);
+    else if (cluster_of_path(t->path, cluster) != 0)
+        status = -ERR_CROSS_DEVICE;
+    if (status != 0) {
+        (void)close(fd);
+        return status;
+    }
+    t->fd = fd;
+    t->inode = x.stx_ino;
+    t->device = (uint64_t)x.stx_dev_major << 32 | x.stx_dev_minor;
+    t->is_root = t->inode == ROOT_INODE || (x.stx_attributes & STATX_ATTR_MOUNT_ROOT);
+    return 0;
+}
+
+/* `flags`: O_NOFOLLOW or 0. */
+static int open_top(struct blocking_client *client, const char *path, int flags,
+                    struct trash_top *t)
+{
+    *t = (struct trash_top){.client = client, .fd = -1};
+    return client ? open_in_cluster(t, *path ? path : "/")
+                  : open_in_mount(t, *path ? path : "/", flags);
+}
+
+void trash_top_close(struct trash_top *t)
+{
+    if (t->fd >= 0)
+        (void)close(t->fd);
+    t->fd = -1;
+}
+
+/* Absolute, without "." and needless slashes; "" is the root. The working directory may be what
+ * was removed: then only the shell knows its path. */
+static int whole_path(bool is_remote, const char *word, char ret[PATH_MAX])
+{
+    char here[PATH_MAX] = "", all[PATH_MAX], *state;
+    size_t size = 0;
+    if (!is_remote && word[0] != '/' && !getcwd(here, sizeof here)) {
+        if (!getenv("PWD"))
+            return -ERR_NO_ENTRY;
+        (void)snprintf(here, sizeof here, "%s", getenv("PWD"));
+    }
+    if (place_join(here, is_remote ? word + strlen("cairn:") : word, all) != 0)
+        return -ERR_NAME_TOO_LONG;
+    *ret = '\0';
+    for (char *name = strtok_r(all, "/", &state); name; name = strtok_r(NULL, "/", &state))
+        if (strcmp(name, ".") != 0)
+            size += (size_t)snprintf(ret + size, PATH_MAX - size, "/%s", name);
+    return 0;
+}
+
+static int exit_of_open(int status, const char *word)
+{
+    if (status == -ERR_CROSS_DEVICE)
+        return complain_text(EXIT_USAGE,
+                             "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                             word);
+    return status ? complain(status, "%s", word) : EXIT_GOOD;
+}
+
+int trash_top_at(struct blocking_client *client, const char *word, struct trash_top *ret)
+{
+    char path[PATH_MAX];
+    int status = whole_path(client != NULL, word, path);
+    return exit_of_open(status ? status : open_top(client, path, 0, ret), word);
+}
+
+/* Opens the longest proper beginning of `path` that is a directory. */
+static int open_above(struct blocking_client *client, const char *path, struct trash_top *ret)
+{
+    char above[PATH_MAX], *slash;
+    int status = -ERR_NO_ENTRY;
+    (void)snprintf(above, sizeof above, "%s", path);
+    while ((status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR) && (slash = strrchr(above, '/'))) {
+        *slash = '\0';
+        status = open_top(client, above, 0, ret);
+    }
+    if (status == 0)
+        (void)snprintf(ret->rest, sizeof ret->rest, "%s", path + strlen(above) + 1);
+    return status;
+}
+
+int trash_top_above(struct blocking_client *client, const char *word, struct trash_top *ret)
+{
+    char path[PATH_MAX];
+    struct trash_top itself;
+    int status = whole_path(client != NULL, word, path);
+    if (status != 0)
+        return complain(status, "%s", word);
+    if (open_top(client, path, place_wants_dir(word) ? 0 : O_NOFOLLOW, &itself) != 0)
+        return exit_of_open(open_above(client, path, ret), word);
+    if (itself.is_root || place_is_dots(itself.path) || open_above(client, itself.path, ret) != 0)
+        *ret = itself;
+    else
+        trash_top_close(&itself);
+    return EXIT_GOOD;
+}
+
+int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, struct trash_top *ret)
+{
+    char one[PATH_MAX + 1], other[PATH_MAX + 1];
+    size_t end = 0;
+    (void)snprintf(one, sizeof one, "%s/", a->path);
+    (void)snprintf(other, sizeof other, "%s/", b->path);
+    for (size_t at = 0; one[at] && one[at] == other[at]; at++)
+        end = one[at] == '/' ? at : end;
+    one[end] = '\0';
+    int status = a->device == b->device ? open_top(a->client, one, 0, ret) : -ERR_CROSS_DEVICE;
+    if (status == -ERR_CROSS_DEVICE)
+        return complain_text(EXIT_USAGE, "%s and %s are not in the same mount", a->path, b->path);
+    return status ? complain(status, "%s, which contains both places", *one ? one : "/")
+                  : EXIT_GOOD;
+}
+
+/* ---- requests ---- */
+
+int trash_top_allow_changes(const struct trash_top *t)
+{
+    if (t->client || fsetxattr(t->fd, TRASH_XATTR_WRITABLE, "", 0, 0) == 0)
+        return 0;
+    return errno == EROFS        ? -ERR_READ_ONLY
+           : errno == EOPNOTSUPP ? -ERR_VERSION
+                                 : err_from_errno(errno);
+}
+
+static int ask_mount(int fd, uint16_t code, struct slice body, struct bytes *out)
+{
+    struct trash_ioctl call = {.code = code, .size = (uint16_t)body.size};
+    if (body.size > sizeof call.body)
+        return -ERR_NAME_TOO_LONG;
+    memcpy(call.body, body.data, body.size);
+    if (ioctl(fd, TRASH_IOCTL, &call) != 0)
+        return errno == ENOTTY ? -ERR_VERSION : err_from_errno(errno);
+    if (call.size > sizeof call.body)
+        return -ERR_PROTOCOL;
+    bytes_append(out, call.body, call.size);
+    return call.status;
+}
+
+int trash_ask(const struct trash_top *t, uint16_t code, struct bytes *body, struct bytes *out)
+{
+    bytes_clear(out);
+    int status =
+        t->client ? blocking_trash(t->client, caller_self(), t->inode, code, bytes_slice(body), out)
+                  : ask_mount(t->fd, code, bytes_slice(body), out);
+    bytes_clear(body);
+    return status == -ERR_NOT_SUPPORTED ? -ERR_VERSION : status;
+}
+
+int trash_complain(int status, const char *word)
+{
+    if (status != -ERR_VERSION)
+        return complain(status, "%s", word);
+    return complain_text(EXIT_REFUSED,
+                         "%s: the cluster or this mount is older than the trash\n  see: cairn "
+                         "upgrade; past an old mount, write cairn:/PATH",
+                         word);
+}

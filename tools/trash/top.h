@@ -1,0 +1,37 @@
+/* The directory through which the tool reaches the trash: `top` of the requests. A path in a mount
+ * needs no key, because the mount sends the requests; "cairn:/PATH" needs one. */
+#ifndef CAIRN_TOOLS_TRASH_TOP_H
+#define CAIRN_TOOLS_TRASH_TOP_H
+
+#include "tools/cluster/path.h"
+
+struct trash_top {
+    struct blocking_client *client; /* borrowed; NULL = through a mount, */
+    int fd;                         /* with this descriptor */
+    uint64_t inode, device;
+    bool is_root;        /* of the cluster or the mount */
+    char path[PATH_MAX]; /* absolute, without links */
+    char rest[PATH_MAX]; /* what the word names below it, as "a/b"; "" = the directory itself */
+};
+
+/* These three print why they fail, and return an exit code. `client` is NULL for a word in a mount.
+ * The caller calls trash_top_close after a success. */
+
+/* The word is a directory, which becomes the top. */
+int trash_top_at(struct blocking_client *client, const char *word, struct trash_top *ret);
+/* The word may be missing, or something else may have had its name. So the top is the nearest
+ * directory above it, if the caller can open one. */
+int trash_top_above(struct blocking_client *client, const char *word, struct trash_top *ret);
+/* The nearest directory that contains both. */
+int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, struct trash_top *ret);
+void trash_top_close(struct trash_top *t);
+
+/* Call it before changes, on the thread that has opened the top. -ERR_READ_ONLY. */
+int trash_top_allow_changes(const struct trash_top *t);
+/* One request, whose caller and top are filled in here. Clears `body`, and replaces `out` by the
+ * reply. -ERR_VERSION: the mount or the cluster has no trash. Any thread. */
+int trash_ask(const struct trash_top *t, uint16_t code, struct bytes *body, struct bytes *out);
+/* Prints an error of trash_ask with what to do; returns the exit code. */
+int trash_complain(int status, const char *word);
+
+#endif
