@@ -245,6 +245,7 @@ def one_run(number):
         wrong = contents_wrong(workers, mount)
         step(not wrong, f'every byte is there through {mount}', wrong)
     inodes = {os.stat(os.path.join(directory, name)).st_ino for directory, _, names in os.walk(f'{work}/f1') for name in names}
+    nodes.purge_trash()
     wait_for(60, lambda: nodes.status().get('deletes_pending', 0) == 0)
     wait_for(90, lambda: nodes.was_still(5))
     nodes.end()

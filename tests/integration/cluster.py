@@ -89,6 +89,11 @@ class Cluster:
         except subprocess.TimeoutExpired:
             return subprocess.CompletedProcess(words, 124, '', 'no end')
 
+    def purge_trash(self):
+        """The listing comes first: it makes mounts send the removals that they have queued."""
+        self.tool('ls', '-R', 'cairn:/')
+        self.tool('trash', 'purge', 'cairn:/', '--yes').check_returncode()
+
     def status(self):
         done = self.tool('status', '-o', 'json', seconds=20)
         return json.loads(done.stdout) if done.returncode == 0 else {}

@@ -94,6 +94,8 @@ import json,sys
 v=json.load(sys.stdin)
 for k in '$1'.split('.'): v=v[k]
 print(v)" 2>/dev/null; }
+# What was removed leaves the trash, so that its chunks are deleted. Through the mount, which first sends what it has queued.
+purge_trash() { timeout 120 "$cairn" trash purge "$M" --yes > /dev/null; }
 # wait_for SECONDS COMMAND...: until the command succeeds.
 wait_for() {
     local end=$((SECONDS + $1)); shift

@@ -100,6 +100,8 @@ def damaged_file():
     cairn('scrub', '--wait', check=False)
     shows('a damaged file', SHOWN_S, verdict='1 file had lost bytes.*cairn damage ls.*DAMAGED', safety='1 file damaged')
     os.remove(f'{mount}/victim')
+    shows('it is in the trash', SHOWN_S, capacity=r'In the trash\s+[1-9][\d.]* KiB, 1 name')
+    cairn('trash', 'purge', mount, '--yes')
     cairn('damage', 'ls')
     for disk in 'c1', 'c2', 'c3', 'c4':
         cairn('target', 'accept', disk, check=False)

@@ -34,7 +34,7 @@ check "other files are not harmed" cmp "$work/a" "$M/a"
 # ---- lost while everything was off: the servers know what they had
 export CAIRN_CLUSTER=$D
 exec < /dev/null
-rm "$M/b"
+rm "$M/b" && purge_trash
 for n in $(seq 40); do head -c 70000 /dev/urandom > "$work/f$n"; cp "$work/f$n" "$M/f$n"; done
 head -c 9000001 /dev/urandom > "$work/c"; cp "$work/c" "$M/c"; sync "$M/c"
 inode=$(stat -c %i "$M/c")

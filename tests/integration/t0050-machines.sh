@@ -168,6 +168,7 @@ cp "$work/manifest" "$work/manifest.saved"
 on web1 sh -c 'echo short-lived > /mnt/cairn/removed && sync /mnt/cairn/removed'
 check "its service makes a backup" on n4 systemctl start cairn-backup
 on web1 rm /mnt/cairn/removed
+check "a client purges what it has removed" on web1 cairn trash purge /mnt/cairn/removed --yes
 check "a sixth server joins" join n6 "$line"
 check "a server is drained" on n1 timeout 200 cairn server drain n5 --wait --yes
 pull_plug n5
@@ -227,7 +228,7 @@ check "all 16,384 shards serve" wait_for 120 holds 's["replicas"]["unavailable"]
 check "the client mounts again by itself" wait_for 60 on web2 test -e /mnt/cairn/removed
 check "each file of the backup is equal" python3 "$here/manifest_check.py" "$(seen web2)" "$work/manifest.saved"
 check "the one that was removed since is listed" test "$(on n1 cairn damage ls -0 | tr '\0' ' ')" = "/removed "
-on web2 rm /mnt/cairn/removed
+on web2 sh -c 'rm /mnt/cairn/removed && cairn trash purge /mnt/cairn/removed --yes' > /dev/null
 check "then none is" on n1 cairn damage ls
 check "the restore is finished" on n1 cairn meta restore --finish
 check "and all is well" wait_for 120 is_whole

@@ -81,7 +81,7 @@ stop_c2; go_back
 rm -r "$D"/c2/data/2-*/"$lost".* "$D/c2/data/index"
 up
 check "a disk that went back does not stand in for a chunk that the other has lost" test "$(count_of tri) $(count_of two)" = "59 0"
-rm "$M/f1"
+rm "$M/f1" && purge_trash
 "$cairn" target accept c1 c2 > /dev/null
 
 write_twice() { write_all thr 60 && stop_c2 && write_all for 60; }

@@ -33,6 +33,7 @@ cp "$work/manifest" "$work/manifest.first"
 check "a backup while files are written" backup first
 
 check "files are removed, changed, made, and given other numbers of replicas" step change
+purge_trash
 later=$(stat -c %i "$M/later")
 check "two servers are added" sh -c "'$cairn' dev add-chunk && '$cairn' dev add-chunk"
 check "two are drained" timeout 600 "$cairn" server drain c1 c2 --wait --yes
@@ -60,7 +61,7 @@ check "the files that cannot be read are listed, and no others" step damage_is_l
 check "then health counts them" health_says DAMAGED
 echo new > "$M/new"
 check "a new file gets a number that no chunk has" test "$(stat -c %i "$M/new")" -gt "$later"
-rm -r "$M/one"
+rm -r "$M/one" && purge_trash
 
 "$cairn" umount "$M"
 wipe
@@ -80,7 +81,7 @@ check "the first backup once more" wait_for 30 restore first
 cluster_up
 check "what was appended since does not show when a file grows" step grow
 doomed=$(stat -c %i "$M/two/f24")
-rm "$M/two/f24"
+rm "$M/two/f24" && purge_trash
 check "no chunk was called dead since the first restore" test "$(verdicts)" = "$verdicts_before"
 check "finish" "$cairn" meta restore --finish
 check "deleted files free their space" wait_for 60 has_gone "$doomed"

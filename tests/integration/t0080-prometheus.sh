@@ -25,3 +25,5 @@ trap 'kill $prometheus; wait $prometheus; "$cairn" umount --force "$odd" 2> /dev
 
 python3 "$here/scraped.py" "$cairn" "$odd" "$files/cairn-dashboard.json" || not_ok "what Prometheus has"
 check "promtool check metrics" eval 'curl -sf --noproxy "*" "${url}metrics" > "$work/metrics" && promtool check metrics < "$work/metrics"'
+echo x > "$M/removed" && rm "$M/removed"
+check "the trash is counted" wait_for 10 eval 'curl -sf --noproxy "*" "${url}metrics" | grep -E "^cairn_trash_bytes [1-9]"'

@@ -19,7 +19,13 @@ for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: back" roll "$old" "${servers[@]}"
 done
 check "forth for good" roll "$new" "${servers[@]}"
+refuse "there is no trash before the upgrade is finished" 7 'cairn upgrade' "$new" trash ls "$second"
+refuse "nor its policy" 3 'trash_keep' "$new" config set trash_keep 1h --cluster "$D"
 check "finish" "$new" upgrade finish --yes --cluster "$D"
+mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
+refuse "an old mount does not reach the trash" 7 'past an old mount' "$new" trash ls "$M"
+check "but what it removes is restored" "$new" trash restore "$second/old"
+check "and it sees that" grep kept "$M/old/file"
 touch "$work/stop"
 check "no call has failed, on the old mount or the new one" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"

@@ -17,6 +17,8 @@ for archive in "$here"/../golden/releases/*.tar.xz; do
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
+    check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
+    check "$release: as it was, but for the time of the root" eval 'python3 "$here/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
     check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
     check "$release: no file is damaged" "$cairn" damage ls
     check "$release: the metadata is sound" "$cairn" fsck

@@ -258,6 +258,7 @@ def long_away(nodes, cell):
         cell.write(nodes)
     for name in removed:
         os.unlink(f'{nodes.work}/f1/{name}')
+    nodes.purge_trash()
     nodes.start(*hit)
     healed = nodes.in_sync(30)
     nodes.stop(*others)
@@ -394,6 +395,7 @@ def removed_meanwhile(nodes, cell):
     begun = wait_for(30, lambda: any(server in hit for inode in inodes for server, _ in chunk_files.find(nodes.work, inode)), 0.02)
     for name in removed.names:
         os.unlink(f'{nodes.work}/f1/{name}')
+    nodes.purge_trash()
     nodes.tool('config', 'set', 'background_bandwidth', '--default')
     healed = nodes.in_sync(60)
     clean = wait_for(20, lambda: not any(chunk_files.find(nodes.work, inode) for inode in inodes))
@@ -525,6 +527,7 @@ END = 'on the disks in the end'
 def look_at_disks(nodes):
     inodes = {os.stat(f'{nodes.work}/f1/{name}').st_ino for name in os.listdir(f'{nodes.work}/f1')}
     nodes.in_sync()
+    nodes.purge_trash()
     wait_for(30, lambda: nodes.status().get('deletes_pending') == 0)
     wait_for(60, nodes.was_still)
     nodes.stop(*nodes.chunks)

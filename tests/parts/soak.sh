@@ -33,6 +33,8 @@ t0056-write-behind           ROUNDS=50
 t0057-spoilt-disks           ROUNDS=100
 t0076-upgrade                ROUNDS=20
 t0082-last-release           ROUNDS=20
+t0084-trash                  FILES=20000 LEVELS=1000 OPEN_SECONDS=60
+t0086-trash-space            DISK_MIB=4000
 t0067-scrub                  FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100
 t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000
