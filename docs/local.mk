@@ -18,7 +18,8 @@ nobase_dist_doc_DATA = \
     %D%/internals/backup.md %D%/internals/figures.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \
-    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/upgrades.md
+    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md \
+    %D%/internals/upgrades.md
 
 protocol:
 	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md
