@@ -208,3 +208,26 @@ int blocking_rename(struct blocking_client *b, const struct client_caller *who, 
                                           .flags = flags,
                                           .ret_attr = ret_attr});
 }
+
+struct usage_args {
+    const struct client_caller *who;
+    uint64_t inode;
+    struct client_usage *ret_usage;
+};
+
+static void on_usage(void *arg, int status)
+{
+    blocking_done(arg, status);
+}
+
+static void start_usage(struct blocking_call *call, struct client *c, void *arg)
+{
+    const struct usage_args *a = arg;
+    client_usage(c, a->who, a->inode, a->ret_usage, on_usage, call);
+}
+
+int blocking_usage(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
+                   struct client_usage *ret_usage)
+{
+    return blocking_run(b, start_usage, &(struct usage_args){who, inode, ret_usage});
+}

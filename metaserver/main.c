@@ -131,6 +131,7 @@ static void on_tick(void *arg)
     if (!meta_is_ready(m))
         return;
     sessions_tick(m);
+    sums_tick(m);
     slow_tick(m);
     targets_tick(m);
     jobs_tick(m);

@@ -28,6 +28,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/dev_chunk.c \
     %D%/cmd/dev_meta.c \
     %D%/cmd/drain.c \
+    %D%/cmd/du.c \
     %D%/cmd/dump.c \
     %D%/cmd/file.c \
     %D%/cmd/fsck.c \

@@ -165,15 +165,13 @@ static const struct command trash_group = {
 };
 
 static const struct command *const commands[] = {
-    &dev_group,     &cluster_group,  &command_token,  &command_join,
-    &client_group,  &key_group,      &command_status, &command_health,
-    &command_top,   &command_web,    &server_group,   &target_group,
-    &job_group,     &config_group,   &meta_group,     &command_upgrade,
-    &command_fsck,  &command_scrub,  &damage_group,   &file_group,
-    &command_mount, &command_umount, &command_ls,     &command_stat,
-    &command_cat,   &command_mkdir,  &command_rm,     &command_mv,
-    &trash_group,   &replicas_group, &command_cp,     &command_sync,
-    NULL,
+    &dev_group,       &cluster_group,  &command_token,  &command_join, &client_group,
+    &key_group,       &command_status, &command_health, &command_top,  &command_web,
+    &server_group,    &target_group,   &job_group,      &config_group, &meta_group,
+    &command_upgrade, &command_fsck,   &command_scrub,  &damage_group, &file_group,
+    &command_mount,   &command_umount, &command_ls,     &command_stat, &command_du,
+    &command_cat,     &command_mkdir,  &command_rm,     &command_mv,   &trash_group,
+    &replicas_group,  &command_cp,     &command_sync,   NULL,
 };
 
 int main(int argc, char **argv)

@@ -54,6 +54,8 @@ int blocking_rmdir(struct blocking_client *b, const struct client_caller *who, u
 int blocking_rename(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                     struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
                     struct wire_attr *ret_attr);
+int blocking_usage(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
+                   struct client_usage *ret_usage);
 /* Appends the link's target to `out`. */
 int blocking_readlink(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
                       struct bytes *out);

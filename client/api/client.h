@@ -240,6 +240,15 @@ struct client_statfs {
 typedef void client_statfs_fn(void *arg, int status, const struct client_statfs *statfs);
 void client_statfs(struct client *c, client_statfs_fn *done, void *arg);
 
+/* What lies below a directory, as far as it is committed; or one file. */
+struct client_usage {
+    bool is_complete; /* false: the cluster still counts after an upgrade */
+    uint64_t bytes, files, dirs;
+};
+/* Fills `*ret_usage`, which must live until `done`. -ERR_NOT_SUPPORTED from a leader of 0.2.0. */
+void client_usage(struct client *c, const struct client_caller *who, uint64_t inode,
+                  struct client_usage *ret_usage, client_done_fn *done, void *arg);
+
 /* Waits until all metadata changes acknowledged so far are durable or lost. */
 void client_sync(struct client *c, client_done_fn *done, void *arg);
 /* Like client_sync, but also writes and commits the data of closed files, so that the process may

@@ -141,7 +141,29 @@ int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_
     return status == 0 && ret_entry->attr.inode == 0 ? -ERR_PROTOCOL : status;
 }
 
-/* ---- statfs, raw calls ---- */
+/* ---- usage, statfs, raw calls ---- */
+
+static void finish_usage(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_usage_r r;
+    if (status == 0)
+        status =
+            reply->code == MSG_meta_usage_r ? decode_meta_usage_r(reply->body, &r) : -ERR_PROTOCOL;
+    if (status == 0)
+        *op->ret_usage = (struct client_usage){r.is_complete != 0, r.bytes, r.files, r.dirs};
+    op->fn.done(op->arg, status);
+}
+
+void client_usage(struct client *c, const struct client_caller *who, uint64_t inode,
+                  struct client_usage *ret_usage, client_done_fn *done, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_usage, arg);
+    op->fn.done = done;
+    op->ret_usage = ret_usage;
+    encode_meta_usage(&op->call.body,
+                      &(struct msg_meta_usage){.caller = meta_caller(who), .inode = inode});
+    meta_op_start(op, META_READ, MSG_meta_usage);
+}
 
 static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *reply)
 {

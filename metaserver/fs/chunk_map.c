@@ -233,8 +233,7 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
      * that may have bytes behind the file's end (D9). */
     if (is_cut)
         i->chunk_generation++;
-    o->fs->state.file_bytes += size - i->size;
-    i->size = size;
+    inode_set_size(o, i, size);
     struct rec_chunk_slot last;
     uint32_t left = (uint32_t)blocks_of(size % CHUNK_SIZE);
     if (is_cut && left > 0 && chunk_get(o->view, i, (uint32_t)(size / CHUNK_SIZE), &last) == 0) {

@@ -401,6 +401,7 @@ static void execute(struct op *o, uint16_t code, struct slice body)
             return;
     }
     int status = row->run(o, body);
+    sums_flush(o);
     finish_result(fs, o->result, row->reply_code, status);
     if (row->has_caller && !o->check_only && status != -ERR_BUSY)
         session_remember(fs, &caller, o->result->status, o->result->code, o->result->body);

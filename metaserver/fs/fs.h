@@ -41,6 +41,8 @@ enum {
     FS_HASH_INTERVAL = 1024, /* a state hash is kept for each multiple of this (R28) */
     FS_HASHES_KEPT = 16,
     FS_LINK_MAX = 0x7fffffff,
+    FS_DEPTH_MAX = 4096, /* of directories: each change updates the sums of all above it (Q5) */
+    LEVEL_SUMS = 2,
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -112,6 +114,9 @@ struct fs_result {
     bool repeated;      /* the stored answer of an earlier entry; nothing was done */
     bool table_changed; /* the shard table has a new version */
     bool diverged;      /* this replica's state hash differs: stop it (R28) */
+    /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
+     * The leader recalls the session's private inodes, and then refuses the next mkdir. */
+    bool is_too_deep;
     uint32_t freed_count;
     uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
@@ -175,6 +180,9 @@ int fs_query(struct fs *fs, struct fs_view *view, uint16_t code, struct slice bo
 int fs_get_attr(struct fs_view *view, uint64_t inode, struct wire_attr *ret_attr);
 /* -ERR_NO_ENTRY for no such name; used by the leader to learn what an unlink or rename will hit. */
 int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint64_t *ret_inode);
+
+/* True if the sums of all directories are complete. Else sums_count has work to do. */
+bool fs_has_sums(struct fs_view *view);
 
 struct fs_session {
     uint64_t id;

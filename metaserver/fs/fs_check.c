@@ -121,6 +121,8 @@ static int walk_all(struct walk *w)
     w->counts->cluster = w->state.cluster;
     w->counts->index = w->state.applied_index;
     w->counts->term = w->state.applied_term;
+    if (sums_state_get(w->view, &w->sums) != 0)
+        return WRONG(w, "the state of the sums is unreadable");
     status = walk_tree(w);
     if (status == 0)
         status = walk_sessions(w);

@@ -9,7 +9,7 @@
 #include "metaserver/fs/fs.h"
 
 enum {
-    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* about 100 bytes each */
+    FS_CHECK_INODES_AT_ONCE = 1 << 20, /* about 130 bytes each */
     FS_CHECK_FINDINGS_MAX = 100,
 };
 

@@ -13,6 +13,8 @@ struct seen {
     uint32_t chunk_total, chunk_generation;
     uint64_t blocks, slot_blocks; /* with data: as the inode says, and of its slots */
     uint32_t names, subdirectories, slots, holds;
+    struct totals recount;  /* of what counts in this directory */
+    uint64_t name_marks;    /* of its counted names, less those that the sums know */
     uint32_t trash_names;   /* as the inode says; the rows V that are seen are taken off */
     uint64_t trash_entries; /* the same */
     bool is_trashed;        /* it has no name but in the trash */
@@ -24,6 +26,7 @@ struct walk {
     struct fs_check_counts *counts;
     struct fs_view *view;
     struct fs_state state; /* the row M */
+    struct sums_state sums;
     struct shard_table table;
     uint64_t rows; /* walked, to ask go_on now and then */
     /* The range of inodes: ascending; all that lie in first .. last are here. */
@@ -48,6 +51,12 @@ int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn);
 
 /* Inodes, names, chunk slots, links, holds (fs_check_tree.c). */
 int walk_tree(struct walk *w);
+/* The inode of the present range with this number; NULL. */
+struct seen *walk_find(struct walk *w, uint64_t number);
+/* The sums of the present range, after walk_counted_name has had all its names
+ * (fs_check_sums.c). */
+int walk_sums(struct walk *w);
+void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at);
 /* Everything else (fs_check_rows.c). */
 int walk_sessions(struct walk *w);
 int walk_garbage(struct walk *w);

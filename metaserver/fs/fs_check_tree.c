@@ -7,7 +7,7 @@
 
 #include "common/base/banned.h"
 
-static struct seen *find(struct walk *w, uint64_t number)
+struct seen *walk_find(struct walk *w, uint64_t number)
 {
     uint64_t low = 0, high = w->seen_count;
     while (low < high) {
@@ -101,7 +101,7 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
 /* The name stands in a directory of this range: the row itself and its place. */
 static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
 {
-    struct seen *dir = find(w, parent);
+    struct seen *dir = walk_find(w, parent);
     struct dentry found;
     w->counts->names++;
     if (!dir || !S_ISDIR(dir->mode) || dir->nlink == 0)
@@ -128,12 +128,13 @@ static int see_name(struct walk *w, struct slice key, struct slice value)
     int status = in_range(w, parent) ? see_name_of(w, &d, parent) : 0;
     if (status || !in_range(w, d.inode))
         return status;
-    struct seen *s = find(w, d.inode);
+    struct seen *s = walk_find(w, d.inode);
     if (!s || inode_type(s->mode) != (enum inode_type)d.type)
         return WRONG(w, "directory entry in %llu leads to %llu: missing or of another type",
                      (unsigned long long)parent, (unsigned long long)d.inode);
     s->names++;
     s->named_in = parent;
+    walk_counted_name(w, s, (struct name_place){parent, d.cookie});
     return 0;
 }
 
@@ -152,9 +153,9 @@ static int see_trash(struct walk *w, struct slice key, struct slice value)
     struct trash_row row = {.number = key_u64(key, 1)};
     struct seen *s;
     bool is_read = trash_unpack(key, value, &row) == 0;
-    if (is_read && (s = find(w, row.inode)))
+    if (is_read && (s = walk_find(w, row.inode)))
         s->trash_names--;
-    if (is_read && (s = find(w, row.dir)))
+    if (is_read && (s = walk_find(w, row.dir)))
         s->trash_entries--;
     if (w->first != 0) /* the first range has judged the row itself */
         return 0;
@@ -169,7 +170,7 @@ static int see_trash(struct walk *w, struct slice key, struct slice value)
 static int see_slot(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
-    struct seen *s = find(w, number);
+    struct seen *s = walk_find(w, number);
     struct rec_chunk_slot slot;
     w->counts->chunks++;
     if (key.size != 13 || slot_unpack(value, &slot) != 0 || !s || !S_ISREG(s->mode))
@@ -184,7 +185,7 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
 
 static int see_link_target(struct walk *w, struct slice key, struct slice value)
 {
-    struct seen *s = find(w, key_u64(key, 1));
+    struct seen *s = walk_find(w, key_u64(key, 1));
     if (key.size != 9 || !s || !S_ISLNK(s->mode) || s->size != value.size)
         return WRONG(w, "link target of %llu", (unsigned long long)key_u64(key, 1));
     s->slots++;
@@ -193,7 +194,7 @@ static int see_link_target(struct walk *w, struct slice key, struct slice value)
 
 static int see_xattrs(struct walk *w, struct slice key, struct slice value)
 {
-    struct seen *s = find(w, key_u64(key, 1));
+    struct seen *s = walk_find(w, key_u64(key, 1));
     if (key.size != 9 || !s || !xattrs_are_sane(value) || s->extras != xattrs_extras(value))
         return WRONG(w, "extended attributes of %llu", (unsigned long long)key_u64(key, 1));
     s->extras = 0;
@@ -203,7 +204,7 @@ static int see_xattrs(struct walk *w, struct slice key, struct slice value)
 static int see_hold(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t inode = key_u64(key, 1), session = key_u64(key, 9);
-    struct seen *s = find(w, inode);
+    struct seen *s = walk_find(w, inode);
     if (key.size != 17 || !s || s->nlink != 0 || !session_exists(w->view, session) ||
         row_get(w->view, key_of_pair('H', session, inode), &value) != 0)
         return WRONG(w, "hold of %llu by session %llu", (unsigned long long)inode,
@@ -298,7 +299,7 @@ static int walk_range(struct walk *w)
         status = walk_rows(w, key_of_u64('O', w->first), w->last, see_hold);
     for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
         status = judge(w, &w->seen[i]);
-    return status;
+    return status ? status : walk_sums(w);
 }
 
 int walk_tree(struct walk *w)

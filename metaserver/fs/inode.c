@@ -12,13 +12,14 @@ enum {
     NUMBERS_TRIED = 64, /* for a new file, while disks are full, */
     CHUNKS_AHEAD = 8,   /* until so many of its chunks fit */
     FILE_TAIL_SIZE = 12,
-    MOVED_SIZE = 4,   /* behind the tail of a file that was moved, */
-    SPARSE_SIZE = 14, /* and then of one with holes */
-    HAS_TRASH = 0x40, /* beside the extras: the record ends with struct inode_trash */
+    MOVED_SIZE = 4,        /* behind the tail of a file that was moved, */
+    SPARSE_SIZE = 14,      /* and then of one with holes */
+    HAS_TRASH = 0x40,      /* beside the extras: the record ends with struct inode_trash */
+    HAS_COUNTED_IN = 0x80, /* the same, and behind that stands counted_in */
     TRASH_SIZE = 16,
     TRASH_DIRECTORY_SIZE = 25,
     INODE_SIZE_MAX =
-        INODE_FIXED_SIZE + FILE_TAIL_SIZE + MOVED_SIZE + SPARSE_SIZE + TRASH_DIRECTORY_SIZE,
+        INODE_FIXED_SIZE + FILE_TAIL_SIZE + MOVED_SIZE + SPARSE_SIZE + TRASH_DIRECTORY_SIZE + 8,
 };
 
 enum inode_type inode_type(uint32_t mode)
@@ -160,8 +161,14 @@ int inode_unpack(uint64_t number, struct slice value, struct inode *ret)
         .ctime_ns = (int64_t)load_u64(p + 39),
         .version = load_u64(p + 47),
         .data_version = load_u64(p + 55),
-        .extras = p[63] & ~HAS_TRASH,
+        .extras = p[63] & (uint8_t) ~(HAS_TRASH | HAS_COUNTED_IN),
     };
+    if (p[63] & HAS_COUNTED_IN) {
+        if (value.size < INODE_FIXED_SIZE + 8 || S_ISDIR(i.mode))
+            return -ERR_CORRUPT;
+        value.size -= 8;
+        i.counted_in = load_u64(p + value.size);
+    }
     size_t tail = value.size - INODE_FIXED_SIZE;
     if (p[63] & HAS_TRASH) {
         if (tail < trash_size(i.mode))
@@ -216,7 +223,13 @@ void inode_put(struct fs *fs, const struct inode *i)
     }
     size_t trash = pack_trash(i, b + size);
     b[63] = (uint8_t)(i->extras | (trash ? HAS_TRASH : 0));
-    row_put(fs, key_of_u64('i', i->number), slice_of(b, size + trash));
+    size += trash;
+    if (i->counted_in != 0) {
+        b[63] |= HAS_COUNTED_IN;
+        store_u64(b + size, i->counted_in);
+        size += 8;
+    }
+    row_put(fs, key_of_u64('i', i->number), slice_of(b, size));
 }
 
 struct wire_attr inode_attr(const struct inode *i)
@@ -363,6 +376,14 @@ void inode_contents_changed(struct op *o, struct inode *i)
     i->data_version = o->index;
     if (S_ISREG(i->mode)) /* who changes a program does not get its rights */
         capability_drop(o, i);
+}
+
+void inode_set_size(struct op *o, struct inode *i, uint64_t size)
+{
+    uint64_t old_size = i->size;
+    o->fs->state.file_bytes += size - old_size;
+    i->size = size;
+    sums_resized(o, i, old_size);
 }
 
 void inode_free(struct op *o, struct inode *i)

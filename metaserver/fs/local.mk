@@ -11,6 +11,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/dump.c %D%/dump.h \
     %D%/fs.c %D%/fs.h \
     %D%/fs_check.c %D%/fs_check.h %D%/fs_check_private.h %D%/fs_check_rows.c %D%/fs_check_tree.c \
+    %D%/fs_check_sums.c \
     %D%/inode.c \
     %D%/job.c %D%/job.h \
     %D%/kv.h %D%/kv_lmdb.c %D%/kv_mem.c \
@@ -40,4 +41,5 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/snapshot.c \
     %D%/state.h \
     %D%/trash.c %D%/trash.h \
+    %D%/sums.c %D%/sums.h \
     %D%/xattr.c

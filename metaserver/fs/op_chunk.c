@@ -55,10 +55,8 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     int status = commit_check(o->view, m, &i);
     if (status || o->check_only)
         return status;
-    if (m->size_min > i.size) {
-        o->fs->state.file_bytes += m->size_min - i.size;
-        i.size = m->size_min;
-    }
+    if (m->size_min > i.size)
+        inode_set_size(o, &i, m->size_min);
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
     /* The writer goes by our clock, as he heard it; should he be ahead, what is touched next must

@@ -37,6 +37,8 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     s->directory_count = 1;
     copies_count_inode(o->fs, &root, 1);
     inode_put(o->fs, &root);
+    if (s->level >= LEVEL_SUMS)
+        sums_state_put(o->fs, &(struct sums_state){.next_dir = SUMS_COMPLETE});
     note_put(o->fs, &(struct rec_note){.kind = NOTE_FOUNDED, .time_ns = o->now_ns});
     return reply_done(o);
 }

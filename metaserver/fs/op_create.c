@@ -25,8 +25,9 @@ static int place_check(struct fs_view *v, uint64_t parent, struct slice name,
     return status ? status : directory_writable(v, &ret->parent, c);
 }
 
-static void place_fill(struct op *o, struct place *p, struct slice name, const struct inode *i)
+static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i)
 {
+    sums_name_added(o, i, (struct name_place){p->parent.number, p->cookie});
     dentry_put(o->fs, p->parent.number, p->cookie, i->number, i->mode, name);
     inode_put(o->fs, i);
     inode_contents_changed(o, &p->parent);
@@ -131,8 +132,9 @@ static int make_directory(struct op *o, struct place *p, struct slice name, uint
 {
     if (p->parent.nlink >= FS_LINK_MAX)
         return -ERR_TOO_MANY_LINKS;
-    if (o->check_only)
-        return 0;
+    int status = sums_check_depth(o, p->parent.number, 0);
+    if (status || o->check_only)
+        return status;
     struct inode i = inode_make(o, &p->parent, S_IFDIR | (mode & MODE_BITS), umask, c);
     p->parent.nlink++;
     place_fill(o, p, name, &i);
@@ -218,6 +220,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.gid = old.gid;
         copies_set(o->fs, &i, old.copies);
         i.trash.setting = old.trash.setting;
+        sums_name_removed(o, &old, (struct name_place){parent, p.cookie});
         if (old.trash.entries > 0) /* they stay outside the export */
             trash_add(o, &old, &p.parent, name, root.uid);
         inode_drop_link(o, &old);

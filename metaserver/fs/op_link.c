@@ -39,6 +39,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
     if (i.nlink == 0)
         holds_forget(o, i.number);
     i.nlink++;
+    sums_name_added(o, &i, (struct name_place){dir.number, cookie});
     inode_changed(o, &i);
     inode_put(o->fs, &i);
     dentry_put(o->fs, dir.number, cookie, i.number, i.mode, m->name);
@@ -84,6 +85,7 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name, m->caller.uid);
+    sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);
     inode_drop_link(o, &i);
@@ -103,6 +105,7 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name, m->caller.uid);
+    sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
     dir.nlink--;
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);

@@ -57,13 +57,15 @@ static int not_under(struct fs_view *v, uint64_t above, uint64_t number, int oth
 
 /* What is moved into another directory must not become its own ancestor, and a directory changes
  * its "..". */
-static int move_check(struct fs_view *v, const struct side *moved, const struct side *to,
+static int move_check(const struct op *o, const struct side *moved, const struct side *to,
                       const struct wire_caller *c, bool same_directory)
 {
     if (!S_ISDIR(moved->inode.mode) || same_directory)
         return 0;
-    int status = not_under(v, moved->inode.number, to->dir.number, -ERR_INVALID);
-    return status ? status : inode_access(v, &moved->inode, c, MAY_WRITE);
+    int status = not_under(o->view, moved->inode.number, to->dir.number, -ERR_INVALID);
+    if (status == 0)
+        status = inode_access(o->view, &moved->inode, c, MAY_WRITE);
+    return status ? status : sums_check_depth(o, to->dir.number, moved->inode.number);
 }
 
 static int replace_check(struct fs_view *v, const struct rename *r, const struct wire_caller *c)
@@ -79,8 +81,9 @@ static int replace_check(struct fs_view *v, const struct rename *r, const struct
     return S_ISDIR(target->mode) && !directory_is_empty(v, target->number) ? -ERR_NOT_EMPTY : 0;
 }
 
-static int rename_check(struct fs_view *v, const struct msg_meta_rename *m, struct rename *r)
+static int rename_check(const struct op *o, const struct msg_meta_rename *m, struct rename *r)
 {
+    struct fs_view *v = o->view;
     const struct wire_caller *c = &m->caller;
     bool exchange = m->flags & RENAME_FLAG_EXCHANGE, fresh = m->flags & RENAME_FLAG_NOREPLACE;
     if ((m->flags & ~(uint32_t)RENAME_FLAGS) || (exchange && m->flags != RENAME_FLAG_EXCHANGE))
@@ -103,12 +106,12 @@ static int rename_check(struct fs_view *v, const struct msg_meta_rename *m, stru
     if (status == 0)
         status = sticky_check(&r->from.dir, &r->from.inode, c, CALLER_SAW_FOREIGN);
     if (status == 0)
-        status = move_check(v, &r->from, &r->to, c, r->same_directory);
+        status = move_check(o, &r->from, &r->to, c, r->same_directory);
     if (status)
         return status;
     if (exchange) {
         status = sticky_check(&r->to.dir, &r->to.inode, c, CALLER_SAW_FOREIGN_NEW);
-        return status ? status : move_check(v, &r->to, &r->from, c, r->same_directory);
+        return status ? status : move_check(o, &r->to, &r->from, c, r->same_directory);
     }
     if (r->to.exists && r->to.inode.number == r->from.inode.number)
         return 0;
@@ -134,10 +137,17 @@ static void put_directories(struct op *o, struct rename *r, int from_links, int 
     }
 }
 
-static void put_moved(struct op *o, struct inode *i, const struct inode *dir)
+static struct name_place place_of(const struct side *s)
 {
+    return (struct name_place){s->dir.number, s->cookie};
+}
+
+static void put_moved(struct op *o, struct side *from, const struct side *to)
+{
+    struct inode *i = &from->inode;
+    sums_name_moved(o, i, place_of(from), place_of(to));
     if (S_ISDIR(i->mode))
-        i->parent = dir->number;
+        i->parent = to->dir.number;
     inode_changed(o, i);
     inode_put(o->fs, i);
 }
@@ -147,8 +157,8 @@ static void exchange_apply(struct op *o, struct rename *r, const struct msg_meta
     struct inode *a = &r->from.inode, *b = &r->to.inode;
     dentry_put(o->fs, m->parent, r->from.cookie, b->number, b->mode, m->name);
     dentry_put(o->fs, m->new_parent, r->to.cookie, a->number, a->mode, m->new_name);
-    put_moved(o, a, &r->to.dir);
-    put_moved(o, b, &r->from.dir);
+    put_moved(o, &r->from, &r->to);
+    put_moved(o, &r->to, &r->from);
     int gain = (S_ISDIR(b->mode) ? 1 : 0) - (S_ISDIR(a->mode) ? 1 : 0);
     put_directories(o, r, gain, -gain);
 }
@@ -158,6 +168,7 @@ static void put_whiteout(struct op *o, const struct side *from, const struct msg
 {
     struct inode i = inode_make(o, &from->dir, S_IFCHR, 0, &m->caller);
     dentry_put(o->fs, m->parent, from->cookie, i.number, i.mode, m->name);
+    sums_name_added(o, &i, place_of(from));
     inode_put(o->fs, &i);
 }
 
@@ -171,10 +182,11 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     else
         dentry_remove(o->fs, m->parent, r->from.cookie);
     dentry_put(o->fs, m->new_parent, r->to.cookie, moved->number, moved->mode, m->new_name);
-    put_moved(o, moved, &r->to.dir);
+    put_moved(o, &r->from, &r->to);
     if (r->to.exists) {
         struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir; /* the one that is put */
         to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
+        sums_name_removed(o, &r->to.inode, place_of(&r->to));
         trash_add(o, &r->to.inode, dir, m->new_name, m->caller.uid);
         inode_drop_link(o, &r->to.inode);
     }
@@ -192,7 +204,7 @@ static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename 
 int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
 {
     struct rename r = {0};
-    int status = rename_check(o->view, m, &r);
+    int status = rename_check(o, m, &r);
     if (status == 0 && o->block != 0 && !may_be_one_of_many(o, m, &r))
         status = -ERR_REFUSED;
     bool replaces = status == 0 && r.to.exists && !(m->flags & RENAME_FLAG_EXCHANGE) &&

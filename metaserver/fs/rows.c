@@ -79,7 +79,7 @@ uint64_t key_u64(struct slice key, size_t at)
     return __builtin_bswap64(big);
 }
 
-static int failed(struct fs_view *v, int status)
+int view_fail(struct fs_view *v, int status)
 {
     if (status && status != -ERR_NO_ENTRY && v->failure == 0)
         v->failure = status;
@@ -88,7 +88,7 @@ static int failed(struct fs_view *v, int status)
 
 int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value)
 {
-    return failed(v, v->kv->ops->get(v->kv, slice_of(key.bytes, key.size), ret_value));
+    return view_fail(v, v->kv->ops->get(v->kv, slice_of(key.bytes, key.size), ret_value));
 }
 
 static int in_table(struct row_key *key, size_t prefix_size, struct slice found)
@@ -104,7 +104,7 @@ int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
     int status = v->cursor ? 0 : v->kv->ops->cursor_open(v->kv, &v->cursor);
     if (status == 0)
         status = v->cursor->ops->seek(v->cursor, slice_of(key.bytes, key.size), ret_key, ret_value);
-    return status ? failed(v, status) : in_table(&key, prefix_size, *ret_key);
+    return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
 }
 
 int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
@@ -112,7 +112,7 @@ int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
 {
     CHECK(v->cursor != NULL);
     int status = v->cursor->ops->next(v->cursor, ret_key, ret_value);
-    return status ? failed(v, status) : in_table(&key, prefix_size, *ret_key);
+    return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
 }
 
 void view_drop_cursor(struct fs_view *v)
@@ -134,14 +134,14 @@ void row_put(struct fs *fs, struct row_key key, struct slice value)
     CHECK(fs->in_batch);
     state_mix(&fs->state, key.bytes, key.size);
     state_mix(&fs->state, value.data, value.size);
-    failed(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
+    view_fail(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
 }
 
 void row_remove(struct fs *fs, struct row_key key)
 {
     CHECK(fs->in_batch);
     state_mix(&fs->state, key.bytes, key.size);
-    failed(&fs->writer, fs->kv->ops->remove(fs->kv, slice_of(key.bytes, key.size)));
+    view_fail(&fs->writer, fs->kv->ops->remove(fs->kv, slice_of(key.bytes, key.size)));
 }
 
 static bool get_hashes(struct wire_in *in, struct fs_state *s)
@@ -269,6 +269,7 @@ void state_write(struct fs *fs)
         put_trash(&out, &s->trash);
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
     struct row_key key = key_of_table('M');
-    failed(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), bytes_slice(&out)));
+    view_fail(&fs->writer,
+              fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), bytes_slice(&out)));
     bytes_release(&out);
 }

@@ -26,6 +26,9 @@
  *   W session              struct window: u64 lowest, u64 number, u32 generation
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
+ *   b inode directory      u32 spare names: those there besides the one by which the inode counts
+ *   e                      struct sums_state
+ *   f directory            struct sums
  *   i inode                struct inode; the last table, so that the newest inodes are appended to
  * the tree and its pages are full (94 bytes per file less). Where several clients have numbers in
  * advance, that is true of the newest block only: of the others the pages are half full. */
@@ -36,6 +39,7 @@
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
+#include "metaserver/fs/sums.h"
 
 enum { FS_MAGIC = 0x46535354, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
 
@@ -111,7 +115,9 @@ struct fs {
     struct shard_table table;
     struct job_list jobs;
     struct config_values config;
-    struct bytes reply; /* of the last fs_apply or fs_check_request */
+    struct bytes reply;                           /* of the last fs_apply or fs_check_request */
+    struct sums_change pending[SUMS_PENDING_MAX]; /* of the entry that is being applied */
+    unsigned pending_count;
 };
 
 /* What one command works with. Reads go to `view`; nothing is written while check_only. */
@@ -166,6 +172,8 @@ int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
 void row_put(struct fs *fs, struct row_key key, struct slice value);
 void row_remove(struct fs *fs, struct row_key key);
 void state_mix(struct fs_state *s, const void *data, size_t size);
+/* An error becomes view->failure, unless there is one. Returns `status`. */
+int view_fail(struct fs_view *v, int status);
 void view_drop_cursor(struct fs_view *v);
 
 int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in an empty store */
@@ -192,8 +200,9 @@ struct inode {
     uint64_t size;
     int64_t atime_ns, mtime_ns, ctime_ns;
     uint64_t version, data_version;
-    uint64_t parent;                        /* directories */
-    uint32_t rdev;                          /* devices */
+    uint64_t parent;     /* directories */
+    uint64_t counted_in; /* all others: the directory whose sums have it; 0 = none */
+    uint32_t rdev;       /* devices */
     uint32_t chunk_generation, chunk_total; /* files */
     uint32_t first_generation;              /* of chunk 0; 0 = a hole */
     uint32_t first_blocks;                  /* of chunk 0 that have data */
@@ -210,6 +219,11 @@ int inode_get(struct fs_view *v, uint64_t number, struct inode *ret);     /* -ER
 int inode_unpack(uint64_t number, struct slice value, struct inode *ret); /* -ERR_CORRUPT */
 void inode_put(struct fs *fs, const struct inode *i);
 struct wire_attr inode_attr(const struct inode *i);
+/* What an inode that is no directory adds to the sums. */
+static inline struct totals totals_of_file(const struct inode *i)
+{
+    return (struct totals){.bytes = S_ISREG(i->mode) ? i->size : 0, .files = 1};
+}
 enum inode_type inode_type(uint32_t mode); /* 0 for a mode without a known type */
 /* A new inode of `mode` in `parent`: number, owner, group, set-gid and ACL inheritance. */
 struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode, uint32_t umask,
@@ -224,6 +238,8 @@ void inode_relocated(struct op *o, struct inode *i);
 int64_t inode_stamp(const struct op *o, const struct inode *i);
 void inode_changed(struct op *o, struct inode *i);          /* ctime, version */
 void inode_contents_changed(struct op *o, struct inode *i); /* and mtime, data_version */
+/* Of a regular file, with all that counts its bytes. */
+void inode_set_size(struct op *o, struct inode *i, uint64_t size);
 /* -ERR_BUSY when the file would lose its last link and o->holders is about another inode. */
 int inode_check_victim(const struct op *o, const struct inode *i);
 /* One name less. Without a name it is freed, unless the trash or a session of o->holders needs it.

@@ -95,6 +95,8 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
         sessions_client_ended(m, &result->client_ended);
     else if (result->session_ended)
         sessions_ended(m, result->session_ended, result->session_lost);
+    if (result->is_too_deep && sessions_exists(m, result->session))
+        private_recall(m, result->session);
     if (result->unlocked_inode)
         locks_freed(m, result->unlocked_inode);
     if (result->freed_inode && m->claims)

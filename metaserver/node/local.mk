@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/sessions.c \
     %D%/space.c \
     %D%/state_hash.c \
+    %D%/sums.c \
     %D%/tickets.c \
     %D%/told.c \
     %D%/delegs.c %D%/delegs.h

@@ -123,7 +123,9 @@ struct metaserver {
     struct list private_waiters;
     uint64_t private_ends;    /* counts releases of private inodes, and ends of their blocks */
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
-    struct map tickets;       /* leader: inode -> struct ticket */
+    /* sums.c: a step is in the log; the last look found sums that were not complete. */
+    bool is_counting, was_counting;
+    struct map tickets; /* leader: inode -> struct ticket */
     /* A process of a chunkserver has registered. */
     void (*registered)(struct metaserver *m, uint32_t target,
                        const struct msg_target_register *ask);
@@ -323,6 +325,9 @@ int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uin
 void tickets_answered(struct metaserver *m, uint64_t taken, int status);
 /* -ERR_REFUSED: a job would undo the change, or the change its work. */
 int tickets_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
+
+/* ---- sums.c ---- */
+void sums_tick(struct metaserver *m);
 
 /* ---- checkpoint.c ---- */
 struct checkpointer *checkpointer_create(struct metaserver *m);

@@ -79,7 +79,7 @@ bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
 
 /* A session ends if it is silent, or if it blocks others for too long. It does not matter which
  * inodes it has given up or created meanwhile. */
-static void ask_back(struct metaserver *m, uint64_t session)
+void private_recall(struct metaserver *m, uint64_t session)
 {
     struct private_block *p = sessions_private(m, session);
     uint64_t now_ms = loop_now_ms();
@@ -108,7 +108,7 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     for (unsigned i = 0; m->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
-        ask_back(m, private_session(m, inodes[i]));
+        private_recall(m, private_session(m, inodes[i]));
         as.inode = inodes[i];
     }
     if (as.inode == 0)

@@ -25,6 +25,8 @@ void private_ended(struct metaserver *m, const struct private_block *block);
 /* Handles a keep-alive, which says that numbers below `from` are no longer private. True: a request
  * waits for the remaining ones, so the next keep-alive should come soon. */
 bool private_said(struct metaserver *m, uint64_t session, uint64_t from);
+/* Asks a live session to give up its private inodes. */
+void private_recall(struct metaserver *m, uint64_t session);
 /* The session's `from` (struct private_block). While it is 0 the leader accepts no queued changes,
  * because the last leader may have shown these inodes to other clients. */
 uint64_t private_from(const struct metaserver *m, uint64_t session);

@@ -26,6 +26,7 @@ struct machine {
 void machine_start(struct machine *m, struct kv *take_kv);
 /* A cluster of 1 copy, 8 shards and one session. Its trash is off. */
 void machine_init_cluster(struct machine *m);
+void machine_init_at_level(struct machine *m, uint16_t level); /* with the default trash */
 void machine_stop(struct machine *m);
 void machine_check(struct machine *m);
 /* The next log entry; returns its recorded status. */
@@ -53,6 +54,6 @@ void remove_dir(const char *dir);
 extern CU_TestInfo acl_tests[], block_tests[], check_tests[], client_tests[], copies_tests[],
     copies_walk_tests[], damage_tests[], dead_tests[], job_tests[], drain_tests[], dump_tests[],
     level_tests[], lock_tests[], many_tests[], operation_tests[], restore_tests[], space_tests[],
-    state_tests[], trash_tests[], xattr_tests[];
+    state_tests[], sums_tests[], trash_tests[], xattr_tests[];
 
 #endif

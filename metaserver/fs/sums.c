@@ -1,0 +1,336 @@
+/* Sums: each directory knows the bytes, files and directories below it (docs/internals/quotas.md).
+ *
+ * Sums are made of the directory entries that are *counted*: those before a cursor. The cursor is
+ * past the last entry, except after an upgrade from level 1. Before its first step nothing is
+ * counted, so nothing here writes a row at level 1. */
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+enum {
+    SUMS_SIZE = 36,
+    SUMS_STATE_SIZE = 16,
+    COUNT_STEP = 1024, /* directory entries in one log entry: a few ms */
+};
+
+/* ---- rows ---- */
+
+int sums_state_get(struct fs_view *v, struct sums_state *ret)
+{
+    struct slice value;
+    int status = row_get(v, key_of_table('e'), &value);
+    *ret = (struct sums_state){.next_dir = 0};
+    if (status != 0 || value.size != SUMS_STATE_SIZE)
+        return status == -ERR_NO_ENTRY ? 0 : status ? status : -ERR_CORRUPT;
+    ret->next_dir = load_u64(value.data);
+    ret->next_cookie = load_u64(value.data + 8);
+    return 0;
+}
+
+void sums_state_put(struct fs *fs, const struct sums_state *s)
+{
+    uint8_t row[SUMS_STATE_SIZE];
+    store_u64(row, s->next_dir);
+    store_u64(row + 8, s->next_cookie);
+    row_put(fs, key_of_table('e'), slice_of(row, sizeof row));
+}
+
+int sums_unpack(struct slice value, struct sums *ret)
+{
+    const uint8_t *p = value.data;
+    if (value.size != SUMS_SIZE)
+        return -ERR_CORRUPT;
+    *ret = (struct sums){.parent = load_u64(p),
+                         .total = {load_u64(p + 8), load_u64(p + 16), load_u64(p + 24)},
+                         .height = load_u32(p + 32)};
+    return 0;
+}
+
+struct sums sums_get(struct fs_view *v, uint64_t dir)
+{
+    struct sums s = {.parent = 0};
+    struct slice value;
+    if (row_get(v, key_of_u64('f', dir), &value) == 0 && sums_unpack(value, &s) != 0)
+        view_fail(v, -ERR_CORRUPT);
+    return s;
+}
+
+void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
+{
+    uint8_t row[SUMS_SIZE];
+    if (s->parent == 0 && totals_are_equal(s->total, (struct totals){0})) {
+        row_remove(fs, key_of_u64('f', dir));
+        return;
+    }
+    store_u64(row, s->parent);
+    store_u64(row + 8, s->total.bytes);
+    store_u64(row + 16, s->total.files);
+    store_u64(row + 24, s->total.dirs);
+    store_u32(row + 32, s->height);
+    row_put(fs, key_of_u64('f', dir), slice_of(row, sizeof row));
+}
+
+bool fs_has_sums(struct fs_view *v)
+{
+    struct sums_state s;
+    return sums_state_get(v, &s) == 0 && s.next_dir == SUMS_COMPLETE;
+}
+
+static bool is_counted(struct fs_view *v, struct name_place at)
+{
+    struct sums_state s;
+    view_fail(v, sums_state_get(v, &s));
+    return sums_count_name(&s, at);
+}
+
+/* ---- up the tree ---- */
+
+static struct sums_change *find_pending(struct fs *fs, uint64_t dir)
+{
+    for (unsigned n = fs->pending_count; n-- > 0;)
+        if (fs->pending[n].dir == dir)
+            return &fs->pending[n];
+    return NULL;
+}
+
+static void merge(struct sums_change *into, const struct sums_change *c)
+{
+    totals_add(&into->by, c->by);
+    into->height = c->height > into->height ? c->height : into->height;
+}
+
+/* Ends at the root, or at a directory whose own change is pending. */
+static void climb(struct op *o, struct sums_change c)
+{
+    while (c.dir != 0) {
+        struct sums_change *waiting = find_pending(o->fs, c.dir);
+        if (waiting) {
+            merge(waiting, &c);
+            return;
+        }
+        struct sums s = sums_get(o->view, c.dir);
+        totals_add(&s.total, c.by);
+        if ((int64_t)c.by.dirs < 0 && s.total.dirs < s.height)
+            s.height = (uint32_t)s.total.dirs;
+        s.height = c.height > s.height ? c.height : s.height;
+        sums_put(o->fs, c.dir, &s);
+        if (c.height > FS_DEPTH_MAX && o->block != 0)
+            o->result->is_too_deep = true;
+        c.height += c.height != 0;
+        c.dir = s.parent;
+    }
+}
+
+void sums_flush(struct op *o)
+{
+    while (o->fs->pending_count > 0)
+        climb(o, o->fs->pending[--o->fs->pending_count]);
+}
+
+/* The changes of one log entry gather, and go up together. */
+static void change(struct op *o, struct sums_change c)
+{
+    struct sums_change *waiting = find_pending(o->fs, c.dir);
+    if (waiting) {
+        merge(waiting, &c);
+        return;
+    }
+    if (o->fs->pending_count == SUMS_PENDING_MAX)
+        sums_flush(o);
+    o->fs->pending[o->fs->pending_count++] = c;
+}
+
+static struct totals negated(struct totals t)
+{
+    return (struct totals){-t.bytes, -t.files, -t.dirs};
+}
+
+/* ---- directories ---- */
+
+/* 0: it counts in no directory. What is pending for it follows the new parent later. */
+static void set_parent(struct op *o, uint64_t dir, uint64_t parent)
+{
+    struct sums s = sums_get(o->view, dir);
+    struct totals all = s.total;
+    uint64_t old = s.parent;
+    if (old == parent)
+        return;
+    all.dirs++;
+    s.parent = parent;
+    sums_put(o->fs, dir, &s);
+    if (old != 0)
+        change(o, (struct sums_change){.dir = old, .by = negated(all)});
+    if (parent != 0)
+        change(o, (struct sums_change){.dir = parent, .by = all, .height = s.height + 1});
+}
+
+static uint32_t depth_of(struct fs_view *v, uint64_t dir)
+{
+    uint32_t depth = 0;
+    while ((dir = sums_get(v, dir).parent) != 0)
+        depth++;
+    return depth;
+}
+
+int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved)
+{
+    if (o->block != 0) /* acknowledged already; see fs_result.is_too_deep */
+        return 0;
+    uint32_t depth = depth_of(o->view, parent) + 1;
+    uint32_t height = moved ? sums_get(o->view, moved).height : 0;
+    if (depth + height <= FS_DEPTH_MAX || (moved && depth <= depth_of(o->view, moved)))
+        return 0;
+    return -ERR_NAME_TOO_LONG;
+}
+
+/* ---- all other inodes ---- */
+
+/* 0: it counts in no directory. */
+static void count_in(struct op *o, struct inode *i, uint64_t dir)
+{
+    struct totals its = totals_of_file(i);
+    if (i->counted_in == dir)
+        return;
+    if (i->counted_in != 0)
+        change(o, (struct sums_change){.dir = i->counted_in, .by = negated(its)});
+    if (dir != 0)
+        change(o, (struct sums_change){.dir = dir, .by = its});
+    i->counted_in = dir;
+}
+
+static uint32_t spare_count(struct fs_view *v, uint64_t inode, uint64_t dir)
+{
+    struct slice value;
+    bool has = row_get(v, key_of_pair('b', inode, dir), &value) == 0;
+    return has && value.size == 4 ? load_u32(value.data) : 0;
+}
+
+static void spare_change(struct op *o, uint64_t inode, uint64_t dir, int by)
+{
+    uint8_t row[4];
+    uint32_t count = spare_count(o->view, inode, dir) + (uint32_t)by;
+    store_u32(row, count);
+    if (count == 0)
+        row_remove(o->fs, key_of_pair('b', inode, dir));
+    else
+        row_put(o->fs, key_of_pair('b', inode, dir), slice_of(row, sizeof row));
+}
+
+static bool has_spare(struct fs_view *v, const struct inode *i, uint64_t dir)
+{
+    return i->nlink > 1 && spare_count(v, i->number, dir) > 0;
+}
+
+/* The name by which it counts goes. A spare one takes over, if there is any. */
+static void hand_over(struct op *o, struct inode *i)
+{
+    struct slice key, value;
+    uint64_t dir = 0;
+    if (i->nlink > 1 && row_seek(o->view, key_of_u64('b', i->number), 9, &key, &value) == 0) {
+        dir = key_u64(key, 9);
+        spare_change(o, i->number, dir, -1);
+    }
+    count_in(o, i, dir);
+}
+
+/* ---- what the operations call ---- */
+
+/* One counted name moves between directories; 0 = none. */
+static void move_name(struct op *o, struct inode *i, uint64_t from, uint64_t to)
+{
+    if (from == to)
+        return;
+    if (S_ISDIR(i->mode)) {
+        set_parent(o, i->number, to);
+    } else if (from == 0 ? i->counted_in != 0 : has_spare(o->view, i, from)) {
+        if (from != 0)
+            spare_change(o, i->number, from, -1);
+        if (to != 0)
+            spare_change(o, i->number, to, 1);
+    } else if (to != 0) {
+        count_in(o, i, to);
+    } else {
+        hand_over(o, i);
+    }
+}
+
+void sums_name_added(struct op *o, struct inode *i, struct name_place at)
+{
+    if (is_counted(o->view, at))
+        move_name(o, i, 0, at.dir);
+}
+
+void sums_name_removed(struct op *o, struct inode *i, struct name_place at)
+{
+    if (is_counted(o->view, at))
+        move_name(o, i, at.dir, 0);
+}
+
+void sums_name_moved(struct op *o, struct inode *i, struct name_place from, struct name_place to)
+{
+    move_name(o, i, is_counted(o->view, from) ? from.dir : 0, is_counted(o->view, to) ? to.dir : 0);
+}
+
+void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
+{
+    if (i->counted_in != 0 && i->size != old_size)
+        change(o, (struct sums_change){.dir = i->counted_in, .by = {.bytes = i->size - old_size}});
+}
+
+/* ---- the count after an upgrade ---- */
+
+/* Counts the first directory entry from the cursor on. -ERR_NO_ENTRY: there is none. */
+static int count_next(struct op *o, struct sums_state *s)
+{
+    struct slice key, value;
+    struct dentry d;
+    struct inode i;
+    int status = row_seek(o->view, key_of_pair('D', s->next_dir, s->next_cookie), 1, &key, &value);
+    if (status == 0)
+        status = dentry_unpack(key, value, &d);
+    if (status != 0)
+        return status;
+    if (inode_get(o->view, d.inode, &i) != 0)
+        return -ERR_CORRUPT;
+    s->next_dir = key_u64(key, 1);
+    s->next_cookie = d.cookie + 1;
+    move_name(o, &i, 0, s->next_dir);
+    if (!S_ISDIR(i.mode))
+        inode_put(o->fs, &i);
+    return 0;
+}
+
+int op_sums_count(struct op *o, const struct msg_sums_count *m)
+{
+    struct sums_state s;
+    int status = sums_state_get(o->view, &s);
+    (void)m;
+    if (status || o->check_only)
+        return status;
+    /* Each pending change may have a long way up, so their number ends a step, too. */
+    for (unsigned n = 0; status == 0 && n < COUNT_STEP; n++)
+        if (o->fs->pending_count < SUMS_PENDING_MAX)
+            status = count_next(o, &s);
+    if (status == -ERR_NO_ENTRY)
+        s.next_dir = SUMS_COMPLETE;
+    sums_state_put(o->fs, &s);
+    return status == 0 || status == -ERR_NO_ENTRY ? reply_done(o) : status;
+}
+
+/* ---- cairn du ---- */
+
+int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
+{
+    struct inode i;
+    int status = inode_get(q->view, m->inode, &i);
+    if (status == 0 && S_ISDIR(i.mode))
+        status = inode_access(q->view, &i, &m->caller, MAY_READ | MAY_EXECUTE);
+    if (status != 0)
+        return status;
+    struct totals t = S_ISDIR(i.mode) ? sums_get(q->view, i.number).total : totals_of_file(&i);
+    struct msg_meta_usage_r reply = {
+        .is_complete = fs_has_sums(q->view), .bytes = t.bytes, .files = t.files, .dirs = t.dirs};
+    if (q->view->failure == 0)
+        encode_meta_usage_r(q->out, &reply);
+    return q->view->failure;
+}

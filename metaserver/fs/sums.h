@@ -1,0 +1,81 @@
+/* The sums of directories, inside the state machine (docs/internals/quotas.md). state.h includes
+ * this file. A row that cannot be read becomes the view's failure. */
+#ifndef CAIRN_METASERVER_FS_SUMS_H
+#define CAIRN_METASERVER_FS_SUMS_H
+
+#include "metaserver/fs/fs.h"
+
+struct op;
+struct inode;
+
+enum { SUMS_PENDING_MAX = 64 }; /* directories; with one more the changes go up early */
+#define SUMS_COMPLETE UINT64_MAX
+
+/* Also a change of them, modulo 2^64. */
+struct totals {
+    uint64_t bytes; /* the sizes of regular files */
+    uint64_t files; /* inodes that are not directories */
+    uint64_t dirs;
+};
+
+/* A row f. A directory without one has all zeros. */
+struct sums {
+    uint64_t parent; /* 0: the root, or its name is not counted */
+    struct totals total;
+    uint32_t height; /* levels of directories below it, or more: it falls only with total.dirs */
+};
+
+/* The row e. Without it no directory entry is counted. */
+struct sums_state {
+    uint64_t next_dir, next_cookie; /* the first entry that is not counted; or SUMS_COMPLETE */
+};
+
+/* A change that has not reached the row of its directory yet, nor those above. */
+struct sums_change {
+    uint64_t dir;
+    struct totals by;
+    uint32_t height; /* the directory has at least this one afterwards */
+};
+
+/* The key of a directory entry. */
+struct name_place {
+    uint64_t dir, cookie;
+};
+
+static inline void totals_add(struct totals *to, struct totals more)
+{
+    to->bytes += more.bytes;
+    to->files += more.files;
+    to->dirs += more.dirs;
+}
+
+static inline bool totals_are_equal(struct totals a, struct totals b)
+{
+    return a.bytes == b.bytes && a.files == b.files && a.dirs == b.dirs;
+}
+
+static inline bool sums_count_name(const struct sums_state *s, struct name_place at)
+{
+    return at.dir < s->next_dir || (at.dir == s->next_dir && at.cookie < s->next_cookie);
+}
+
+int sums_state_get(struct fs_view *v, struct sums_state *ret);
+void sums_state_put(struct fs *fs, const struct sums_state *s);
+int sums_unpack(struct slice value, struct sums *ret); /* -ERR_CORRUPT */
+struct sums sums_get(struct fs_view *v, uint64_t dir);
+void sums_put(struct fs *fs, uint64_t dir, const struct sums *s);
+
+/* An operation reports each change of a directory entry, and puts the inode afterwards. It reports
+ * a removal before it lowers nlink. */
+void sums_name_added(struct op *o, struct inode *i, struct name_place at);
+void sums_name_removed(struct op *o, struct inode *i, struct name_place at);
+void sums_name_moved(struct op *o, struct inode *i, struct name_place from, struct name_place to);
+void sums_resized(struct op *o, const struct inode *i, uint64_t old_size);
+/* Writes the reported changes into the rows. Runs at the end of each log entry. */
+void sums_flush(struct op *o);
+
+/* Q5: -ERR_NAME_TOO_LONG if a new directory in `parent` would lie deeper than FS_DEPTH_MAX. With
+ * `moved` the same for a tree that moves there; a tree may always move upwards. */
+int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved);
+
+#endif
