@@ -8,6 +8,7 @@
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
 #include "client/core/table.h"
+#include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "client/ops/open_ahead.h"
 #include "common/base/xalloc.h"
@@ -138,6 +139,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     list_init(&c->lock_calls);
     read_times_init(c);
     delegs_init(c);
+    credits_init(c);
     open_ahead_init(c);
     queue_init(c);
     table_init(c);
@@ -253,6 +255,7 @@ static void destroy(struct client *c)
     tls_destroy(c->identity.tls);
     read_times_release(c);
     delegs_release(c);
+    credits_release(c);
     attr_cache_release(&c->cache);
     map_release(&c->files);
     map_release(&c->untold);

@@ -27,6 +27,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/atime.c \
     %D%/file/attr.c %D%/file/attr.h \
     %D%/file/chunk_map.c %D%/file/chunk_map.h \
+    %D%/file/credit.c %D%/file/credit.h \
     %D%/file/data.c %D%/file/data.h \
     %D%/file/deleg_driver.c %D%/file/deleg_driver.h \
     %D%/file/file.c %D%/file/file.h \
@@ -54,4 +55,5 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
     %D%/pure/busiest.c %D%/pure/busiest.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
-    %D%/pure/op.c %D%/pure/op.h
+    %D%/pure/op.c %D%/pure/op.h \
+    %D%/pure/participant.c %D%/pure/participant.h

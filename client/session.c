@@ -4,6 +4,7 @@
 #include "client/core/load.h"
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
+#include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "client/ops/write_behind.h"
 #include "common/base/xalloc.h"
@@ -23,6 +24,7 @@ enum {
     ALIVE_PARTS = 6,      /* keep-alives per session timeout: five may be lost */
     REOPEN_MS = 200,      /* pause before the next try to open */
     GIVE_BACK_MS = 20,    /* between keep-alives during a recall */
+    VOTE_MS = 5,          /* between keep-alives until the client can vote in a pause */
     META_LEASE_MS = 4000, /* the leader revokes leases after 5 s (docs/internals/coherence.md) */
     SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
     SET_ROW = 12,             /* inode and writers of each */
@@ -100,9 +102,9 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     client_heard_time(c, r.time_ns);
     c->copies = r.copies;
     c->shard_count = r.shard_count;
-    /* At once, too, when there is something to compare histories by. */
+    credits_reset(c, r.quota_epoch);
     s->reclaim_wanted = c->files.count != 0 || s->term_seen != 0;
-    loop_timer_start_ms(&s->timer, s->reclaim_wanted || !c->no_cache ? 0 : alive_ms(c));
+    loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
     meta_calls_session_up(c);
     client_progress(c);
 }
@@ -200,14 +202,16 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
 }
 
 /* While something may be leased to us, one keep-alive always waits at the leader. */
-static uint64_t pause_ms(const struct client *c, bool is_answered)
+static uint64_t pause_ms(struct client *c, bool is_answered)
 {
     const struct client_session *s = &c->session;
+    if (credits_vote(c).phase != c->quotas.participant.heard.phase)
+        return VOTE_MS;
     if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
         return GIVE_BACK_MS;
-    if (is_answered && (s->leased != 0 || may_reclaim(s)))
+    if (is_answered && (s->leased != 0 || may_reclaim(s) || credits_expect_news(c)))
         return 0;
-    return s->leased != 0 ? REOPEN_MS : alive_ms(c);
+    return s->leased != 0 || credits_expect_news(c) ? REOPEN_MS : alive_ms(c);
 }
 
 static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -233,6 +237,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
         write_behind_heard(c, r.is_ample != 0);
+        credits_hear(c, &r);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
         if (r.term != 0) {
@@ -254,6 +259,7 @@ static void send_alive(struct client *c)
         return;
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
+    struct pause_word vote = credits_vote(c);
     struct msg_session_alive alive = {
         .session = s->id,
         .term_seen = s->term_seen,
@@ -264,6 +270,8 @@ static void send_alive(struct client *c)
         .key = tls_key(c->identity.tls)->mark,
         .private_from = write_behind_say_from(c),
         .bytes_written = c->counters.bytes_written,
+        .pause = vote.id,
+        .vote = vote.phase,
     };
     struct rec_inode_ref *set = NULL;
     client_load_tell(c, &alive);
@@ -322,6 +330,7 @@ void session_lost(struct client *c, uint64_t session)
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
     write_behind_lost(c);
+    credits_reset(c, 0);
     files_each(c, abandon_file, NULL);
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
     if (s->state == SESSION_NONE && !s->over) {

@@ -442,12 +442,11 @@ static void on_written_for_umount(void *arg, int status)
  * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
-    (void)inode;
     if (caller_is_named(fuse_req_ctx(req)->pid, "umount"))
         client_write_out(request_mount(req)->client, false, on_written_for_umount,
                          request_new(req));
     else
-        client_statfs(request_mount(req)->client, on_statfs, request_new(req));
+        client_statfs(request_mount(req)->client, inode, on_statfs, request_new(req));
 }
 
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,

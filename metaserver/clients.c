@@ -42,9 +42,13 @@ static bool is_within(void *arg, uint64_t *inode)
 static int check_dir(const struct rpc_request *request, uint64_t root)
 {
     struct msg_meta_lookup lookup;
+    struct msg_meta_statfs statfs;
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     uint16_t export_id = export_of(root);
+    if (request->code == MSG_meta_statfs && decode_meta_statfs(request->body, &statfs) == 0 &&
+        statfs.inode == 0)
+        return 0; /* of the whole cluster */
     int status = request->code == MSG_job_list
                      ? -ERR_REFUSED
                      : msg_each_inode(request->code, request->body, is_within, &export_id, NULL);

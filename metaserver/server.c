@@ -10,6 +10,7 @@
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
@@ -295,6 +296,9 @@ static void dispatch_leader(struct metaserver *m, struct rpc_request *take_reque
     case MSG_shard_reports:
         on_shard_reports(m, take_request);
         return;
+    case MSG_quota_set:
+        quotas_on_set(m, take_request);
+        return;
     case MSG_job_plan:
         jobs_on_plan(m, take_request);
         return;
@@ -308,8 +312,7 @@ static void dispatch_leader(struct metaserver *m, struct rpc_request *take_reque
         jobs_on_remove(m, take_request);
         return;
     default:
-        if (fs_is_command(
-                take_request->code)) /* what only the log may hold, nobody may send (S8) */
+        if (fs_is_command(take_request->code)) /* nobody may send what only the log holds (S8) */
             change(m, take_request);
         else
             rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, "not a request for a metaserver",
@@ -361,7 +364,8 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(take_request, -ERR_NO_SESSION, NULL, NULL);
         return;
     }
-    dispatch_leader(m, take_request);
+    if (quotas_admit(m, take_request))
+        dispatch_leader(m, take_request);
 }
 
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,

@@ -118,6 +118,25 @@ static struct wire_list list_notes(struct metaserver *m, struct rec_note ret[NOT
     return (struct wire_list){.count = count, .items = ret};
 }
 
+/* A client that is bound to an export learns no paths. */
+static void fill_quotas(struct metaserver *m, const struct rpc_remote *remote,
+                        struct fs_quota *ret_fullest, struct msg_status_r *r)
+{
+    struct fs_client client;
+    bool tells_path =
+        !remote->has_client_key ||
+        (fs_find_client(meta_view(m), &remote->identity.client, &client) == 0 && client.root == 0);
+    for (struct fs_quota q = {.dir = 0}; fs_next_quota(meta_view(m), q.dir, &q) == 0;) {
+        unsigned percent = quota_percent(q.used, q.limit);
+        r->quotas_nearly_full += percent >= QUOTA_WARN_PERCENT;
+        if (percent < QUOTA_WARN_PERCENT || percent <= r->quota_percent)
+            continue;
+        r->quota_percent = percent;
+        *ret_fullest = q;
+        r->quota_path = slice_str(tells_path ? ret_fullest->path : "");
+    }
+}
+
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -127,6 +146,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     struct slot_counts *slots = cluster_count_slots(t, fs_copies_unused(m->fs));
     struct rec_note notes[NOTE_KINDS_END];
     struct checkpoint_figures checkpoint;
+    struct fs_quota fullest;
     struct fs_status counts;
     struct bytes out = {0};
     CHECK(targets != NULL);
@@ -170,6 +190,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     };
     sessions_tell_skew(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
+    fill_quotas(m, take_request->remote, &fullest, &r);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++)
@@ -212,6 +233,9 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
                                   .bytes_free = left / copies,
                                   .file_count = counts.file_count + counts.directory_count,
                                   .files_free = inodes < UINT32_MAX ? inodes : UINT32_MAX};
+    struct msg_meta_statfs ask;
+    if (decode_meta_statfs(take_request->body, &ask) == 0 && ask.inode != 0)
+        fs_quota_statfs(meta_view(m), ask.inode, &r);
     encode_meta_statfs_r(&out, &r);
     rpc_reply(take_request, MSG_meta_statfs_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);

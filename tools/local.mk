@@ -41,6 +41,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/meta_recover.c \
     %D%/cmd/meta_restore.c \
     %D%/cmd/mount.c \
+    %D%/cmd/quota.c \
     %D%/cmd/remove.c \
     %D%/cmd/replicas.c \
     %D%/cmd/scrub.c \
@@ -87,6 +88,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health_lines.c \
     %D%/report/health_note.c \
+    %D%/report/health_quotas.c \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \
     %D%/report/job_wait.c %D%/report/job_wait.h \

@@ -56,6 +56,13 @@ static const struct command *const replicas_commands[] = {
     NULL,
 };
 
+static const struct command *const quota_commands[] = {
+    &command_quota_set,
+    &command_quota_rm,
+    &command_quota_ls,
+    NULL,
+};
+
 static const struct command *const cluster_commands[] = {
     &command_cluster_init,
     NULL,
@@ -146,6 +153,12 @@ static const struct command replicas_group = {
     .subcommands = replicas_commands,
 };
 
+static const struct command quota_group = {
+    .name = "quota",
+    .summary = "limit the bytes and files below a directory",
+    .subcommands = quota_commands,
+};
+
 static const struct command damage_group = {
     .name = "damage",
     .summary = "find files that have lost data",
@@ -171,7 +184,7 @@ static const struct command *const commands[] = {
     &command_upgrade, &command_fsck,   &command_scrub,  &damage_group, &file_group,
     &command_mount,   &command_umount, &command_ls,     &command_stat, &command_du,
     &command_cat,     &command_mkdir,  &command_rm,     &command_mv,   &trash_group,
-    &replicas_group,  &command_cp,     &command_sync,   NULL,
+    &quota_group,     &replicas_group, &command_cp,     &command_sync, NULL,
 };
 
 int main(int argc, char **argv)

@@ -238,7 +238,8 @@ struct client_statfs {
     uint64_t file_count, files_free;
 };
 typedef void client_statfs_fn(void *arg, int status, const struct client_statfs *statfs);
-void client_statfs(struct client *c, client_statfs_fn *done, void *arg);
+/* The figures within the quotas of `inode`; with 0 those of the cluster. */
+void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, void *arg);
 
 /* What lies below a directory, as far as it is committed; or one file. */
 struct client_usage {

@@ -181,12 +181,23 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
     op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
 }
 
-void client_statfs(struct client *c, client_statfs_fn *done, void *arg)
+static void send_statfs(void *take_op, int status)
+{
+    if (status != 0)
+        meta_op_fail(take_op, status);
+    else
+        meta_op_start(take_op, META_PLAIN, MSG_meta_statfs);
+}
+
+void client_statfs(struct client *c, uint64_t inode, client_statfs_fn *done, void *arg)
 {
     struct meta_op *op = meta_op_new(c, finish_statfs, arg);
     op->fn.statfs = done;
-    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){0});
-    meta_op_start(op, META_PLAIN, MSG_meta_statfs);
+    encode_meta_statfs(&op->call.body, &(struct msg_meta_statfs){.inode = inode});
+    if (c->quotas.participant.epoch != 0 && inode_is_private(c, inode))
+        client_sync(c, send_statfs, op); /* the leader may not know it yet */
+    else
+        send_statfs(op, 0);
 }
 
 static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply *reply)

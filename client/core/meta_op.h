@@ -33,7 +33,8 @@ struct meta_op {
     uint64_t reclaims;                   /* sets of open files sent when it was asked */
     uint64_t private_from, private_next; /* of client_write_behind, when it was asked */
     struct client_usage *ret_usage;
-    struct client_file *file;    /* a reference, or NULL */
+    uint64_t payer;           /* of meta_credit: the inode that it is for, which does not change */
+    struct client_file *file; /* a reference, or NULL */
     struct slice name, new_name; /* in `text` */
     uint8_t text[];
 };

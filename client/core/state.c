@@ -33,11 +33,16 @@ bool session_may_open(const struct client *c, uint64_t inode)
     return c->files.count < c->session.files_max || (inode != 0 && map_get(&c->files, inode));
 }
 
+void session_hurry(struct client *c)
+{
+    if (c->session.state == SESSION_UP && !c->session.alive_sent)
+        loop_timer_start_ms(&c->session.timer, 0);
+}
+
 void session_want_reclaim(struct client *c)
 {
     c->session.reclaim_wanted = true;
-    if (c->session.state == SESSION_UP && !c->session.alive_sent)
-        loop_timer_start_ms(&c->session.timer, 0);
+    session_hurry(c);
 }
 
 bool inode_is_private(const struct client *c, uint64_t inode)

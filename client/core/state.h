@@ -7,6 +7,7 @@
 #include "client/api/page_cache.h"
 #include "client/pure/attr_cache.h"
 #include "client/pure/busiest.h"
+#include "client/pure/participant.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
@@ -158,6 +159,17 @@ struct client_delegs {
     struct loop_timer silence;
 };
 
+/* ---- file/credit.c ---- */
+struct client_quotas {
+    struct participant participant;
+    struct map credits;  /* quota -> struct credit */
+    struct map placing;  /* the inodes whose quota is being asked for */
+    struct list waiting; /* struct file_data whose first call waits to pay */
+    uint64_t refused;    /* while they run again: the call of this inode fails, */
+    int refusal;         /* with this */
+    struct loop_timer idle, again;
+};
+
 /* ---- ops/open_ahead.c ---- */
 struct client_ahead {
     struct map notes;  /* inode -> struct note */
@@ -197,6 +209,7 @@ struct client {
     struct client_delegs delegs;
     struct client_queue queue;
     struct client_write_behind behind;
+    struct client_quotas quotas;
     struct client_ahead ahead;
     bool waits;                /* for each change: -o sync_metadata */
     struct list opens_waiting; /* ops/open.c */
@@ -249,17 +262,21 @@ struct client_file {
     int error;            /* the last write-back error, sticky (D11, D28) */
     uint64_t error_count; /* raised with each error: a handle that saw fewer has one to report */
 
+    /* file/credit.c: the quota that it pays into. `attr` may lose it to a listing. */
+    uint64_t quota, quota_epoch;
+
     /* ops/lock.c */
     struct list lockers;
     unsigned unlocks; /* in flight, with no caller waiting */
 
     /* The data path writes these. file/file.c reads them for getattr. */
-    bool dirty;                      /* data unflushed, or size, mtime or chunks uncommitted */
-    bool dirty_has_grown;            /* a chunk is longer than its last commit says */
-    uint64_t dirty_end;              /* end of the furthest uncommitted write, 0 when clean */
-    int64_t dirty_mtime_ns;          /* of the last uncommitted write, by client_time_ns */
-    uint64_t blocks_written;         /* of 4 KiB, by each write so far, */
-    uint64_t blocks_told;            /* and when the last commit was made */
+    bool dirty;                   /* data unflushed, or size, mtime or chunks uncommitted */
+    bool dirty_has_grown;         /* a chunk is longer than its last commit says */
+    uint64_t dirty_end;           /* end of the furthest uncommitted write, 0 when clean */
+    int64_t dirty_mtime_ns;       /* of the last uncommitted write, by client_time_ns */
+    uint64_t blocks_written;      /* of 4 KiB, by each write so far, */
+    uint64_t blocks_told;         /* and when the last commit was made */
+    uint64_t growth, growth_told; /* the same of the bytes by which writes have raised the size */
     uint32_t writer_uid, writer_gid; /* of the last handle that wrote: the caller of commits */
     struct queued *place;            /* in the queue, for the commit of what is being written out */
     bool is_promised;                /* a close has returned before all data was written */
@@ -285,6 +302,8 @@ void client_tell(const struct client *c, const struct client_news *news);
 void client_tell_route(const struct client *c, enum rpc_route_event event, const char *address);
 /* Whether one more file may be opened, or this one (0 = a new one) is open already. */
 bool session_may_open(const struct client *c, uint64_t inode);
+/* Sends a keep-alive soon, unless one is in flight. */
+void session_hurry(struct client *c);
 /* The next keep-alive carries the complete set of open files. */
 void session_want_reclaim(struct client *c);
 struct client_file *file_find(struct client *c,

@@ -99,9 +99,10 @@ struct file_data *file_data_get(struct client_file *f)
     fd->fail_floor = UINT64_MAX;
     map_init(&fd->windows, prng_next(&f->c->prng));
     map_init(&fd->chunks, prng_next(&f->c->prng));
-    struct list *lists[] = {
-        &fd->windows_unsent, &fd->windows_full, &fd->sender_node, &fd->dirty_node, &fd->flushes,
-        &fd->waiting,        &fd->resizes,      &fd->reads,       &fd->fetches,    &fd->seeks};
+    struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
+                            &fd->dirty_node,     &fd->flushes,      &fd->waiting,
+                            &fd->resizes,        &fd->reads,        &fd->fetches,
+                            &fd->seeks,          &fd->credit_node};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         list_init(lists[i]);
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
@@ -121,6 +122,7 @@ void file_data_release(struct client_file *f)
           list_empty(&fd->waiting) && list_empty(&fd->reads));
     read_ahead_abandon(fd);
     unsynced_keep(fd);
+    list_remove(&fd->credit_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
@@ -199,6 +201,7 @@ void file_data_abandon(struct client_file *f, int status)
     seek_abandon(fd, status);
     read_ahead_abandon(fd);
     fd->gate_closed = false;
+    list_remove(&fd->credit_node);
     while (!list_empty(&waiting)) {
         struct data_call *call = CONTAINER_OF(waiting.next, struct data_call, node);
         list_remove(&call->node);
@@ -324,6 +327,8 @@ static bool close_behind(struct client_handle *h)
         f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
         return false;
+    if (gate_must_wait(f->data, CALL_FLUSH))
+        return false; /* a write at the gate may need credit, whose request waits for the queue */
     queue_place(c, &f->place);
     promise(f);
     file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_closed_behind, file_hold(f));
@@ -408,6 +413,9 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
         status = -ERR_FILE_TOO_BIG;
     else if (mode < CLIENT_ALLOCATE || mode > CLIENT_ZERO_RANGE_KEEP_SIZE)
         status = -ERR_NOT_SUPPORTED;
+    else if (mode == CLIENT_ALLOCATE_KEEP_SIZE && (h->file->attr.quota || h->file->quota) &&
+             offset + size > file_size(h->file))
+        status = -ERR_NOT_SUPPORTED; /* a quota counts sizes, and would not see this space */
     else
         status = file_handle_check(h, OPEN_WRITE);
     if (status != 0) {

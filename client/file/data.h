@@ -2,6 +2,7 @@
  *
  *   data.c        life of a file's data; the calls for flush, truncate and fallocate
  *   gate.c        the order of calls; waits for a delegation or an exclusive operation
+ *   credit.c      pays for growth below a quota
  *   write.c       writes and appends
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
  *   write_send.c  pieces -> requests, limits in flight, replies
@@ -33,11 +34,12 @@ enum {
     FILE_FLYING_MAX = 8 << 20,               /* bytes of writes under way per file */
     FILE_BUFFERED_MAX = 2 * FILE_FLYING_MAX, /* more is no faster, and another mount waits for it */
     ALL_FLYING_MAX = 64 << 20,               /* and over all files */
-    PIECES_MAX = 2048,       /* over all files: each may be a request, however small */
-    GATHER_SIZE = 128 << 10, /* small writes that follow one another are copied together */
-    IDLE_SEND_MS = 1000,     /* unsent data leaves after this long without a write */
-    COMMIT_MS = 5000,        /* a long writer's data is flushed this often (D11) */
-    ZERO_SIZE = 1 << 20,     /* of the shared zeros that holes are read from */
+    PAUSE_BUFFERED_MAX = 8 << 20, /* over all files, during a pause: all clients wait for it */
+    PIECES_MAX = 2048,            /* over all files: each may be a request, however small */
+    GATHER_SIZE = 128 << 10,      /* small writes that follow one another are copied together */
+    IDLE_SEND_MS = 1000,          /* unsent data leaves after this long without a write */
+    COMMIT_MS = 5000,             /* a long writer's data is flushed this often (D11) */
+    ZERO_SIZE = 1 << 20,          /* of the shared zeros that holes are read from */
 };
 
 /* ---- of the client ---- */
@@ -134,6 +136,7 @@ struct file_data {
     struct list waiting; /* struct data_call behind the gate */
     uint64_t abandons;   /* raised by file_data_abandon: callbacks from before it do nothing */
     struct list resizes; /* of resize.c */
+    struct list credit_node; /* in quotas.waiting, while the gate is closed for credit.c */
 
     struct list seeks; /* of seek.c */
 
@@ -199,6 +202,8 @@ void write_send(struct file_data *fd);
 void write_send_others(struct client_data *data);
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd);
+/* True if the buffer is down to the size that it has during a pause. */
+bool write_buffer_is_small(const struct client_data *data);
 void write_send_abandon(struct file_data *fd, int status);
 
 /* ---- unsynced.c ---- */
@@ -247,6 +252,7 @@ struct data_call {
     uint64_t errors_told; /* of the handle that writes */
     enum flush_kind flush;
     bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
+    uint64_t pay_until_ms;        /* not 0: it has waited to pay, and does so until then at most */
     bool is_direct, is_writeback, has_waited;
     /* The size when the delegation was returned while this call waited; or 0. */
     uint64_t invalidated_size;
@@ -266,6 +272,8 @@ bool gate_must_wait(const struct file_data *fd, enum call_kind kind);
 /* One exclusive operation at a time; calls that come meanwhile wait in order. */
 void gate_close(struct file_data *fd);
 void gate_open(struct file_data *fd);
+/* The call was about to run. Closes the gate, and a copy of the call is the first behind it. */
+void gate_put_back(const struct data_call *call);
 /* The data stage of a flush ended: writes that waited go on. */
 void gate_check(struct file_data *fd);
 /* Runs the waiting calls that the mode `hold` (enum deleg_mode) allows, although the delegation is
@@ -299,6 +307,7 @@ struct resize {
     bool by_handle;
     bool commits;                       /* ZERO: tells the leader that contents changed */
     uint64_t size;                      /* TRUNCATE: the new size; GROW: its lower bound */
+    uint64_t growth;                    /* GROW: the bytes that were paid for */
     uint64_t zero_from, zero_end;       /* asked for: reads as zeros afterwards */
     uint64_t reserve_from, reserve_end; /* gets disk space; both 0 = nothing */
     uint64_t gap_from;    /* the end moves from here to `size`; UINT64_MAX = it does not */

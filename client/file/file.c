@@ -138,6 +138,8 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
         f->dirty_generation = f->chunks_generation;
     f->dirty = true;
     f->is_promised = false; /* the new writer learns of failures */
+    if (end > file_size(f))
+        f->growth += end - file_size(f);
     if (end > f->dirty_end)
         f->dirty_end = end;
     f->blocks_written += blocks_of(end) - offset / BLOCK_SIZE;
@@ -152,6 +154,7 @@ void file_cleaned(struct client_file *f)
     f->dirty_end = 0;
     f->dirty_mtime_ns = 0;
     f->blocks_told = f->blocks_written;
+    f->growth_told = f->growth;
 }
 
 void file_tell_dropped(const struct client_file *f, int status)

@@ -31,7 +31,7 @@ struct flush {
     uint64_t deadline_ms;    /* of the whole call */
     struct loop_timer timer; /* until its own requests keep that deadline */
     uint64_t errors_before;  /* f->error_count */
-    uint64_t write_count, blocks_written, size;
+    uint64_t write_count, blocks_written, growth, size;
     int64_t mtime_ns;
     struct list syncs;
     unsigned sync_count;
@@ -140,8 +140,10 @@ static void on_committed(void *arg, int status)
     }
     if (!is_late(status))
         fd->committed_count = flush->write_count;
-    if (status == 0)
+    if (status == 0) {
         flush->f->blocks_told = flush->blocks_written;
+        flush->f->growth_told = flush->growth;
+    }
     finish(flush);
 }
 
@@ -295,6 +297,7 @@ void flush_check(struct file_data *fd)
         loop_timer_start_at_ms(&flush->timer, flush->deadline_ms + LATE_MS);
         flush->write_count = fd->write_count;
         flush->blocks_written = fd->f->blocks_written;
+        flush->growth = fd->f->growth;
         flush->size = fd->f->dirty_end;
         flush->mtime_ns = fd->f->dirty ? fd->f->dirty_mtime_ns : INT64_MIN;
     }

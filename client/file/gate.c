@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
@@ -29,6 +30,15 @@ void gate_refuse(const struct data_call *call, int status)
     else
         call->done(call->arg, status);
     buf_unref(call->buf);
+}
+
+/* A truncate needs no credit: the leader checks it before the program hears of it. */
+static bool pay_for_resize(const struct data_call *call)
+{
+    struct resize *r = call->resize;
+    uint64_t size = file_size(call->f);
+    r->growth = r->kind == RESIZE_GROW && r->size > size ? r->size - size : 0;
+    return credit_pay_growth(call, r->growth);
 }
 
 static void run_call(struct data_call *call)
@@ -57,6 +67,8 @@ static void run_call(struct data_call *call)
             resize_refuse(call->resize, -ERR_IO);
             return;
         }
+        if (!pay_for_resize(call))
+            return;
         gate_close(fd);
         resize_start(call->resize, call->deadline_ms);
         return;
@@ -152,6 +164,15 @@ void gate_close(struct file_data *fd)
 {
     CHECK(!fd->gate_closed);
     fd->gate_closed = true;
+}
+
+void gate_put_back(const struct data_call *call)
+{
+    struct data_call *again = xmalloc(sizeof *again);
+    *again = *call;
+    file_hold(again->f);
+    list_prepend(&again->f->data->waiting, &again->node);
+    gate_close(again->f->data);
 }
 
 void gate_open(struct file_data *fd)

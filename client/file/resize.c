@@ -299,7 +299,7 @@ static void reserve_begin(struct resize *r)
         return;
     }
     r->at_leader = true;
-    client_statfs(r->f->c, on_room, r);
+    client_statfs(r->f->c, 0, on_room, r);
 }
 
 /* ---- trimming the chunk with the new end ---- */
@@ -544,13 +544,9 @@ static void on_inserted(void *arg, int status)
 void resize_insert(const struct data_call *call, struct resize *take_resize)
 {
     struct file_data *fd = take_resize->fd;
-    struct data_call *again = xmalloc(sizeof *again);
-    *again = *call;
-    file_hold(again->f);
-    list_prepend(&fd->waiting, &again->node);
+    gate_put_back(call);
     take_resize->done_plain = on_inserted;
     take_resize->arg = fd;
-    gate_close(fd);
     resize_start(take_resize, call->deadline_ms);
 }
 

@@ -1,6 +1,7 @@
 /* Writes: where they go, and what must be zeros before them. */
 #include <stdlib.h>
 
+#include "client/file/credit.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 
@@ -117,6 +118,12 @@ static bool clip_writeback(struct data_call *call)
     return true;
 }
 
+static uint64_t growth_by(const struct data_call *call)
+{
+    uint64_t size = file_size(call->f), end = (call->append ? size : call->offset) + call->size;
+    return end > size && !call->is_writeback ? end - size : 0;
+}
+
 void write_run(struct data_call *call)
 {
     struct client_file *f = call->f;
@@ -131,6 +138,8 @@ void write_run(struct data_call *call)
         status = f->error;
     if (delegs_was_lost(f->c, f->inode))
         status = -ERR_IO;
+    if (status == 0 && !credit_pay_growth(call, growth_by(call)))
+        return;
     if (status == 0 && call->append)
         status = place_append(call);
     if (status != 0 || (call->is_writeback && !clip_writeback(call))) {

@@ -44,7 +44,19 @@ struct room_waiter {
 
 static bool is_full(const struct client_data *data)
 {
+    if (participant_is_in_pause(&data->c->quotas.participant) &&
+        data->buffered_bytes > PAUSE_BUFFERED_MAX)
+        return true;
     return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
+}
+
+/* A write is in the buffer before it waits for space. */
+bool write_buffer_is_small(const struct client_data *data)
+{
+    uint64_t most = PAUSE_BUFFERED_MAX;
+    LIST_EACH(node, &data->room_waiters)
+    most += CLIENT_IO_MAX;
+    return data->buffered_bytes <= most;
 }
 
 static bool is_file_full(const struct file_data *fd)

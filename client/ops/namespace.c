@@ -201,6 +201,16 @@ void client_symlink(struct client *c, const struct client_caller *who, uint64_t 
     meta_op_start(op, META_CHANGE, MSG_meta_symlink);
 }
 
+static void send_link(void *take_op, int status)
+{
+    if (status != 0)
+        meta_op_fail(take_op, status);
+    else
+        meta_op_start(take_op, META_CHANGE, MSG_meta_link);
+}
+
+/* A file without a name counts for no quota. The leader checks its size when it gets one, and so
+ * must know all of it. */
 void client_link(struct client *c, const struct client_caller *who, uint64_t inode, uint64_t parent,
                  struct slice name, client_attr_fn *done, void *arg)
 {
@@ -212,7 +222,11 @@ void client_link(struct client *c, const struct client_caller *who, uint64_t ino
                                                              .inode = inode,
                                                              .parent = parent,
                                                              .name = name});
-    meta_op_start(op, META_CHANGE, MSG_meta_link);
+    struct client_file *f = file_find(c, inode);
+    if (f && f->attr.nlink == 0 && c->quotas.participant.epoch != 0)
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(c), send_link, op);
+    else
+        send_link(op, 0);
 }
 
 /* ---- removing entries ---- */

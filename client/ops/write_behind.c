@@ -7,6 +7,7 @@
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
 #include "client/file/chunk_map.h"
+#include "client/file/credit.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 
@@ -163,6 +164,8 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
         .version = dir->version,
         .chunk_generation = S_ISREG(mode) ? c->behind.generation : 0,
         .copies = dir->copies,
+        .quota_epoch = dir->quota_epoch,
+        .quota = dir->quota,
     };
     know(c, &attr);
     set_name(c, parent, name, attr.inode);
@@ -177,7 +180,7 @@ bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint6
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    if (!dir || !is_free(c, parent, name) || !provide_number(c))
+    if (!dir || !is_free(c, parent, name) || !provide_number(c) || !credit_pay_inode(c, dir))
         return false;
     struct wire_attr attr =
         make(c, who, dir, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
@@ -199,7 +202,8 @@ bool write_behind_symlink(struct client *c, const struct client_caller *who, uin
 {
     const struct wire_attr *dir = dir_of(c, who, parent);
     struct bytes body = {0};
-    if (!dir || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0)
+    if (!dir || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0 ||
+        !credit_pay_inode(c, dir))
         return false;
     struct wire_attr attr = make(c, who, dir, name, S_IFLNK | 0777);
     attr.size = link_target.size;
@@ -223,7 +227,8 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     /* While delegations are being returned, each new file would add one, and the return would never
      * end. */
     if (c->session.is_returning || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
-        (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c))
+        (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c) ||
+        !credit_pay_inode(c, dir))
         return false;
     struct wire_attr attr =
         make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
@@ -295,13 +300,14 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
     return true;
 }
 
-/* Of files (L9), and within one export. */
+/* Of files (L9), and within one export and one quota. */
 bool write_behind_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, uint64_t new_parent, struct slice new_name,
                          client_attr_fn *done, void *arg)
 {
-    bool may = export_of(parent) == export_of(new_parent) && dir_of(c, who, parent) &&
-               dir_of(c, who, new_parent);
+    const struct wire_attr *from = dir_of(c, who, parent), *to = dir_of(c, who, new_parent);
+    bool may = export_of(parent) == export_of(new_parent) && from && to &&
+               credit_is_same_quota(c, from, to);
     const struct wire_attr *known = may ? find_private(c, parent, name) : NULL;
     const struct wire_attr *old = known ? find_victim(c, new_parent, new_name) : NULL;
     struct bytes body = {0};

@@ -3,6 +3,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/wire/types.h"
 
 #include "common/base/banned.h"
 
@@ -74,6 +75,10 @@ static unsigned on_reply(struct op *op, const struct op_event *ev)
         return finish(op, 0);
     if (ev->is_remote && ev->status == -ERR_NO_SESSION)
         return on_no_session(op, ev);
+    if (ev->status == -ERR_QUOTA_HELD && op->held_until_ms == 0)
+        op->held_until_ms = ev->now_ms + QUOTA_HELD_MS;
+    if (ev->status == -ERR_QUOTA_HELD && ev->now_ms >= op->held_until_ms)
+        return finish(op, -ERR_QUOTA); /* the holder is silent, or takes the credit again */
     bool full_here = !ev->is_remote && ev->status == -ERR_LIMIT;
     if (full_here || (ev->is_remote && err_retry(ev->status) != RETRY_NEVER))
         return pause(op, ev);

@@ -50,7 +50,8 @@ struct op {
     unsigned sends;
     unsigned pause_ms;
     uint64_t deadline_ms, wake_at_ms;
-    int status; /* of the last reply; in OP_DONE the result */
+    int status;             /* of the last reply; in OP_DONE the result */
+    uint64_t held_until_ms; /* it waits for credit of other clients until then; or 0 */
 };
 
 void op_init(struct op *op, bool is_change, uint64_t deadline_ms);

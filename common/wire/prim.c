@@ -31,7 +31,9 @@ enum { TAIL_IS_LONG = 255 }; /* in place of its size: a u32 follows */
     X(u8, copies, 1)            \
     X(u8, extras, 1)            \
     X(u64, blocks, 1)           \
-    X(u32, restores, 2)
+    X(u32, restores, 2)         \
+    X(u64, quota_epoch, 2)      \
+    X(u64, quota, 2)
 
 static uint8_t *grow(struct bytes *out, size_t size)
 {

@@ -78,8 +78,41 @@ struct wire_attr {
     uint8_t copies;
     uint8_t extras;    /* enum attr_extras */
     uint32_t restores; /* how often it has come back from the trash when no client held it */
+    /* The directory of the nearest quota, 0 = none; as of this epoch, which is the log index of the
+     * last pause. Listings and renames leave both 0, which is out of date once there was one. */
+    uint64_t quota_epoch, quota;
 };
 typedef struct wire_attr wire_attr;
+
+/* ---- quotas (docs/internals/quotas.md) ---- */
+
+enum {
+    QUOTA_PATH_MAX = 255, /* for people; longer ones lose their beginning */
+    QUOTA_HELD_MS = 2000, /* so long a call waits for credit that others hold */
+    QUOTA_WARN_PERCENT = 90,
+};
+#define QUOTA_UNCHANGED UINT64_MAX /* as a new limit */
+
+struct quota_amount {
+    uint64_t bytes; /* sizes of regular files */
+    uint64_t files; /* inodes of any type */
+};
+
+/* Of the limit that is nearer; limit 0 = none. At most 999. */
+static inline unsigned quota_percent(struct quota_amount used, struct quota_amount limit)
+{
+    unsigned __int128 bytes = limit.bytes ? (unsigned __int128)used.bytes * 100 / limit.bytes : 0;
+    unsigned __int128 files = limit.files ? (unsigned __int128)used.files * 100 / limit.files : 0;
+    return bytes > 999 || files > 999 ? 999 : (unsigned)(bytes > files ? bytes : files);
+}
+
+enum pause_phase { PAUSE_NONE, PAUSE_CAN_COMMIT, PAUSE_PREPARE };
+
+/* From the leader: the phase that a pause is in. From a client: the last in which it has voted. */
+struct pause_word {
+    uint64_t id;   /* 0 = no pause */
+    uint8_t phase; /* enum pause_phase */
+};
 
 /* Which shard, and which chain the sender believes in. */
 struct wire_shardref {

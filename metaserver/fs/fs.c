@@ -158,7 +158,9 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret)
 
 int reply_entry(struct op *o, const struct inode *i)
 {
-    struct msg_meta_entry_r reply = {.attr = inode_attr(i), .index = o->index};
+    bool is_dropped = o->block != 0; /* the replies to many changes go nowhere */
+    struct msg_meta_entry_r reply = {.attr = is_dropped ? inode_attr(i) : quota_attr(o->view, i),
+                                     .index = o->index};
     encode_meta_entry_r(o->reply, &reply);
     return 0;
 }
@@ -403,7 +405,7 @@ static void execute(struct op *o, uint16_t code, struct slice body)
     int status = row->run(o, body);
     sums_flush(o);
     finish_result(fs, o->result, row->reply_code, status);
-    if (row->has_caller && !o->check_only && status != -ERR_BUSY)
+    if (row->has_caller && !o->check_only && status != -ERR_BUSY && status != -ERR_QUOTA_HELD)
         session_remember(fs, &caller, o->result->status, o->result->code, o->result->body);
 }
 

@@ -41,8 +41,9 @@ enum {
     FS_HASH_INTERVAL = 1024, /* a state hash is kept for each multiple of this (R28) */
     FS_HASHES_KEPT = 16,
     FS_LINK_MAX = 0x7fffffff,
-    FS_DEPTH_MAX = 4096, /* of directories: each change updates the sums of all above it (Q5) */
-    LEVEL_SUMS = 2,
+    FS_DEPTH_MAX = 4096,   /* of directories: each change updates the sums of all above it (Q5) */
+    FS_QUOTAS_MAX = 16384, /* each status reads them all */
+    LEVEL_SUMS = 2,        /* brought sums and quotas */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -117,6 +118,8 @@ struct fs_result {
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */
     bool is_too_deep;
+    uint64_t held_quota;  /* credit of this quota is in the way of the change; 0 = of none */
+    uint64_t quota_epoch; /* this entry has begun it; 0 = it has begun none */
     uint32_t freed_count;
     uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
@@ -183,6 +186,22 @@ int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint6
 
 /* True if the sums of all directories are complete. Else sums_count has work to do. */
 bool fs_has_sums(struct fs_view *view);
+
+struct fs_quota {
+    uint64_t dir;
+    struct quota_amount limit, used; /* limit 0 = none */
+    char path[QUOTA_PATH_MAX + 1];
+};
+/* The first quota with dir > after; -ERR_NO_ENTRY. */
+int fs_next_quota(struct fs_view *view, uint64_t after, struct fs_quota *ret);
+/* The directory of the inode's nearest quota; 0 = none, or no such inode. */
+uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
+/* The log index of the last pause; 0 = there was none. */
+uint64_t fs_quota_epoch(struct fs_view *view);
+/* Narrows the cluster's figures in `r` to what the inode's quotas allow. */
+void fs_quota_statfs(struct fs_view *view, uint64_t inode, struct msg_meta_statfs_r *r);
+/* The first session > after with credit of this quota, or of one inside it; 0 = none. */
+uint64_t fs_next_credit_holder(struct fs_view *view, uint64_t quota, uint64_t after);
 
 struct fs_session {
     uint64_t id;

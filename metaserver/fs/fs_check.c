@@ -127,6 +127,8 @@ static int walk_all(struct walk *w)
     if (status == 0)
         status = walk_sessions(w);
     if (status == 0)
+        status = walk_quotas(w);
+    if (status == 0)
         status = walk_garbage(w);
     if (status == 0)
         status = compare_counts(w);

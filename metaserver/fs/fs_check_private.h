@@ -27,6 +27,8 @@ struct walk {
     struct fs_view *view;
     struct fs_state state; /* the row M */
     struct sums_state sums;
+    uint64_t quota_flags, quota_rows;
+    struct quota_amount reserved_marks; /* of all credit, less those of the quotas */
     struct shard_table table;
     uint64_t rows; /* walked, to ask go_on now and then */
     /* The range of inodes: ascending; all that lie in first .. last are here. */
@@ -57,6 +59,7 @@ struct seen *walk_find(struct walk *w, uint64_t number);
  * (fs_check_sums.c). */
 int walk_sums(struct walk *w);
 void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at);
+int walk_quotas(struct walk *w); /* and credit */
 /* Everything else (fs_check_rows.c). */
 int walk_sessions(struct walk *w);
 int walk_garbage(struct walk *w);

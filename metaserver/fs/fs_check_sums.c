@@ -1,5 +1,6 @@
 /* The recount of the sums. Each directory must have the sum of what counts directly in it, and each
- * inode must count by one of its names. By induction all totals are then right. */
+ * inode must count by one of its names. By induction all totals are then right. Also the check of
+ * quotas and credit. */
 #include "metaserver/fs/fs_check_private.h"
 
 #include "common/base/banned.h"
@@ -68,6 +69,7 @@ static int judge(struct walk *w, const struct seen *s)
                      (unsigned long long)s->number);
     if (S_ISDIR(s->mode) && row_get(w->view, key_of_u64('f', s->number), &value) == 0)
         (void)sums_unpack(value, &sums);
+    w->quota_flags += sums.has_quota;
     if (totals_are_equal(sums.total, s->recount))
         return 0;
     return WRONG(w,
@@ -88,5 +90,66 @@ int walk_sums(struct walk *w)
         status = walk_rows(w, key_of_u64('b', w->first), w->last, see_spare);
     for (uint64_t i = 0; status == 0 && i < w->seen_count; i++)
         status = judge(w, &w->seen[i]);
+    return status;
+}
+
+/* ---- quotas and credit ---- */
+
+static void mark_reserved(struct walk *w, uint64_t mark, struct quota_amount amount)
+{
+    w->reserved_marks.bytes += mark * amount.bytes;
+    w->reserved_marks.files += mark * amount.files;
+}
+
+static int see_quota(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_row row;
+    uint64_t dir = key_u64(key, 1);
+    w->quota_rows++;
+    if (key.size != 9 || quota_unpack(value, &row) != 0 || !sums_get(w->view, dir).has_quota)
+        return WRONG(w, "quota of %llu: unreadable, or not in its sums", (unsigned long long)dir);
+    mark_reserved(w, -mark_of(dir), row.reserved);
+    return 0;
+}
+
+static int see_waiting(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_row row;
+    struct inode i;
+    if (key.size != 9 || quota_unpack(value, &row) != 0 ||
+        inode_get(w->view, key_u64(key, 1), &i) != 0 || i.nlink != 0)
+        return WRONG(w, "quota of %llu: unreadable, or its directory is not in the trash",
+                     (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
+static int see_credit(struct walk *w, struct slice key, struct slice value)
+{
+    struct quota_amount credit;
+    uint64_t session = key_u64(key, 1), quota = key_u64(key, 9);
+    if (key.size != 17 || credit_unpack(value, &credit) != 0 || !session_exists(w->view, session) ||
+        !sums_get(w->view, quota).has_quota)
+        return WRONG(w, "credit of session %llu: unreadable, or without session or quota",
+                     (unsigned long long)session);
+    for (; quota != 0; quota = quota_above(w->view, quota))
+        mark_reserved(w, mark_of(quota), credit);
+    return 0;
+}
+
+int walk_quotas(struct walk *w)
+{
+    if (w->counts->findings > 0) /* the way up may be a ring */
+        return 0;
+    int status = walk_rows(w, key_of_table('g'), UINT64_MAX, see_quota);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('h'), UINT64_MAX, see_waiting);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('c'), UINT64_MAX, see_credit);
+    if (status == 0 && (w->quota_rows != w->sums.quota_count || w->quota_flags != w->quota_rows))
+        status = WRONG(w, "quotas: %u are counted, %llu have a row, %llu are in the sums",
+                       w->sums.quota_count, (unsigned long long)w->quota_rows,
+                       (unsigned long long)w->quota_flags);
+    if (status == 0 && (w->reserved_marks.bytes != 0 || w->reserved_marks.files != 0))
+        status = WRONG(w, "quotas: what they have reserved is not the credit of the sessions");
     return status;
 }

@@ -398,6 +398,8 @@ void inode_free(struct op *o, struct inode *i)
     if (i->extras)
         row_remove(o->fs, key_of_u64('E', i->number));
     if (S_ISDIR(i->mode))
+        quota_dir_freed(o, i->number);
+    if (S_ISDIR(i->mode))
         s->directory_count--;
     else
         s->file_count--;

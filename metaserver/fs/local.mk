@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/config.c %D%/config.tbl \
     %D%/copies_count.c \
     %D%/copies_walk.c %D%/copies_walk.h \
+    %D%/credit.c \
     %D%/dead.c \
     %D%/dentry.c \
     %D%/dump.c %D%/dump.h \
@@ -35,6 +36,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_xattr.c \
     %D%/ops.tbl \
     %D%/query.c %D%/query_trash.c \
+    %D%/quota.c %D%/quota.h \
     %D%/restore.c %D%/restore.h %D%/restore_moved.c \
     %D%/rows.c \
     %D%/session.c \

@@ -55,8 +55,10 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     int status = commit_check(o->view, m, &i);
     if (status || o->check_only)
         return status;
-    if (m->size_min > i.size)
+    if (m->size_min > i.size) {
+        credit_pay(o, i.counted_in, (struct quota_amount){.bytes = m->size_min - i.size});
         inode_set_size(o, &i, m->size_min);
+    }
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
     /* The writer goes by our clock, as he heard it; should he be ahead, what is touched next must
@@ -74,7 +76,7 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
 {
     struct bytes list = {0};
     bool end;
-    struct msg_meta_open_r reply = {.attr = inode_attr(i),
+    struct msg_meta_open_r reply = {.attr = quota_attr(v, i),
                                     .created = created,
                                     .chunk_total = i->chunk_total,
                                     .index = index,

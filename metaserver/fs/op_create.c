@@ -25,6 +25,13 @@ static int place_check(struct fs_view *v, uint64_t parent, struct slice name,
     return status ? status : directory_writable(v, &ret->parent, c);
 }
 
+static int place_admit(struct op *o, uint64_t parent, struct slice name,
+                       const struct wire_caller *c, struct place *ret)
+{
+    int status = place_check(o->view, parent, name, c, ret);
+    return status ? status : quota_admit(o, parent, (struct quota_amount){.files = 1});
+}
+
 static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i)
 {
     sums_name_added(o, i, (struct name_place){p->parent.number, p->cookie});
@@ -107,7 +114,7 @@ int op_meta_create(struct op *o, const struct msg_meta_create *m)
     struct place p;
     if (m->flags & OPEN_NAMELESS)
         return create_nameless(o, m);
-    int status = place_check(o->view, m->parent, m->name, &m->caller, &p);
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
     if (status == -ERR_EXISTS) {
         struct inode old;
         status = existing_check(o->view, m, &old);
@@ -152,7 +159,7 @@ int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
     bool is_whiteout = type == INODE_CHARACTER && m->rdev == 0;
     if (device && !is_whiteout && !caller_is_allowed(&m->caller))
         return -ERR_PERMISSION;
-    int status = place_check(o->view, m->parent, m->name, &m->caller, &p);
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
     if (status)
         return status;
     if (type == INODE_DIRECTORY)
@@ -171,7 +178,7 @@ int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
 int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
 {
     struct place p;
-    int status = place_check(o->view, m->parent, m->name, &m->caller, &p);
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
     if (status == 0)
         status = number_use(o, m->number, m->parent);
     return status ? status : make_directory(o, &p, m->name, m->mode, m->umask, &m->caller);
@@ -221,6 +228,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         copies_set(o->fs, &i, old.copies);
         i.trash.setting = old.trash.setting;
         sums_name_removed(o, &old, (struct name_place){parent, p.cookie});
+        quota_dir_restored(o, old.number, i.number);
         if (old.trash.entries > 0) /* they stay outside the export */
             trash_add(o, &old, &p.parent, name, root.uid);
         inode_drop_link(o, &old);
@@ -243,7 +251,7 @@ int op_meta_symlink(struct op *o, const struct msg_meta_symlink *m)
         return -ERR_NAME_TOO_LONG;
     if (memchr(m->link_target.data, 0, m->link_target.size))
         return -ERR_INVALID;
-    int status = place_check(o->view, m->parent, m->name, &m->caller, &p);
+    int status = place_admit(o, m->parent, m->name, &m->caller, &p);
     if (status == 0)
         status = number_use(o, m->number, m->parent);
     if (status || o->check_only)

@@ -34,6 +34,8 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
     struct inode i, dir;
     uint64_t cookie;
     int status = link_check(o->view, m, &i, &dir, &cookie);
+    if (status == 0)
+        status = quota_admit_name(o, &i, dir.number);
     if (status || o->check_only)
         return status;
     if (i.nlink == 0)

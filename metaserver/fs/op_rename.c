@@ -95,6 +95,8 @@ static int rename_check(const struct op *o, const struct msg_meta_rename *m, str
         return status;
     if (export_of(m->parent) != export_of(m->new_parent))
         return -ERR_CROSS_DEVICE; /* its number, and those of all below, would have to change */
+    if (quota_check_border(v, m->parent, m->new_parent) != 0)
+        return -ERR_CROSS_DEVICE; /* clients know the quotas of all below */
     r->same_directory = m->parent == m->new_parent;
     if (!r->from.exists || (exchange && !r->to.exists))
         return -ERR_NO_ENTRY;
@@ -211,6 +213,8 @@ int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
                     r.to.inode.number != r.from.inode.number;
     if (replaces)
         status = inode_check_victim(o, &r.to.inode);
+    if (status == 0 && (m->flags & RENAME_FLAG_WHITEOUT))
+        status = quota_admit(o, m->parent, (struct quota_amount){.files = 1});
     if (status || o->check_only)
         return status;
     struct msg_meta_rename_r reply = {.index = o->index};

@@ -86,6 +86,8 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i;
     int status = setattr_check(o->view, m, &i);
+    if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
+        status = quota_admit(o, i.counted_in, (struct quota_amount){.bytes = m->size - i.size});
     if (status || o->check_only)
         return status;
     if (changes_nothing(&i, m))

@@ -70,6 +70,8 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     int status = restore_check(o->view, m, &r);
     if (status == 0 && S_ISDIR(r.inode.mode))
         status = sums_check_depth(o, r.to.number, 0);
+    if (status == 0)
+        status = quota_admit_name(o, &r.inode, r.to.number);
     if (status || o->check_only)
         return status;
     bool is_moved = r.from.number != r.to.number;
@@ -78,6 +80,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     if (is_moved)
         inode_put(o->fs, &r.from);
     sums_name_added(o, &r.inode, (struct name_place){r.to.number, r.cookie});
+    quota_dir_restored(o, r.inode.number, r.inode.number);
     give_name(o, &r.inode, &r.to);
     dentry_put(o->fs, r.to.number, r.cookie, r.inode.number, r.inode.mode, m->name);
     inode_contents_changed(o, &r.to);

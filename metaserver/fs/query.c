@@ -10,7 +10,7 @@ static int stale(int status)
 
 static int answer_entry(struct query *q, const struct inode *i)
 {
-    struct msg_meta_entry_r reply = {.attr = inode_attr(i), .index = i->version};
+    struct msg_meta_entry_r reply = {.attr = quota_attr(q->view, i), .index = i->version};
     encode_meta_entry_r(q->out, &reply);
     return 0;
 }

@@ -93,7 +93,8 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
                                        .shard_count = s->shard_count,
                                        .time_ns = o->now_ns,
                                        .rights = client->rights,
-                                       .root = client->root};
+                                       .root = client->root,
+                                       .quota_epoch = fs_quota_epoch(o->view)};
     encode_session_open_r(o->reply, &reply);
     return 0;
 }
@@ -226,6 +227,7 @@ void session_end(struct op *o, uint64_t session)
         while (row_seek(o->view, key_of_u64('H', session), 9, &key, &value) == 0)
             hold_drop(o, session, key_u64(key, 9));
         locks_end(o, session);
+        credits_end_of_session(o, session);
         forget_below(fs, session, UINT64_MAX);
         row_remove(fs, key_of_u64('W', session));
         row_remove(fs, key_of_uuid('U', &client));

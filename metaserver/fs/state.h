@@ -27,8 +27,11 @@
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
  *   b inode directory      u32 spare names: those there besides the one by which the inode counts
+ *   c session directory    credit of that quota: u64 bytes, u64 files
  *   e                      struct sums_state
  *   f directory            struct sums
+ *   g directory            struct quota_row
+ *   h directory            the same of a directory in the trash; not in force
  *   i inode                struct inode; the last table, so that the newest inodes are appended to
  * the tree and its pages are full (94 bytes per file less). Where several clients have numbers in
  * advance, that is true of the newest block only: of the others the pages are half full. */
@@ -39,6 +42,7 @@
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
+#include "metaserver/fs/quota.h"
 #include "metaserver/fs/sums.h"
 
 enum { FS_MAGIC = 0x46535354, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
@@ -136,6 +140,7 @@ struct op {
     /* Not 0: it is one of many changes, which may touch only inodes of this block of numbers, from
      * this one on. */
     uint64_t block, private_from;
+    uint64_t paid_dir, paid_quota; /* where the last of them has paid; 0 = none has */
     struct fs_result *result;
     struct bytes *reply;
 };

@@ -8,8 +8,8 @@
 #include "common/base/banned.h"
 
 enum {
-    SUMS_SIZE = 36,
-    SUMS_STATE_SIZE = 16,
+    SUMS_SIZE = 37,
+    SUMS_STATE_SIZE = 28,
     COUNT_STEP = 1024, /* directory entries in one log entry: a few ms */
 };
 
@@ -24,6 +24,8 @@ int sums_state_get(struct fs_view *v, struct sums_state *ret)
         return status == -ERR_NO_ENTRY ? 0 : status ? status : -ERR_CORRUPT;
     ret->next_dir = load_u64(value.data);
     ret->next_cookie = load_u64(value.data + 8);
+    ret->quota_epoch = load_u64(value.data + 16);
+    ret->quota_count = load_u32(value.data + 24);
     return 0;
 }
 
@@ -32,6 +34,8 @@ void sums_state_put(struct fs *fs, const struct sums_state *s)
     uint8_t row[SUMS_STATE_SIZE];
     store_u64(row, s->next_dir);
     store_u64(row + 8, s->next_cookie);
+    store_u64(row + 16, s->quota_epoch);
+    store_u32(row + 24, s->quota_count);
     row_put(fs, key_of_table('e'), slice_of(row, sizeof row));
 }
 
@@ -42,7 +46,8 @@ int sums_unpack(struct slice value, struct sums *ret)
         return -ERR_CORRUPT;
     *ret = (struct sums){.parent = load_u64(p),
                          .total = {load_u64(p + 8), load_u64(p + 16), load_u64(p + 24)},
-                         .height = load_u32(p + 32)};
+                         .height = load_u32(p + 32),
+                         .has_quota = p[36] != 0};
     return 0;
 }
 
@@ -58,7 +63,7 @@ struct sums sums_get(struct fs_view *v, uint64_t dir)
 void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
 {
     uint8_t row[SUMS_SIZE];
-    if (s->parent == 0 && totals_are_equal(s->total, (struct totals){0})) {
+    if (s->parent == 0 && !s->has_quota && totals_are_equal(s->total, (struct totals){0})) {
         row_remove(fs, key_of_u64('f', dir));
         return;
     }
@@ -67,6 +72,7 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     store_u64(row + 16, s->total.files);
     store_u64(row + 24, s->total.dirs);
     store_u32(row + 32, s->height);
+    row[36] = s->has_quota;
     row_put(fs, key_of_u64('f', dir), slice_of(row, sizeof row));
 }
 
@@ -262,6 +268,8 @@ void sums_name_added(struct op *o, struct inode *i, struct name_place at)
 
 void sums_name_removed(struct op *o, struct inode *i, struct name_place at)
 {
+    if (S_ISDIR(i->mode))
+        quota_dir_removed(o, i->number);
     if (is_counted(o->view, at))
         move_name(o, i, at.dir, 0);
 }

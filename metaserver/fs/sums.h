@@ -23,11 +23,14 @@ struct sums {
     uint64_t parent; /* 0: the root, or its name is not counted */
     struct totals total;
     uint32_t height; /* levels of directories below it, or more: it falls only with total.dirs */
+    bool has_quota;
 };
 
 /* The row e. Without it no directory entry is counted. */
 struct sums_state {
     uint64_t next_dir, next_cookie; /* the first entry that is not counted; or SUMS_COMPLETE */
+    uint64_t quota_epoch;           /* the log index of the last pause; 0 = there was none */
+    uint32_t quota_count;
 };
 
 /* A change that has not reached the row of its directory yet, nor those above. */

@@ -3,4 +3,5 @@ noinst_LIBRARIES += %D%/libleases.a
 %C%_libleases_a_SOURCES = \
     %D%/claims.c %D%/claims.h \
     %D%/keepers.c %D%/keepers.h \
-    %D%/leases.c %D%/leases.h
+    %D%/leases.c %D%/leases.h \
+    %D%/pause.c %D%/pause.h

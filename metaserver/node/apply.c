@@ -19,6 +19,7 @@
 #include "common/base/log.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 
 /* ---- the transaction ---- */
@@ -97,6 +98,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
         sessions_ended(m, result->session_ended, result->session_lost);
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);
+    quotas_applied(m, result);
     if (result->unlocked_inode)
         locks_freed(m, result->unlocked_inode);
     if (result->freed_inode && m->claims)

@@ -9,6 +9,7 @@
 #include "common/wire/prim.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 
 /* ---- what a change changes ---- */
@@ -376,6 +377,7 @@ static void on_hook(void *arg)
     private_go_on(m);
     locks_go_on(m);
     delegs_go_on(m);
+    quotas_go_on(m);
     while (m->leases && (session = leases_next_asked(m->leases)))
         sessions_answer(m, session);
 }

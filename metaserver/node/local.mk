@@ -15,6 +15,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/queries.c \
     %D%/queries.h \
     %D%/session_figures.c %D%/session_figures.h \
+    %D%/quotas.c %D%/quotas.h \
     %D%/sessions.c \
     %D%/space.c \
     %D%/state_hash.c \

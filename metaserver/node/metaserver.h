@@ -44,6 +44,7 @@ struct allowed_list;
 struct private_block;
 struct claims;
 struct leases;
+struct quotas;
 struct meta_results;
 struct target_heard;
 struct garbage;
@@ -125,7 +126,8 @@ struct metaserver {
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
     /* sums.c: a step is in the log; the last look found sums that were not complete. */
     bool is_counting, was_counting;
-    struct map tickets; /* leader: inode -> struct ticket */
+    struct quotas *quotas; /* leader: of quotas.c; NULL = not ready */
+    struct map tickets;    /* leader: inode -> struct ticket */
     /* A process of a chunkserver has registered. */
     void (*registered)(struct metaserver *m, uint32_t target,
                        const struct msg_target_register *ask);

@@ -12,6 +12,7 @@
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 #include "metaserver/node/session_figures.h"
 
@@ -63,6 +64,7 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     if (row->keeps)
         leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
+    quotas_session_began(m, row);
     return s;
 }
 
@@ -93,6 +95,7 @@ void sessions_start(struct metaserver *m)
     struct fs_session known = {.id = 0};
     m->client_load = (struct wire_load){0};
     leasing_start(m);
+    quotas_start(m);
     while (fs_next_session(meta_view(m), known.id, &known) == 0)
         (void)add(m, &known, false);
     delegs_began(m);
@@ -113,6 +116,7 @@ void sessions_stop(struct metaserver *m)
     size_t cursor = 0;
     struct map_entry *e;
     leasing_stop(m);
+    quotas_stop(m);
     locks_stop(m);
     tickets_stop(m);
     while ((e = map_next(&m->sessions, &cursor)))
@@ -142,6 +146,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     destroy(m, s);
     leases_session_ended(m->leases, session);
     locks_session_ended(m, session);
+    quotas_session_ended(m, session);
     leasing_go_on(m);
     if (is_lost)
         delegs_expired(m, session, may_hold);
@@ -368,6 +373,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
     }
     r.keys = slice_str(text);
     leases_answer(m->leases, s->id, &r);
+    quotas_answer_alive(m, s->id, &r);
     encode_session_alive_r(&out, &r);
     rpc_reply(request, MSG_session_alive_r, bytes_slice(&out), NULL, 0);
     bytes_release(&out);
@@ -521,6 +527,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
      * wait for that (L18). Nor does one that must change one of them to return a delegation
      * (L24). */
     is_due = private_said(m, s->id, ask.private_from) || is_due;
+    is_due = quotas_on_alive(m, &ask) || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);
     leasing_go_on(m);

@@ -21,15 +21,32 @@ done
 check "forth for good" roll "$new" "${servers[@]}"
 refuse "there is no trash before the upgrade is finished" 7 'cairn upgrade' "$new" trash ls "$second"
 refuse "nor its policy" 3 'trash_keep' "$new" config set trash_keep 1h --cluster "$D"
+refuse "no sums before the finish" 7 'no sums yet' "$new" du cairn:/ --cluster "$D"
+refuse "and no quotas" 7 'no sums yet' "$new" quota set cairn:/ --size 1T --cluster "$D"
 check "finish" "$new" upgrade finish --yes --cluster "$D"
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 refuse "an old mount does not reach the trash" 7 'past an old mount' "$new" trash ls "$M"
 check "but what it removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
+check "the cluster counts its files, under load" wait_for 60 "$new" du cairn:/ --cluster "$D"
 touch "$work/stop"
 check "no call has failed, on the old mount or the new one" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"
 check "an old tool still works" "$old" status --cluster "$D"
+
+check "du equals a walk" python3 "$here/quota.py" sums "$new" "$second" "$second"
+mkdir "$second/limited" && echo text | tee "$second/limited/kept" > "$second/limited/removed"
+refuse "a quota is refused for the old mount, by name" 7 "too old.*${M:0:40}" "$new" quota set "$second/limited" --size 1M
+"$old" umount "$M"
+check "without it the quota is set" "$new" quota set "$second/limited" --size 1M
+check "the old mount comes back" "$old" mount "$D" "$M"
+for write in 'touch new' 'mkdir new' 'echo more >> kept' 'truncate -s 2M kept'; do
+    refuse "it may not add to the quota: $write" 0 'Read-only' sh -c "cd '$M/limited' && ! $write"
+done
+refuse "nor may an old tool" 1 'read-only' "$old" cp "$0" cairn:/limited/new --cluster "$D"
+check "it reads and removes there, and writes elsewhere" sh -c "cd '$M' && grep text limited/kept && rm limited/removed && echo text > elsewhere"
+"$old" umount "$M"
+refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$second/limited/large" bs=1M count=2
 
 "$cairn" umount "$second"
 cairn=$new

@@ -20,6 +20,9 @@ for archive in "$here"/../golden/releases/*.tar.xz; do
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$here/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
     check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
+    check "$release: it gets its sums" wait_for 30 python3 "$here/quota.py" sums "$cairn" "$M" "$M"
+    check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1
+    refuse "$release: which holds" 1 'quota exceeded' touch "$M/tree/one-more"
     check "$release: no file is damaged" "$cairn" damage ls
     check "$release: the metadata is sound" "$cairn" fsck
 

@@ -35,6 +35,7 @@ t0076-upgrade                ROUNDS=20
 t0082-last-release           ROUNDS=20
 t0084-trash                  FILES=20000 LEVELS=1000 OPEN_SECONDS=60
 t0086-trash-space            DISK_MIB=4000
+t0088-quota-random           OPERATIONS=100000
 t0067-scrub                  FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100
 t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000
@@ -46,6 +47,7 @@ tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-leases         SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
+tests/sim/sim-pause          SEEDS=20000
 tests/sim/sim-behind            SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1

@@ -67,6 +67,11 @@ bool refusals_happen(void)
     return the_seed % 2 == 0;
 }
 
+bool pauses_happen(void)
+{
+    return the_seed % 4 == 3;
+}
+
 /* ---- waiting ---- */
 
 typedef bool wait_fn(void);

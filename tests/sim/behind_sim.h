@@ -6,7 +6,10 @@
  * those of others. The oracle is a plain tree in which the same calls are carried out in the same
  * order: each answer must be the same, whoever asks. When a mount was killed or has lost its
  * session, what is there must be the work of all without the last calls of that one, none of them
- * from before its last sync; and a mount that lives was told that something is lost. */
+ * from before its last sync; and a mount that lives was told that something is lost.
+ *
+ * In some seeds the root has a quota that is never reached, and pauses come all the time. No call
+ * may hang (Q2), and credit must cover all that a mount has acknowledged (Q1, Q4). */
 #ifndef CAIRN_TESTS_SIM_BEHIND_SIM_H
 #define CAIRN_TESTS_SIM_BEHIND_SIM_H
 
@@ -45,6 +48,7 @@ void net_cut(unsigned mount, uint64_t ms);
 void net_slow(uint64_t ms);     /* chunkservers hang */
 void net_check_chunks(void);    /* they drop what the leader calls dead, */
 bool net_lacks(uint64_t inode); /* and this file has lost something by it */
+void net_operator(uint16_t code, struct bytes *take_body); /* the reply goes nowhere */
 void net_end(void);
 
 /* ---- behind_sim_leader.c ---- */
@@ -141,5 +145,6 @@ uint64_t mount_told_lost(unsigned mount); /* changes, so far */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool refusals_happen(void); /* in this seed */
+bool pauses_happen(void);
 
 #endif

@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "metaserver/fs/kv.h"
+#include "metaserver/fs/state.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 
 struct proposal {
@@ -44,12 +46,36 @@ static struct raft_entry *append(enum raft_entry_kind kind)
     return e;
 }
 
+/* What the root's quota has given away: used, or as credit. All zero without one. */
+static struct quota_amount given_away(void)
+{
+    struct fs_quota q;
+    if (!pauses_happen() || fs_next_quota(meta_view(&m), 0, &q) != 0)
+        return (struct quota_amount){0};
+    struct quota_amount credit = quota_get(meta_view(&m), q.dir).reserved;
+    return (struct quota_amount){q.used.bytes + credit.bytes, q.used.files + credit.files};
+}
+
+static bool are_acknowledged(uint64_t first, uint64_t last)
+{
+    struct fs_command c;
+    for (uint64_t i = first; i <= last; i++)
+        if (fs_command_decode(raft.entries[i].payload, &c) != 0 ||
+            (c.code != MSG_meta_many && c.code != MSG_meta_commit))
+            return false;
+    return true;
+}
+
 static void apply_all(void)
 {
     uint64_t first = raft.applied + 1, last = raft.last; /* more may come meanwhile */
     if (first > last)
         return;
+    struct quota_amount before = given_away();
     CHECK(last - first < META_APPLY_MAX && meta_apply(&m, first, last) == 0);
+    struct quota_amount after = given_away();
+    if (are_acknowledged(first, last) && (after.bytes > before.bytes || after.files > before.files))
+        fail("Q4: entry %lu adds what no credit covers", (unsigned long)first);
     raft.applied = last;
     for (uint64_t i = first; i <= last; i++) {
         if (raft.entries[i].buf)
@@ -261,6 +287,8 @@ void leader_serves(struct rpc_request *take_request)
         sessions_on_alive(&m, take_request);
     else if (code == MSG_meta_claim)
         delegs_on_claim(&m, take_request);
+    else if (code == MSG_quota_set)
+        quotas_on_set(&m, take_request);
     else if (fs_is_query(code))
         answer_question(&m, take_request);
     else if (fs_is_command(code))
@@ -271,12 +299,24 @@ void leader_serves(struct rpc_request *take_request)
 
 /* ---- terms ---- */
 
+/* Each one is lower than the one before, so each needs a pause. */
+static void set_quota(void)
+{
+    struct bytes body = {0};
+    encode_quota_set(&body, &(struct msg_quota_set){.dir = ROOT_INODE,
+                                                    .bytes = (UINT64_C(1) << 50) - loop_now_ms(),
+                                                    .path = slice_str("/")});
+    net_operator(MSG_quota_set, &body);
+}
+
 static void on_tick(void *arg)
 {
     (void)arg;
     loop_timer_start_ms(&m.tick, META_TICK_MS);
     if (raft.leads)
         sessions_tick(&m);
+    if (raft.leads && pauses_happen() && one_in(10))
+        set_quota();
 }
 
 static void lead(void *arg)
@@ -357,8 +397,11 @@ void leader_begin(void)
     m.results = meta_results_create();
     meta_apply_init(&m);
     leasing_init(&m);
-    encode_cluster_init(
-        &body, &(struct msg_cluster_init){.copies = 1, .shard_count = 8, .initial_targets = 1});
+    encode_cluster_init(&body,
+                        &(struct msg_cluster_init){.copies = 1,
+                                                   .shard_count = 8,
+                                                   .initial_targets = 1,
+                                                   .level = pauses_happen() ? LEVEL_SUMS : 1});
     command(MSG_cluster_init, &body);
     encode_target_register(&body, &(struct msg_target_register){.uuid = uuid_make(),
                                                                 .incarnation = 1,

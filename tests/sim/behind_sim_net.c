@@ -187,6 +187,16 @@ void rpc_request_drop(struct rpc_request *take_request)
     free(q);
 }
 
+void net_operator(uint16_t code, struct bytes *take_body)
+{
+    struct request *q = calloc(1, sizeof *q);
+    CHECK(q != NULL);
+    q->letter = (struct letter){.connection = UINT64_MAX, .code = code, .body = *take_body};
+    q->r = (struct rpc_request){
+        .code = code, .body = bytes_slice(&q->letter.body), .remote = &q->remote};
+    leader_serves(&q->r);
+}
+
 /* ---- common/net/rpc_leader.h ---- */
 
 static void on_connect(void *arg)

@@ -27,6 +27,7 @@ extern const struct command command_meta_ls, command_meta_checkpoint, command_me
 extern const struct command command_meta_add, command_meta_remove;
 extern const struct command command_meta_recover, command_meta_backup, command_meta_restore;
 extern const struct command command_mount, command_umount;
+extern const struct command command_quota_set, command_quota_rm, command_quota_ls;
 extern const struct command command_rm;
 extern const struct command command_replicas_set, command_replicas_get;
 extern const struct command command_server_maintenance, command_server_activate,

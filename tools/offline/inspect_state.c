@@ -28,6 +28,7 @@ static const struct {
     {'U', "clients"}, {'W', "windows"}, {'A', "answers"}, {'H', "holds"},    {'O', "orphans"},
     {'G', "deleted"}, {'T', "targets"}, {'R', "shards"},  {'M', "counters"}, {'J', "jobs"},
     {'C', "policy"},  {'X', "removed"}, {'Y', "notes"},   {'V', "trash"},    {'f', "sums"},
+    {'g', "quotas"},
 };
 enum { TABLE_COUNT = sizeof tables / sizeof tables[0] };
 

@@ -593,5 +593,6 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "add a server, or set a shorter time: cairn config set trash_keep");
     judge_backup(s, r);
     health_judge_clocks(s, r);
+    health_judge_quotas(s, r);
     judge_targets(s, r);
 }

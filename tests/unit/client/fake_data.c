@@ -363,3 +363,38 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
     (void)c, (void)inode, (void)from, (void)end;
     return true;
 }
+
+/* What credit.c calls below a quota, or in a pause. The fake metaserver has neither. */
+
+void gate_refuse(const struct data_call *call, int status)
+{
+    UNREACHABLE("call %d, status %d", call->kind, status);
+}
+
+void gate_put_back(const struct data_call *call)
+{
+    UNREACHABLE("call %d", call->kind);
+}
+
+void gate_open(struct file_data *fd)
+{
+    UNREACHABLE("file %p", (void *)fd);
+}
+
+void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
+                 client_done_fn *done, void *arg)
+{
+    (void)deadline_ms, (void)done, (void)arg;
+    UNREACHABLE("file %p, flush %d", (void *)fd, kind);
+}
+
+void write_send_others(struct client_data *data)
+{
+    (void)data;
+}
+
+bool write_buffer_is_small(const struct client_data *data)
+{
+    (void)data;
+    return true;
+}

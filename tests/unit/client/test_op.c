@@ -49,6 +49,19 @@ static void op_waits_for_a_session(void)
     CU_ASSERT_EQUAL(op.status, -ERR_TIMEOUT);
 }
 
+/* Q3: the credit of a silent client holds up a call for a moment, not until its deadline. */
+static void op_gives_up_on_held_credit(void)
+{
+    uint64_t now_ms = 0;
+    (void)start(true, true);
+    op.deadline_ms = 60000;
+    while (reply(-ERR_QUOTA_HELD, true, true, now_ms) == OP_WAIT) {
+        now_ms = op.wake_at_ms;
+        (void)op_step(&op, &(struct op_event){.kind = OP_EV_TIMER, .session_up = true});
+    }
+    CU_ASSERT(op.status == -ERR_QUOTA && now_ms >= QUOTA_HELD_MS && now_ms <= QUOTA_HELD_MS + 500);
+}
+
 /* A busy leader is asked again after growing pauses; the last answer counts at the deadline. */
 static void op_pauses_when_busy(void)
 {
@@ -226,6 +239,7 @@ static void cache_dirs(void)
     T(op_answers)                  \
     T(op_waits_for_a_session)      \
     T(op_pauses_when_busy)         \
+    T(op_gives_up_on_held_credit)  \
     T(op_change_in_a_lost_session) \
     T(cache_attrs)                 \
     T(cache_names)                 \

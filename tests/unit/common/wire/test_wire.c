@@ -80,6 +80,7 @@ static struct wire_attr make_attr(void)
     a.mtime_ns = make_i64();
     a.copies = make_u8();
     a.restores = make_u32();
+    a.quota = make_u64();
     return a;
 }
 static struct wire_shardref make_shardref(void)

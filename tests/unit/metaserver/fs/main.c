@@ -14,6 +14,7 @@ int main(int argc, char **argv)
                              {"fs/space", NULL, NULL, NULL, NULL, space_tests},
                              {"fs/state", NULL, NULL, NULL, NULL, state_tests},
                              {"fs/sums", NULL, NULL, NULL, NULL, sums_tests},
+                             {"fs/quota", NULL, NULL, NULL, NULL, quota_tests},
                              {"fs/check", NULL, NULL, NULL, NULL, check_tests},
                              {"fs/job", NULL, NULL, NULL, NULL, job_tests},
                              {"fs/drains", NULL, NULL, NULL, NULL, drain_tests},

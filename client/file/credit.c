@@ -1,0 +1,378 @@
+/* Credit of quotas, and the client's part in a pause. */
+#include "client/file/credit.h"
+
+#include <stdlib.h>
+
+#include "client/core/meta_op.h"
+#include "client/core/queue.h"
+#include "client/file/data.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+
+#include "common/base/banned.h"
+
+enum {
+    IDLE_MS = 5000, /* unused credit goes back: a client that falls silent then holds none */
+    AGAIN_MS = 10,  /* between two requests, while others return their credit */
+    WAITS = 1,      /* as a status: the call must wait */
+};
+
+/* Of one quota. */
+struct credit {
+    uint64_t quota, epoch;
+    uint64_t bytes, files; /* not spent yet */
+    bool is_asked;         /* a request is in flight; it has returned all that was not spent */
+    bool is_held;          /* the leader may have some in this session's name */
+    uint64_t used_ms;
+    uint64_t again_ms;   /* no request before this */
+    uint64_t give_up_ms; /* the credit of others is in the way, and calls wait until then; or 0 */
+};
+
+static void wake(struct client *c, uint64_t inode, int status);
+
+/* ---- what is paid for and not committed ---- */
+
+static uint64_t owed_by(const struct client_file *f)
+{
+    uint64_t bytes = f->growth - f->growth_told;
+    if (f->data)
+        LIST_EACH(node, &f->data->resizes)
+    bytes += CONTAINER_OF(node, struct resize, node)->growth;
+    return bytes;
+}
+
+static uint64_t owed_to(const struct client *c, uint64_t quota)
+{
+    uint64_t bytes = 0;
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+        if (((const struct client_file *)e->value)->quota == quota)
+            bytes += owed_by(e->value);
+    return bytes;
+}
+
+/* Q2: it passes the gate, where calls may wait for a delegation or for the pause itself. */
+static void commit_growth(struct client_file *f, void *of_all)
+{
+    struct file_data *fd = f->data;
+    if (f->growth != f->growth_told && (of_all || f->quota != 0) && list_empty(&fd->flushes) &&
+        list_empty(&fd->resizes))
+        flush_start(fd, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
+}
+
+/* ---- requests ---- */
+
+static struct credit *credit_of(struct client *c, uint64_t quota)
+{
+    struct credit *credit = map_get(&c->quotas.credits, quota);
+    if (!credit) {
+        credit = xcalloc(1, sizeof *credit);
+        credit->quota = quota;
+        (void)map_put(&c->quotas.credits, quota, credit);
+    }
+    if (!loop_timer_is_running(&c->quotas.idle))
+        loop_timer_start_ms(&c->quotas.idle, IDLE_MS);
+    if (!participant_trusts(&c->quotas.participant, credit->epoch))
+        credit->bytes = credit->files = 0;
+    credit->used_ms = loop_now_ms();
+    return credit;
+}
+
+static void finish_place(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct msg_meta_entry_r entry;
+    struct client_file *f = file_find(c, op->inode);
+    const struct wire_attr *known = client_known_attr(c, op->inode);
+    (void)map_remove(&c->quotas.placing, op->inode);
+    status = meta_entry(reply, status, &entry);
+    if (status == 0 && f) {
+        f->attr.quota = entry.attr.quota;
+        f->attr.quota_epoch = entry.attr.quota_epoch;
+    }
+    if (status == 0 && known) { /* the rest may be newer here than in the reply */
+        struct wire_attr attr = *known;
+        attr.quota = entry.attr.quota;
+        attr.quota_epoch = entry.attr.quota_epoch;
+        attr_cache_put(&c->cache, &attr, 0);
+    }
+    wake(c, op->inode, status);
+}
+
+/* Asks which quota the inode has now. */
+static void place(struct client *c, uint64_t inode)
+{
+    if (map_put(&c->quotas.placing, inode, c) != NULL)
+        return;
+    struct meta_op *op = meta_op_new(c, finish_place, NULL);
+    op->inode = inode;
+    encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = inode});
+    meta_op_start(op, META_READ, MSG_meta_getattr);
+}
+
+/* Returns the status for the call that has asked; 0 also if it should ask again. */
+static int take_grant(struct credit *credit, const struct msg_meta_credit_r *r)
+{
+    uint64_t now_ms = loop_now_ms();
+    credit->epoch = r->epoch;
+    credit->bytes = r->bytes;
+    credit->files = r->files;
+    if (r->error != ERR_QUOTA_HELD) {
+        credit->give_up_ms = 0;
+        return r->error < ERR_MAX ? -(int)r->error : -ERR_PROTOCOL;
+    }
+    if (credit->give_up_ms == 0)
+        credit->give_up_ms = now_ms + QUOTA_HELD_MS;
+    credit->again_ms = now_ms + AGAIN_MS;
+    return now_ms >= credit->give_up_ms ? -ERR_QUOTA : 0;
+}
+
+static void finish_ask(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct credit *credit = op->arg;
+    struct msg_meta_credit_r r;
+    uint64_t inode = op->payer;
+    credit->is_asked = false;
+    if (status == 0)
+        status = reply->code == MSG_meta_credit_r ? decode_meta_credit_r(reply->body, &r)
+                                                  : -ERR_PROTOCOL;
+    if (status == 0 && inode == 0)
+        credit->is_held = op->flags != 0; /* something was owed */
+    else if (status == 0 && op->call.session == c->session.id)
+        status = take_grant(credit, &r);
+    if (status == -ERR_STALE_HANDLE && !c->closing) {
+        place(c, inode);
+        status = 0;
+    }
+    wake(c, inode, status);
+}
+
+/* Returns what is not spent, and asks for credit for this inode; 0 = for none. The request follows
+ * the write-behind queue, so the leader has all new inodes by then. */
+static void ask(struct client *c, struct credit *credit, uint64_t inode, uint64_t need_bytes)
+{
+    struct meta_op *op = meta_op_new(c, finish_ask, credit);
+    struct msg_meta_credit m = {.inode = inode != 0 ? inode : ROOT_INODE,
+                                .quota = credit->quota,
+                                .owed_bytes = owed_to(c, credit->quota),
+                                .wants = inode != 0,
+                                .need_bytes = need_bytes};
+    credit->bytes = credit->files = 0;
+    credit->is_asked = credit->is_held = true;
+    op->payer = inode;
+    op->flags = m.owed_bytes != 0;
+    encode_meta_credit(&op->call.body, &m);
+    meta_op_start(op, META_CHANGE, MSG_meta_credit);
+    session_hurry(c); /* a tool has no keep-alive waiting, which could bring a recall */
+}
+
+static bool may_ask(const struct client *c, const struct credit *credit, uint64_t inode)
+{
+    return !credit->is_asked && loop_now_ms() >= credit->again_ms &&
+           !map_get(&c->quotas.placing, inode);
+}
+
+static void on_idle(void *arg)
+{
+    struct client *c = arg;
+    size_t cursor = 0;
+    if (c->session.is_leaving) /* its credit ends with it */
+        return;
+    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+        struct credit *credit = e->value;
+        if (credit->is_asked || loop_now_ms() < credit->used_ms + IDLE_MS)
+            continue;
+        if (credit->is_held)
+            ask(c, credit, 0, 0);
+        else
+            free(map_remove(&c->quotas.credits, credit->quota));
+    }
+    if (c->quotas.credits.count != 0)
+        loop_timer_start_ms(&c->quotas.idle, IDLE_MS / 5);
+}
+
+/* The client returns what it has not spent, and commits the rest. Then the leader can tell whether
+ * the quota is really used up. */
+static void recall(struct client *c)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+        struct credit *credit = e->value;
+        if (credit->is_held && !credit->is_asked)
+            ask(c, credit, 0, 0);
+    }
+    files_each(c, commit_growth, NULL);
+}
+
+/* ---- paying ---- */
+
+/* 0 = paid; WAITS, and what it waits for is under way. */
+static int pay_bytes(struct client_file *f, uint64_t bytes)
+{
+    struct client *c = f->c;
+    const struct participant *p = &c->quotas.participant;
+    if (participant_is_blocked(p))
+        return WAITS;
+    if (f->attr.quota_epoch >= f->quota_epoch) {
+        f->quota = f->attr.quota;
+        f->quota_epoch = f->attr.quota_epoch;
+    }
+    if (!participant_trusts(p, f->quota_epoch)) {
+        place(c, f->inode);
+        return WAITS;
+    }
+    if (f->quota == 0)
+        return 0;
+    struct credit *credit = credit_of(c, f->quota);
+    if (credit->bytes >= bytes) {
+        credit->bytes -= bytes;
+        return 0;
+    }
+    if (may_ask(c, credit, f->inode))
+        ask(c, credit, f->inode, bytes);
+    return WAITS;
+}
+
+bool credit_pay_growth(const struct data_call *call, uint64_t bytes)
+{
+    struct client_file *f = call->f;
+    struct client_quotas *q = &f->c->quotas;
+    int status = bytes == 0 ? 0 : q->refused == f->inode ? q->refusal : pay_bytes(f, bytes);
+    if (status == WAITS && loop_now_ms() >= call->pay_until_ms && call->pay_until_ms != 0)
+        status = -ERR_TIMEOUT;
+    if (status < 0) {
+        q->refused = q->refused == f->inode ? 0 : q->refused; /* the next call may be smaller */
+        gate_refuse(call, status);
+    }
+    if (status != WAITS)
+        return status == 0;
+    struct data_call again = *call;
+    if (again.pay_until_ms == 0)
+        again.pay_until_ms = client_deadline(f->c);
+    gate_put_back(&again);
+    list_append(&q->waiting, &f->data->credit_node);
+    if (!loop_timer_is_running(&q->again))
+        loop_timer_start_ms(&q->again, AGAIN_MS);
+    return false;
+}
+
+/* All waiting calls run again, in order. With an error, the one of this inode fails. */
+static void wake(struct client *c, uint64_t inode, int status)
+{
+    struct list all;
+    if (c->closing)
+        return;
+    list_take_all(&all, &c->quotas.waiting);
+    c->quotas.refused = status != 0 ? inode : 0;
+    c->quotas.refusal = status;
+    while (!list_empty(&all)) {
+        struct file_data *fd = CONTAINER_OF(all.next, struct file_data, credit_node);
+        list_remove(&fd->credit_node);
+        gate_open(fd);
+    }
+    c->quotas.refused = 0;
+}
+
+static void on_again(void *arg)
+{
+    wake(arg, 0, 0);
+}
+
+bool credit_pay_inode(struct client *c, const struct wire_attr *dir)
+{
+    if (!participant_trusts(&c->quotas.participant, dir->quota_epoch)) {
+        place(c, dir->inode);
+        return false;
+    }
+    if (dir->quota == 0)
+        return true;
+    struct credit *credit = credit_of(c, dir->quota);
+    if (credit->files > 0) {
+        credit->files--;
+        return true;
+    }
+    if (may_ask(c, credit, dir->inode))
+        ask(c, credit, dir->inode, 0);
+    return false;
+}
+
+bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
+                          const struct wire_attr *b)
+{
+    const struct participant *p = &c->quotas.participant;
+    return a->inode == b->inode || (a->quota == b->quota && participant_trusts(p, a->quota_epoch) &&
+                                    participant_trusts(p, b->quota_epoch));
+}
+
+/* ---- the session ---- */
+
+void credits_reset(struct client *c, uint64_t epoch)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+        struct credit *credit = e->value;
+        credit->bytes = credit->files = credit->give_up_ms = 0;
+    }
+    participant_hear(&c->quotas.participant, (struct pause_word){0}, epoch);
+}
+
+void credits_hear(struct client *c, const struct msg_session_alive_r *r)
+{
+    struct participant *p = &c->quotas.participant;
+    bool was_in_pause = participant_is_in_pause(p);
+    participant_hear(p, (struct pause_word){r->pause, r->phase}, r->quota_epoch);
+    if (r->recalls_credit && !c->session.is_leaving)
+        recall(c);
+    if (participant_is_blocked(p)) {
+        files_each(c, commit_growth, c);
+        queue_hurry(c);
+    } else if (was_in_pause) {
+        write_send_others(c->data); /* the buffer may be large again */
+        wake(c, 0, 0);
+    }
+}
+
+static enum backlog backlog_of(const struct client *c)
+{
+    size_t cursor = 0;
+    if (!write_buffer_is_small(c->data))
+        return BACKLOG_LARGE;
+    for (const struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+        if (owed_by(e->value) != 0)
+            return BACKLOG_SMALL;
+    return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
+}
+
+struct pause_word credits_vote(struct client *c)
+{
+    struct participant *p = &c->quotas.participant;
+    return participant_is_in_pause(p) ? participant_vote(p, backlog_of(c)) : (struct pause_word){0};
+}
+
+bool credits_expect_news(const struct client *c)
+{
+    return participant_is_in_pause(&c->quotas.participant) || c->quotas.credits.count != 0;
+}
+
+void credits_init(struct client *c)
+{
+    map_init(&c->quotas.credits, prng_next(&c->prng));
+    map_init(&c->quotas.placing, prng_next(&c->prng));
+    list_init(&c->quotas.waiting);
+    loop_timer_init(&c->quotas.idle, c->loop, on_idle, c);
+    loop_timer_init(&c->quotas.again, c->loop, on_again, c);
+}
+
+void credits_release(struct client *c)
+{
+    size_t cursor = 0;
+    CHECK(list_empty(&c->quotas.waiting));
+    loop_timer_stop(&c->quotas.idle);
+    loop_timer_stop(&c->quotas.again);
+    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;)
+        free(e->value);
+    map_release(&c->quotas.credits);
+    map_release(&c->quotas.placing);
+}

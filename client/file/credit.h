@@ -1,0 +1,37 @@
+/* Quotas in the client (docs/internals/quotas.md). The client acknowledges a larger size or a new
+ * inode before the leader knows of it, so it pays for them first, from credit. This module gets and
+ * returns credit, and drives client/pure/participant.h. On the client's loop. */
+#ifndef CAIRN_CLIENT_FILE_CREDIT_H
+#define CAIRN_CLIENT_FILE_CREDIT_H
+
+#include "client/core/state.h"
+
+struct data_call;
+
+void credits_init(struct client *c);
+/* No call waits any more. */
+void credits_release(struct client *c);
+
+/* ---- paying ---- */
+
+/* Pays for a call at the gate that is about to grow its file by `bytes`. False: the call must not
+ * run now. It has failed, or a copy of it waits at the closed gate, and runs again. */
+bool credit_pay_growth(const struct data_call *call, uint64_t bytes);
+/* Pays for a new inode in the directory, for write-behind. False: the leader must create it.
+ * Credit is then requested for the next ones. */
+bool credit_pay_inode(struct client *c, const struct wire_attr *dir);
+/* True if the two directories surely have the same quota, or none. */
+bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
+                          const struct wire_attr *b);
+
+/* ---- the session ---- */
+
+/* A session has begun in this epoch; or with 0, it is lost. All credit is gone. */
+void credits_reset(struct client *c, uint64_t epoch);
+void credits_hear(struct client *c, const struct msg_session_alive_r *r);
+/* What the next keep-alive says about a pause. */
+struct pause_word credits_vote(struct client *c);
+/* True if a keep-alive should always wait at the leader: for a recall, or for the next phase. */
+bool credits_expect_news(const struct client *c);
+
+#endif

@@ -1,0 +1,324 @@
+/* Quotas at the leader: the driver of metaserver/leases/pause.h, and recalls of credit. */
+#include "metaserver/node/quotas.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/escape.h"
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "metaserver/leases/pause.h"
+#include "metaserver/node/leasing.h"
+
+#include "common/base/banned.h"
+
+enum { NAMED_MAX = 3, NAME_SIZE = 120 }; /* clients in one error text */
+
+struct quotas {
+    struct pause pause;
+    struct rpc_request *request; /* the quota_set that is under way, or NULL */
+    uint64_t session_last;       /* the newest one that has begun */
+    uint64_t epoch;              /* of the last applied entry, also if its batch is taken back */
+    struct map held;             /* the quotas whose credit is in somebody's way */
+    struct map recalled;         /* the sessions whose next reply recalls their credit */
+};
+
+void quotas_start(struct metaserver *m)
+{
+    quotas_stop(m);
+    m->quotas = xcalloc(1, sizeof *m->quotas);
+    m->quotas->epoch = fs_quota_epoch(meta_view(m));
+    pause_init(&m->quotas->pause, m->leader_term << 32);
+}
+
+void quotas_stop(struct metaserver *m)
+{
+    struct quotas *q = m->quotas;
+    if (!q)
+        return;
+    if (q->request && m->driver)
+        meta_refuse(m, q->request);
+    else if (q->request)
+        rpc_request_drop(q->request);
+    pause_release(&q->pause);
+    map_release(&q->held);
+    map_release(&q->recalled);
+    free(q);
+    m->quotas = NULL;
+}
+
+/* ---- sessions ---- */
+
+void quotas_session_began(struct metaserver *m, const struct fs_session *row)
+{
+    struct quotas *q = m->quotas;
+    q->session_last = row->id > q->session_last ? row->id : q->session_last;
+    if (!(row->rights & CLIENT_READ_ONLY))
+        pause_join(&q->pause, row->id);
+}
+
+void quotas_session_ended(struct metaserver *m, uint64_t session)
+{
+    pause_leave(&m->quotas->pause, session);
+    (void)map_remove(&m->quotas->recalled, session);
+}
+
+/* Level 0: it has not sent a keep-alive yet. */
+static bool is_too_old(const struct metaserver *m, uint64_t session)
+{
+    struct rec_session_info info = {.session = session};
+    sessions_describe(m, &info);
+    return info.level_max != 0 && info.level_max < LEVEL_SUMS;
+}
+
+bool quotas_on_alive(struct metaserver *m, const struct msg_session_alive *ask)
+{
+    struct quotas *q = m->quotas;
+    if (q->pause.phase != PAUSE_NONE && is_too_old(m, ask->session))
+        return false;
+    bool has_news = pause_hear(&q->pause, ask->session, (struct pause_word){ask->pause, ask->vote});
+    return has_news || map_get(&q->recalled, ask->session);
+}
+
+void quotas_answer_alive(struct metaserver *m, uint64_t session, struct msg_session_alive_r *r)
+{
+    struct pause_word word = pause_tell(&m->quotas->pause, session);
+    r->quota_epoch = m->quotas->epoch;
+    r->pause = word.id;
+    r->phase = word.phase;
+    r->recalls_credit = map_remove(&m->quotas->recalled, session) != NULL;
+}
+
+/* ---- credit ---- */
+
+void quotas_applied(struct metaserver *m, const struct fs_result *result)
+{
+    if (m->quotas && result->quota_epoch != 0)
+        m->quotas->epoch = result->quota_epoch;
+    if (m->quotas && result->held_quota != 0) {
+        (void)map_put(&m->quotas->held, result->held_quota, m);
+        leasing_go_on(m);
+    }
+}
+
+/* A recall may be lost. The call that lacks the credit is repeated, and recalls it again. */
+static void recall_credit(struct metaserver *m)
+{
+    struct quotas *q = m->quotas;
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&q->held, &cursor)) != NULL;) {
+        for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), e->key, s)) != 0;) {
+            (void)map_put(&q->recalled, s, m);
+            sessions_answer(m, s);
+        }
+        (void)map_remove(&q->held, e->key);
+    }
+}
+
+/* ---- the pause ---- */
+
+static void announce(struct metaserver *m)
+{
+    size_t cursor = 0;
+    for (uint64_t session; (session = pause_each(&m->quotas->pause, &cursor)) != 0;)
+        sessions_answer(m, session);
+}
+
+static void append_name(struct metaserver *m, uint64_t session, struct bytes *names)
+{
+    struct fs_session row = {.name = ""};
+    char name[NAME_SIZE], safe[NAME_SIZE];
+    (void)fs_next_session(meta_view(m), session - 1, &row);
+    (void)snprintf(name, sizeof name, "%s%.40s%s%.40s", names->size ? ", " : "", row.name,
+                   row.mount[0] ? ":" : "", row.mount);
+    (void)escape_text(slice_str(name), safe, sizeof safe); /* any client chooses its name */
+    bytes_append(names, safe, strlen(safe));
+}
+
+/* Names the participants that are too old to vote, or else those that have not voted. Returns 0 if
+ * there is none. */
+static int name_obstacles(struct metaserver *m, bool of_old, struct err_text *why)
+{
+    const struct pause *p = &m->quotas->pause;
+    struct bytes names = {0};
+    char more[32] = "";
+    unsigned count = 0;
+    size_t cursor = 0;
+    int status = 0;
+    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;)
+        if ((of_old ? is_too_old(m, s) : !pause_has_voted(p, s)) && count++ < NAMED_MAX)
+            append_name(m, s, &names);
+    if (count > NAMED_MAX)
+        (void)snprintf(more, sizeof more, " and %u more", count - NAMED_MAX);
+    if (count > 0)
+        status = err_set(of_old ? ERR_REFUSED : ERR_LOCKED, why, "%s: %.*s%s",
+                         of_old ? "upgrade or unmount the clients that are too old for quotas"
+                         : p->phase == PAUSE_PREPARE ? "not written out in time"
+                                                     : "no answer from",
+                         (int)names.size, (const char *)names.data, more);
+    bytes_release(&names);
+    return status;
+}
+
+static void reply(struct rpc_request *take_request, int status, const char *why)
+{
+    struct bytes out = {0};
+    encode_done_r(&out, &(struct msg_done_r){.index = 0});
+    if (status == 0)
+        rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
+    else
+        rpc_reply_error(take_request, status, why, NULL);
+    bytes_release(&out);
+}
+
+static void end(struct metaserver *m, int status, const char *why)
+{
+    struct quotas *q = m->quotas;
+    bool was_paused = q->pause.phase != PAUSE_NONE;
+    reply(q->request, status, why);
+    q->request = NULL;
+    pause_end(&q->pause);
+    if (!was_paused)
+        return;
+    if (status != 0)
+        log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
+    announce(m);
+}
+
+/* Q1: with -ERR_CLOSED the next leader may still commit the entry. This term is ending, and the
+ * participants stay blocked until that leader replies. */
+static void on_applied(struct metaserver *m, void *term, int status)
+{
+    bool is_open = status == -ERR_CLOSED || status == -ERR_CANCELLED;
+    if (m->quotas && m->leader_term == (uintptr_t)term && !is_open)
+        end(m, status, "");
+}
+
+static void encode_change(const struct metaserver *m, const struct rpc_request *request,
+                          struct bytes *out)
+{
+    struct msg_quota_set ask = {.dir = 0};
+    (void)decode_quota_set(request->body, &ask);
+    encode_quota_change(out, &(struct msg_quota_change){.dir = ask.dir,
+                                                        .bytes = ask.bytes,
+                                                        .files = ask.files,
+                                                        .path = ask.path,
+                                                        .is_paused = m->quotas->pause.is_proposed,
+                                                        .session_last = m->quotas->session_last});
+}
+
+static void propose(struct metaserver *m)
+{
+    struct bytes body = {0};
+    encode_change(m, m->quotas->request, &body);
+    meta_propose_command(m, MSG_quota_change, bytes_slice(&body), on_applied,
+                         (void *)(uintptr_t)m->leader_term);
+    bytes_release(&body);
+}
+
+void quotas_go_on(struct metaserver *m)
+{
+    struct err_text why = {""};
+    if (!m->quotas)
+        return;
+    recall_credit(m);
+    for (enum pause_duty duty;
+         (duty = pause_next(&m->quotas->pause, loop_now_ms())) != PAUSE_WAIT;) {
+        if (duty == PAUSE_ANNOUNCE) {
+            announce(m);
+        } else if (duty == PAUSE_COMMIT) {
+            propose(m);
+        } else {
+            int status = name_obstacles(m, true, &why);
+            end(m, status ? status : name_obstacles(m, false, &why), why.text);
+        }
+    }
+}
+
+/* -ERR_BUSY: the change needs a pause. */
+static int check(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+{
+    struct msg_quota_set ask;
+    struct fs_result result;
+    struct bytes body = {0};
+    int status = decode_quota_set(request->body, &ask);
+    if (status != 0)
+        return status;
+    if (!fs_has_sums(meta_view(m)))
+        return err_set(ERR_REFUSED, why,
+                       "the cluster has no sums yet; it counts its files in the background after: "
+                       "cairn upgrade finish");
+    encode_change(m, request, &body);
+    (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
+    bytes_release(&body);
+    if (result.status == -ERR_RANGE)
+        return err_set(ERR_REFUSED, why, "a cluster has at most %d quotas", FS_QUOTAS_MAX);
+    status = result.status == -ERR_BUSY ? name_obstacles(m, true, why) : 0;
+    return status ? status : result.status;
+}
+
+void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct quotas *q = m->quotas;
+    struct err_text why = {""};
+    if (q->request) {
+        reply(take_request, -ERR_BUSY, "another quota is being set");
+        return;
+    }
+    q->request = take_request;
+    int status = check(m, take_request, &why);
+    if (status == -ERR_BUSY) {
+        pause_begin(&q->pause, loop_now_ms());
+        announce(m);
+        leasing_go_on(m);
+    } else if (status == 0) {
+        propose(m);
+    } else {
+        end(m, status, why.text);
+    }
+}
+
+/* ---- clients of level 1 ---- */
+
+static bool may_add(const struct rpc_request *request)
+{
+    struct msg_meta_setattr set;
+    struct msg_meta_open open;
+    struct msg_meta_claim claim;
+    switch (request->code) {
+    case MSG_meta_create:
+    case MSG_meta_mknod:
+    case MSG_meta_mkdir:
+    case MSG_meta_symlink:
+    case MSG_meta_link:
+    case MSG_meta_commit:
+        return true;
+    case MSG_meta_setattr:
+        return decode_meta_setattr(request->body, &set) == 0 && (set.valid & SETATTR_SIZE);
+    case MSG_meta_open:
+        return decode_meta_open(request->body, &open) == 0 &&
+               (open.flags & (OPEN_WRITE | OPEN_TRUNCATE));
+    case MSG_meta_claim:
+        return decode_meta_claim(request->body, &claim) == 0 && claim.hold == DELEG_MODE_WRITE;
+    default:
+        return false;
+    }
+}
+
+static bool has_no_quota(void *m, uint64_t *inode)
+{
+    return fs_quota_of(meta_view(m), *inode) == 0;
+}
+
+/* No quota appears while such a client has a session, so no admitted request meets one later. */
+bool quotas_admit(struct metaserver *m, struct rpc_request *request)
+{
+    if (m->quotas->epoch == 0 || request->remote->program.level_max >= LEVEL_SUMS ||
+        !may_add(request) ||
+        msg_each_inode(request->code, request->body, has_no_quota, m, NULL) != -ERR_REFUSED)
+        return true;
+    rpc_reply_error(request, -ERR_READ_ONLY,
+                    "this client is too old to write below a quota; upgrade it", NULL);
+    return false;
+}

@@ -1,0 +1,217 @@
+#!/usr/bin/env python3
+"""The steps of t0087-quota: quota.py STEP CAIRN MOUNT SECOND_MOUNT [ARGUMENT]. CAIRN_CLUSTER names the cluster."""
+import ctypes, errno, json, mmap, os, signal, stat, subprocess, sys, threading, time
+
+MIB = 1 << 20
+
+
+def tool(*words):
+    return subprocess.run([cairn, *words], check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def du(path):
+    row = json.loads(tool('du', '-o', 'json', path))[0]
+    return row['bytes'], row['files'], row['directories']
+
+
+def walk(top):
+    sizes, dirs = {}, 0
+    for directory, subdirs, names in os.walk(top):
+        for name in subdirs + names:
+            s = os.lstat(f'{directory}/{name}')
+            if stat.S_ISDIR(s.st_mode):
+                dirs += 1
+            else:
+                sizes[s.st_ino] = s.st_size if stat.S_ISREG(s.st_mode) else 0
+    return sum(sizes.values()), len(sizes), dirs
+
+
+def fails(code, call, *arguments, **named):
+    try:
+        call(*arguments, **named)
+    except OSError as e:
+        assert e.errno == code, e
+    else:
+        raise AssertionError(f'{call} has succeeded')
+
+
+def limited(name, *limits):
+    os.mkdir(f'{one}/{name}')
+    tool('quota', 'set', f'{one}/{name}', *limits)
+    return f'{one}/{name}', f'{two}/{name}'
+
+
+def create(path, flags=0):
+    return os.open(path, os.O_CREAT | os.O_RDWR | flags, 0o644)
+
+
+def sums():
+    """The walk comes first: it recalls what a mount has not sent."""
+    assert (found := walk(one)) == (kept := du(one)), (found, kept)
+
+
+def bytes_are_exact():
+    """Each mount takes credit, and the other one needs it."""
+    here, there = limited('bytes', '--size', '10M')
+    fds = [create(f'{here}/a'), create(f'{there}/b', os.O_APPEND)]
+    for n in range(160):
+        assert os.write(fds[n // 10 % 2], bytes(65536)) == 65536
+    for fd in fds:
+        fails(errno.EDQUOT, os.write, fd, b'x')
+        fails(errno.EDQUOT, os.ftruncate, fd, 5 * MIB + 1)
+        fails(errno.EDQUOT, os.posix_fallocate, fd, 0, 5 * MIB + 1)
+        os.fsync(fd)
+    assert os.pwrite(fds[0], b'in place', 100) == 8
+    keeps_size = ctypes.CDLL(None, use_errno=True).fallocate(fds[0], 1, ctypes.c_long(0), ctypes.c_long(50 * MIB))
+    assert keeps_size == -1 and ctypes.get_errno() == errno.EOPNOTSUPP
+    assert du(here) == (10 * MIB, 2, 0)
+    df = os.statvfs(there)
+    assert (df.f_blocks * df.f_frsize, df.f_bavail) == (10 * MIB, 0), df
+    os.ftruncate(fds[1], 0)
+    os.posix_fallocate(fds[0], 0, 6 * MIB)
+    os.ftruncate(fds[1], 4 * MIB)
+    for fd in fds:
+        os.close(fd)
+    nameless = os.open(here, os.O_TMPFILE | os.O_RDWR)
+    os.write(nameless, b'x')
+    fails(errno.EDQUOT, os.link, f'/proc/self/fd/{nameless}', 'c', dst_dir_fd=os.open(here, os.O_RDONLY))
+
+
+def files_are_exact():
+    """In a new directory, where the mount acknowledges creates by itself."""
+    here, there = limited('files', '--files', '1k')
+    os.mkdir(f'{here}/d')
+    for n in range(999):
+        (os.mkdir, lambda p: os.symlink('x', p), lambda p: os.close(create(p)))[n % 3](f'{here}/d/{n}')
+    fails(errno.EDQUOT, create, f'{here}/d/more')
+    fails(errno.EDQUOT, os.mkdir, f'{here}/d/more')
+    os.fsync(os.open(f'{here}/d', os.O_RDONLY))
+    assert len(os.listdir(f'{there}/d')) == 999
+    assert (os.statvfs(there).f_files, os.statvfs(there).f_ffree) == (1000, 0)
+
+
+def borders():
+    """All directories are private to the mount, which must not acknowledge such a rename."""
+    here, _ = limited('border', '--size', '1M')
+    os.mkdir(f'{here}/in')
+    os.mkdir(f'{one}/out')
+    with open(f'{one}/out/f', 'w') as f:
+        f.write('text')
+    fails(errno.EXDEV, os.rename, f'{one}/out/f', f'{here}/in/f')
+    fails(errno.EXDEV, os.link, f'{one}/out/f', f'{here}/in/f')
+    subprocess.run(['mv', f'{one}/out/f', f'{here}/in/f'], check=True)
+    assert open(f'{two}/border/in/f').read() == 'text'
+
+
+def at_one_point():
+    """Q1: both mounts write into files that are open since before the quota."""
+    os.mkdir(f'{one}/point')
+    written, is_set, late = [0, 0], threading.Event(), []
+
+    def write(n, fd):
+        try:
+            while True:
+                was_set = is_set.is_set()
+                written[n] += os.write(fd, bytes(1000))
+                if was_set:
+                    return late.append(n)
+                time.sleep(0.001)
+        except OSError as e:
+            assert e.errno == errno.EDQUOT, e
+
+    fds = [create(f'{mount}/point/{n}') for n, mount in enumerate((one, two))]
+    for n, fd in enumerate(fds):
+        written[n] += os.write(fd, b'first')
+    threads = [threading.Thread(target=write, args=pair) for pair in enumerate(fds)]
+    for t in threads:
+        t.start()
+    tool('quota', 'set', f'{one}/point', '--size', '1')
+    is_set.set()
+    at_once = du(f'{one}/point')[0]
+    for t in threads:
+        t.join()
+    assert not late and at_once == sum(written), (late, at_once, written)
+    for fd in fds:
+        os.fsync(fd)
+
+
+def shared_file():
+    """Q2: two mounts take a file from each other, map it and extend it, through many pauses."""
+    here, there = limited('shared', '--size', '1G')
+    os.ftruncate(create(f'{here}/f'), 4096)
+    read_end, write_end = os.pipe()
+    os.set_blocking(read_end, False)
+    children = []
+    for n, directory in enumerate((here, there)):
+        if (pid := os.fork()) == 0:
+            os.close(write_end)
+            fd = create(f'{directory}/f')
+            page, count = mmap.mmap(fd, 4096), 0
+            while True:
+                count += 1
+                page[8 * n:8 * n + 8] = count.to_bytes(8, 'little')
+                os.pwrite(fd, b'x', max(os.fstat(fd).st_size, 4096) + 100)
+                try:
+                    os.read(read_end, 1)
+                    page.flush()
+                    os._exit(0 if page[8 * n:8 * n + 8] == count.to_bytes(8, 'little') else 1)
+                except BlockingIOError:
+                    pass
+        children.append(pid)
+    for megabytes in range(1000, 970, -1):
+        done = subprocess.run([cairn, 'quota', 'set', here, '--size', f'{megabytes}M'], check=True, stderr=subprocess.PIPE)
+        assert not done.stderr, done.stderr  # no pause was aborted
+    os.close(write_end)
+    assert [os.waitpid(pid, 0)[1] for pid in children] == [0, 0]
+
+
+def stopped_mount(pid):
+    """Q3: the second mount has credit and unsent data, and is stopped."""
+    here, there = limited('stopped', '--size', '8M')
+    # It is started first: a child that closes a file of the stopped mount would hang.
+    setter = subprocess.Popen(['sh', '-c', 'read _; exec "$@"', 'sh', cairn, 'quota', 'set', 'cairn:/stopped', '--size', '7M'],
+                              stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    free = create(f'{one}/free')
+    theirs, ours = create(f'{there}/theirs'), create(f'{here}/ours')
+    os.write(theirs, b'kept')
+    os.kill(int(pid), signal.SIGSTOP)
+    try:
+        setter.stdin.close()
+        said = []
+        reader = threading.Thread(target=lambda: said.append(setter.stderr.readline()))
+        reader.start()
+        began = time.monotonic()
+        fails(errno.EDQUOT, os.pwrite, ours, b'x', 8 * MIB - 100)  # it fits, but for the credit
+        print(f'# a write that needs the credit of the stopped mount waited {time.monotonic() - began:.2f} s')
+        longest = 0
+        while reader.is_alive():
+            began = time.monotonic()
+            os.write(free, b'x')
+            longest = max(longest, time.monotonic() - began)
+            time.sleep(0.001)
+        print(f'# the longest other write took {longest:.3f} s')
+        assert 'no answer from' in said[0] and two[:40] in said[0], said  # the first phase, which blocks nobody
+    finally:
+        os.kill(int(pid), signal.SIGCONT)
+    assert setter.wait() == 0
+    os.fsync(theirs)
+    assert open(f'{here}/theirs').read() == 'kept'
+    assert os.pwrite(ours, b'x', 7 * MIB - 5) == 1
+
+
+def deep_tree():
+    """Q5: the mount acknowledges a mkdir by itself, so the limit may come a little late."""
+    os.chdir(one)
+    for depth in range(10000):
+        try:
+            os.mkdir('deep')
+        except OSError as e:
+            assert e.errno == errno.ENAMETOOLONG and depth >= 4096, (e, depth)
+            return os.fsync(os.open('.', os.O_RDONLY))
+        os.chdir('deep')
+    raise AssertionError('no limit')
+
+
+if __name__ == '__main__':
+    cairn, one, two = sys.argv[2:5]
+    globals()[sys.argv[1]](*sys.argv[5:])

@@ -1,0 +1,212 @@
+/* Quotas in the state machine: limits, borders, credit, and which changes of a quota need a pause.
+ * Q1, Q4. */
+#include "metaserver/fs/state.h"
+#include "tests/unit/metaserver/fs/fixture.h"
+
+static struct machine m;
+static uint64_t outer, inner, file; /* /outer/inner/file */
+#define ROOT caller_of(&m, 0, 0)
+
+static int set_quota(uint64_t dir, uint64_t bytes, uint64_t files, bool is_paused)
+{
+    return APPLY(&m, quota_change, dir, bytes, files, S("/path"), is_paused,
+                 fs_sessions_end(m.fs) - 1);
+}
+
+static void begin(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    outer = machine_make(&m, ROOT, ROOT_INODE, "outer", S_IFDIR | 0755);
+    inner = machine_make(&m, ROOT, outer, "inner", S_IFDIR | 0755);
+    file = machine_make(&m, ROOT, inner, "file", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(set_quota(outer, 1000, 4, true), 0);
+    CU_ASSERT_EQUAL(set_quota(inner, 9000, 0, true), 0);
+}
+
+static void end(void)
+{
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+static int resize(uint64_t size)
+{
+    return APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = size);
+}
+
+static struct msg_meta_credit_r ask(uint64_t owed, uint64_t need)
+{
+    struct msg_meta_credit_r r = {0};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_credit, ROOT, file, inner, owed, need != 0, need), 0);
+    CU_ASSERT_EQUAL(decode_meta_credit_r(m.result.body, &r), 0);
+    machine_check(&m);
+    return r;
+}
+
+static uint64_t reserved(uint64_t quota)
+{
+    return quota_get(m.view, quota).reserved.bytes;
+}
+
+static void limits_are_exact(void)
+{
+    struct msg_meta_statfs_r df = {.bytes_free = 1 << 20, .files_free = 1 << 20};
+    begin();
+    CU_ASSERT_EQUAL(resize(1001), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(resize(1000), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_symlink, ROOT, inner, S("a"), S("target")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, S("b")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, S("b")), 0); /* it opens that one */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, file, inner, S("c")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, S("d")), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, outer, S("d")), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mknod, ROOT, inner, S("d"), S_IFIFO), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_rename, ROOT, inner, S("a"), inner, S("d"), RENAME_FLAG_WHITEOUT),
+        -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, .flags = OPEN_NAMELESS), 0);
+    uint64_t nameless = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, nameless, inner, S("d")), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(set_quota(outer, 500, QUOTA_UNCHANGED, true), 0);
+    CU_ASSERT_EQUAL(resize(900), 0); /* still over the limit, but less so */
+    CU_ASSERT_EQUAL(resize(400), 0);
+    fs_quota_statfs(m.view, file, &df);
+    CU_ASSERT(df.bytes_total == 500 && df.bytes_free == 100 && df.file_count == 4 &&
+              !df.files_free);
+    end();
+}
+
+static void nothing_crosses_a_border(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, file, outer, S("a")), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, inner, S("file"), outer, S("a")),
+                    -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, outer, S("inner"), ROOT_INODE, S("a")),
+                    -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, outer, S("inner"), outer, S("a")), 0);
+    CU_ASSERT_EQUAL(fs_quota_of(m.view, file), inner);
+    end();
+}
+
+static void credit_is_reserved(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(ask(0, 1001).error, ERR_QUOTA);
+    CU_ASSERT_EQUAL(ask(0, 200).bytes, 200 + 800 / 8);
+    CU_ASSERT(reserved(inner) == 300 && reserved(outer) == 300);
+    struct wire_caller caller = ROOT;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, caller, file, SETATTR_SIZE, .size = 701),
+                    -ERR_QUOTA_HELD);
+    CU_ASSERT_EQUAL(m.result.held_quota, outer);
+    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, 0), m.session);
+    CU_ASSERT_EQUAL(fs_next_credit_holder(m.view, outer, m.session), 0);
+    CU_ASSERT_EQUAL(ask(250, 800).error, ERR_QUOTA_HELD); /* it has returned the rest */
+    CU_ASSERT_EQUAL(reserved(outer), 250);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, .size_min = 200), 0);
+    CU_ASSERT_EQUAL(reserved(outer), 50);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_credit, ROOT, ROOT_INODE, inner, 0, 1, 1), -ERR_STALE_HANDLE);
+    CU_ASSERT_EQUAL(APPLY(&m, session_expire, m.session), 0);
+    CU_ASSERT_EQUAL(reserved(outer), 0);
+    end();
+}
+
+/* The client repeats it under the same number, when the credit is back. */
+static void held_is_not_remembered(void)
+{
+    begin();
+    (void)ask(0, 200);
+    struct wire_caller first = ROOT, second = ROOT;
+    second.lowest_unanswered = first.sequence;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, first, file, SETATTR_SIZE, .size = 999),
+                    -ERR_QUOTA_HELD);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_credit, second, ROOT_INODE, inner), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, first, file, SETATTR_SIZE, .size = 999), 0);
+    end();
+}
+
+/* Q4 */
+static void acknowledged_is_never_refused(void)
+{
+    struct bytes body = {0};
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t dir = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, inner, S("d"), .number = dir), 0);
+    CU_ASSERT_EQUAL(set_quota(outer, 1, 1, true), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, .size_min = 5000), 0);
+    encode_meta_create(&body, &(struct msg_meta_create){.parent = dir, S("f"), .number = dir + 1});
+    struct rec_change change = {MSG_meta_create, 1, bytes_slice(&body)};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_many, ROOT, {.count = 1, .items = &change}), 0);
+    bytes_release(&body);
+    end();
+}
+
+/* Q1 */
+static void only_tighter_limits_need_a_pause(void)
+{
+    begin();
+    uint64_t epoch = fs_quota_epoch(m.view);
+    (void)ask(0, 200);
+    CU_ASSERT_EQUAL(set_quota(ROOT_INODE, 1 << 20, 0, false), -ERR_BUSY);
+    CU_ASSERT_EQUAL(set_quota(outer, 999, 4, false), -ERR_BUSY);
+    CU_ASSERT_EQUAL(set_quota(inner, QUOTA_UNCHANGED, 100, false), -ERR_BUSY);
+    CU_ASSERT_EQUAL(set_quota(inner, 0, 0, false), -ERR_BUSY);
+    CU_ASSERT_EQUAL(APPLY(&m, quota_change, outer, 999, 4, S(""), 1, m.session - 1), -ERR_BUSY);
+    CU_ASSERT_EQUAL(set_quota(outer, 2000, 0, false), 0);
+    CU_ASSERT_EQUAL(set_quota(outer, 0, 0, false), 0);
+    CU_ASSERT(fs_quota_epoch(m.view) == epoch && reserved(inner) == 300);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(set_quota(inner, 100, 0, true), 0);
+    CU_ASSERT(fs_quota_epoch(m.view) == m.index && reserved(inner) == 0);
+    end();
+}
+
+static void quota_goes_with_its_directory(void)
+{
+    struct fs_quota q;
+    begin();
+    (void)ask(0, 200);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, inner, S("file")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, outer, S("inner")), 0);
+    CU_ASSERT(reserved(outer) == 0 && fs_next_quota(m.view, outer, &q) == -ERR_NO_ENTRY);
+    machine_check(&m);
+    /* An export is a new directory in the place of the old one. */
+    CU_ASSERT_EQUAL(APPLY(&m, client_add, .client = {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 1}},
+                          .name = S("web"), .path = S("/outer"), .parent = ROOT_INODE,
+                          .dir = S("outer")),
+                    0);
+    CU_ASSERT(fs_next_quota(m.view, 0, &q) == 0 && export_of(q.dir) != 0 && q.limit.bytes == 1000);
+    end();
+}
+
+/* The trash counts for no quota, so a restore must fit. A directory comes back with its own. */
+static void restore_meets_quotas(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), 0);
+    CU_ASSERT_EQUAL(resize(600), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, inner, S("file")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, outer, S("inner")), 0);
+    uint64_t other = machine_make(&m, ROOT, outer, "other", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, other, SETATTR_SIZE, .size = 600), 0);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, trash_restore, ROOT, ROOT_INODE, inner, outer, S("inner"), 2), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, trash_restore, ROOT, ROOT_INODE, file, inner, S("file"), 1),
+                    -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, outer, S("other")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, trash_restore, ROOT, ROOT_INODE, file, inner, S("file"), 1), 0);
+    CU_ASSERT(fs_quota_of(m.view, file) == inner && quota_get(m.view, inner).limit.bytes == 9000);
+    end();
+}
+
+CU_TestInfo quota_tests[] = {{"restore_meets_quotas", restore_meets_quotas},
+                             {"limits_are_exact", limits_are_exact},
+                             {"nothing_crosses_a_border", nothing_crosses_a_border},
+                             {"credit_is_reserved", credit_is_reserved},
+                             {"held_is_not_remembered", held_is_not_remembered},
+                             {"acknowledged_is_never_refused", acknowledged_is_never_refused},
+                             {"only_tighter_limits_need_a_pause", only_tighter_limits_need_a_pause},
+                             {"quota_goes_with_its_directory", quota_goes_with_its_directory},
+                             CU_TEST_INFO_NULL};

@@ -1,0 +1,272 @@
+/* cairn quota set, rm, ls: limits for the bytes and files below a directory. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/conf.h"
+#include "common/base/escape.h"
+#include "common/net/loop.h"
+#include "tools/cli/json.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/path.h"
+#include "tools/cmd/commands.h"
+
+enum {
+    TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
+    TRY_FOR_MS = 60000,  /* the session of a killed mount lasts 30 s */
+};
+
+#define NO_SUMS                                                                  \
+    "the cluster has no sums yet; it counts its files in the background after: " \
+    "cairn upgrade finish"
+
+/* ---- set, rm ---- */
+
+static int resolve(const char *cluster, const char *path, uint64_t *ret_dir)
+{
+    struct blocking_client *b;
+    struct wire_attr attr;
+    int code = connect_to(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    (void)blocking_stop(b);
+    if (status != 0 || !S_ISDIR(attr.mode))
+        return complain(status ? status : -ERR_NOT_DIR, "%s", path);
+    *ret_dir = attr.inode;
+    return EXIT_GOOD;
+}
+
+/* Not by admin_do, which would blame the leader for the wait. */
+static int send_once(struct blocking_client *b, const struct msg_quota_set *set,
+                     struct err_text *why)
+{
+    struct bytes body = {0}, out = {0};
+    uint16_t code;
+    why->text[0] = '\0';
+    encode_quota_set(&body, set);
+    int status = blocking_leader_call(b, MSG_quota_set, bytes_slice(&body), &code, &out, why);
+    bytes_release(&body);
+    bytes_release(&out);
+    if (status != 0 && why->text[0] == '\0')
+        (void)err_set((enum err) - status, why, "%s", err_text(status));
+    return status;
+}
+
+static int send_set(struct blocking_client *b, const struct msg_quota_set *set,
+                    struct err_text *why)
+{
+    uint64_t end_ms = loop_now_ms() + TRY_FOR_MS;
+    for (;;) {
+        uint64_t next_ms = loop_now_ms() + TRY_EVERY_MS;
+        int status = send_once(b, set, why);
+        bool may_pass = status == -ERR_LOCKED || status == -ERR_BUSY || status == -ERR_TIMEOUT;
+        if (!may_pass || next_ms >= end_ms)
+            return status;
+        (void)fprintf(stderr, "cairn: all clients must take part; %s; trying again\n", why->text);
+        for (uint64_t now_ms; (now_ms = loop_now_ms()) < next_ms;)
+            (void)usleep((useconds_t)(next_ms - now_ms < 500 ? next_ms - now_ms : 500) * 1000);
+    }
+}
+
+static int change_at(const char *cluster, const char *path, struct msg_quota_set set)
+{
+    struct blocking_client *b;
+    struct err_text why = {""};
+    size_t size = strlen(path);
+    set.path = slice_str(path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
+    int code = resolve(cluster, path, &set.dir);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = send_set(b, &set, &why);
+    (void)blocking_stop(b);
+    if (status == -ERR_LOCKED)
+        return complain_text(EXIT_REFUSED,
+                             "%s: the quota is not changed; %s\n  wake that client, or see: "
+                             "cairn client ls",
+                             path, why.text);
+    if (status == -ERR_NOT_SUPPORTED)
+        return complain_text(EXIT_REFUSED, NO_SUMS);
+    return status == 0 ? EXIT_GOOD
+                       : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+}
+
+static int change(const struct arguments *a, struct msg_quota_set set)
+{
+    char cluster[CLUSTER_TEXT_MAX] = "";
+    struct place *places;
+    int code = places_parse(a, 0, &places, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
+        code = places[i].is_remote
+                   ? change_at(cluster, places[i].path, set)
+                   : complain_text(
+                         EXIT_USAGE,
+                         "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                         a->words[i]);
+    free(places);
+    return code;
+}
+
+/* "1500", "10k", "1M": powers of 1,000. */
+static int parse_count(const char *text, uint64_t *ret_count, struct err_text *why)
+{
+    char *end;
+    uint64_t count = strtoull(text, &end, 10);
+    uint64_t unit = strcmp(end, "") == 0        ? 1
+                    : strcasecmp(end, "k") == 0 ? 1000
+                    : strcmp(end, "M") == 0     ? 1000000
+                                                : 0;
+    if (*text < '0' || *text > '9' || unit == 0 || count > INT64_MAX / unit)
+        return err_set(ERR_CONFIG, why, "'%.40s' is no number such as 5000, 10k or 1M", text);
+    *ret_count = count * unit;
+    return 0;
+}
+
+static int parse_limit(const struct arguments *a, const char *name, uint64_t *ret_limit)
+{
+    const char *text = option_text(a, name);
+    struct err_text why = {""};
+    *ret_limit = text ? 0 : QUOTA_UNCHANGED;
+    if (!text || strcmp(text, "none") == 0)
+        return EXIT_GOOD;
+    int status = strcmp(name, "size") == 0 ? conf_parse_size(text, ret_limit, &why)
+                                           : parse_count(text, ret_limit, &why);
+    if (status == 0 && (*ret_limit == 0 || *ret_limit > INT64_MAX))
+        status = err_set(ERR_CONFIG, &why, "a limit is 1 to 2^63 - 1, or: none");
+    return status == 0 ? EXIT_GOOD : complain_text(EXIT_USAGE, "--%s: %s", name, why.text);
+}
+
+static int run_quota_set(const struct arguments *a)
+{
+    struct msg_quota_set set = {.dir = 0};
+    if (!option_given(a, "size") && !option_given(a, "files"))
+        return complain_text(EXIT_USAGE, "which limit?\n  try: cairn quota set %s --size 200G",
+                             a->words[0]);
+    int code = parse_limit(a, "size", &set.bytes);
+    if (code == EXIT_GOOD)
+        code = parse_limit(a, "files", &set.files);
+    return code == EXIT_GOOD ? change(a, set) : code;
+}
+
+const struct command command_quota_set = {
+    .name = "set",
+    .run = run_quota_set,
+    .usage = "DIRECTORY... [--size SIZE] [--files N]",
+    .summary = "limit what lies below a directory; a limit that is not named stays",
+    .examples = "cairn quota set /mnt/cairn/home/bob --size 200G --files 1M\n",
+    .words_min = 1,
+    .words_max = UINT_MAX,
+    .options = {OPTION_CLUSTER,
+                {"size", 0, OPTION_VALUE, "SIZE", "sum of the sizes of files, e.g. 200G; or none"},
+                {"files", 0, OPTION_VALUE, "N", "files and directories, e.g. 1M; or none"}},
+};
+
+static int run_quota_rm(const struct arguments *a)
+{
+    return change(a, (struct msg_quota_set){.bytes = 0, .files = 0});
+}
+
+const struct command command_quota_rm = {
+    .name = "rm",
+    .run = run_quota_rm,
+    .usage = "DIRECTORY...",
+    .summary = "remove the quota of a directory",
+    .examples = "cairn quota rm /mnt/cairn/home/bob\n",
+    .words_min = 1,
+    .words_max = UINT_MAX,
+    .options = {OPTION_CLUSTER},
+};
+
+/* ---- ls ---- */
+
+static json_t *json_of_limit(uint64_t limit)
+{
+    return limit ? json_of_number(limit) : json_null();
+}
+
+static json_t *quota_json(const struct rec_quota_info *q)
+{
+    return json_pack("{s:o s:o s:o s:o s:o s:o}", "path", json_of_slice(q->path), "inode",
+                     json_of_number(q->dir), "bytes", json_of_number(q->bytes), "bytes_max",
+                     json_of_limit(q->bytes_max), "files", json_of_number(q->files), "files_max",
+                     json_of_limit(q->files_max));
+}
+
+/* The path comes last, so that it is never cut. */
+static void print_quota(const struct rec_quota_info *q)
+{
+    char bytes[TEXT_SIZE], bytes_max[TEXT_SIZE], files[TEXT_SIZE], files_max[TEXT_SIZE];
+    char path[4 * QUOTA_PATH_MAX + 1];
+    (void)escape_text(q->path, path, sizeof path);
+    unsigned percent = quota_percent((struct quota_amount){q->bytes, q->files},
+                                     (struct quota_amount){q->bytes_max, q->files_max});
+    (void)printf("%10s  %10s  %11s  %11s  %3u%%  %s\n", text_bytes(q->bytes, bytes),
+                 q->bytes_max ? text_bytes(q->bytes_max, bytes_max) : "-",
+                 text_count(q->files, files),
+                 q->files_max ? text_count(q->files_max, files_max) : "-", percent, path);
+}
+
+/* Prints them, or with `list` appends them to it. */
+static int list_quotas(struct blocking_client *b, json_t *list, struct err_text *why)
+{
+    struct bytes out = {0};
+    struct msg_quota_list_r page = {.end = 0};
+    struct rec_quota_info q;
+    uint64_t after = 0;
+    int status = 0;
+    while (status == 0 && !page.end) {
+        struct bytes body = {0};
+        encode_quota_list(&body, &(struct msg_quota_list){.after = after});
+        status = admin_ask(b, MSG_quota_list, &body, MSG_quota_list_r, &out, why);
+        if (status == 0)
+            status = decode_quota_list_r(bytes_slice(&out), &page);
+        if (status == -ERR_NOT_SUPPORTED || (status == 0 && !page.has_sums))
+            status = err_set(ERR_REFUSED, why, NO_SUMS);
+        if (status == 0 && !list && after == 0)
+            (void)printf("%10s  %10s  %11s  %11s  %4s  %s\n", "SIZE", "LIMIT", "FILES", "LIMIT",
+                         "USED", "PATH");
+        for (; status == 0 && rec_quota_info_next(&page.quotas.raw, &q); after = q.dir)
+            if (list)
+                (void)json_array_append_new(list, quota_json(&q));
+            else
+                print_quota(&q);
+    }
+    bytes_release(&out);
+    return status;
+}
+
+static int run_quota_ls(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *b;
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    json_t *list = a->is_json ? json_array() : NULL;
+    int status = list_quotas(b, list, &why);
+    (void)blocking_stop(b);
+    if (status == 0 && list)
+        json_print(list);
+    else
+        json_decref(list);
+    return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+}
+
+const struct command command_quota_ls = {
+    .name = "ls",
+    .run = run_quota_ls,
+    .usage = "[-o json]",
+    .summary = "list all quotas, and how much of each is used",
+    .examples = "cairn quota ls\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
