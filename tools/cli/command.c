@@ -16,7 +16,7 @@
 
 #include "common/base/banned.h"
 
-enum { COMMANDS_MAX = 32 };
+enum { COMMANDS_MAX = 64 };
 
 /* ---- options ---- */
 
