@@ -100,7 +100,7 @@ def damaged_file():
     cairn('scrub', '--wait', check=False)
     shows('a damaged file', SHOWN_S, verdict='1 file had lost bytes.*cairn damage ls.*DAMAGED', safety='1 file damaged')
     os.remove(f'{mount}/victim')
-    shows('it is in the trash', SHOWN_S, capacity=r'In the trash\s+[1-9][\d.]* KiB, 1 name')
+    shows('it is in the trash', SHOWN_S, capacity=r'In the trash\s+[1-9][\d.]*\sKiB, 1\sname')
     cairn('trash', 'purge', mount, '--yes')
     cairn('damage', 'ls')
     for disk in 'c1', 'c2', 'c3', 'c4':

@@ -40,6 +40,7 @@ check "delete works" bash -c "rm -f '$M'/fill*"
 writes() { head -c 4M /dev/urandom > "$M/again" && sync "$M/again"; }
 check "writing recovers by itself" wait_for 60 writes
 rm "$M/again"
+"$cairn" trash purge "$M" --yes > /dev/null # or it would make room when the disks are to be full
 # What was deleted comes back by and by, so this is done again until it is enough.
 fill_disks() {
     local i ballast left
@@ -74,6 +75,7 @@ for n in range(60):
 P
 }
 rm "$M/again"
+"$cairn" trash purge "$M" --yes > /dev/null # or it would make room when the disks are to be full
 check "small files" write_files old a
 fallocate -l "$(($(df -B1 --output=avail "${directory}1" | tail -1) - (1 << 20)))" "${directory}1/somebody-elses"
 marked() { grep -h 'target.weight .* name=c1 ' "$D"/m*/log | sort | tail -1 | grep -q 'full: new files begin elsewhere'; }
