@@ -26,7 +26,8 @@ struct restore {
     int backup_fd, parent_fd;
     struct checkpoint_facts backup;
     char data[PATH_SIZE], staging[PATH_SIZE + 16];
-    int64_t changed_ns;
+    int64_t now_ns;
+    struct fs_restored restored;
 };
 
 static int failed(int status, const char *what, const char *path, struct err_text *why)
@@ -143,8 +144,9 @@ static int change_state(struct restore *r, const struct raft_config *metaservers
     if (status != 0)
         return status;
     fs_view_rest(m->view); /* or it would keep every old page of the database */
-    status = fs_restore(m->fs, &newest, &seen, meta_time_ns(m), &r->changed_ns);
-    free(seen.moved);
+    r->now_ns = meta_time_ns(m);
+    status = fs_restore(m->fs, &newest, &seen, r->now_ns, &r->restored);
+    free(seen.newer);
     if (status == 0)
         status = fs_view_renew(m->view);
     if (status != 0)
@@ -198,18 +200,31 @@ static int begin_log(struct restore *r, struct err_text *why)
     return status == 0 ? 0 : failed(status, "write in", r->staging, why);
 }
 
+static void tell_newer(const struct restore *r)
+{
+    int64_t before_ns = r->now_ns - 1;
+    if (r->restored.written_count + r->restored.moved_count == 0)
+        return;
+    (void)printf("files that may have newer bytes than at the backup: %llu were written, %llu got "
+                 "other replicas\n  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
+                 (unsigned long long)r->restored.written_count,
+                 (unsigned long long)r->restored.moved_count, (long long)(before_ns / 1000000000),
+                 (long long)(before_ns % 1000000000));
+}
+
 static void tell(const struct restore *r)
 {
     struct fs_status counts;
     struct tm broken;
     char date[64] = "";
-    time_t seconds = (time_t)(r->changed_ns / 1000000000);
+    time_t seconds = (time_t)(r->restored.changed_ns / 1000000000);
     fs_get_status(r->m->fs, &counts);
     if (gmtime_r(&seconds, &broken))
         (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken);
     (void)printf("names from the backup: files %llu, directories %llu, last changed at %s\n",
                  (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
                  date);
+    tell_newer(r);
     meta_tell_clients(r->m);
 }
 

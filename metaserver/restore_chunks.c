@@ -1,5 +1,5 @@
-/* A restore lists the chunks on the disks, and keeps those that moves have made since the backup
- * (docs/internals/backup.md, "Files that have moved"). A slot of a file has the same shard number
+/* A restore lists the chunks on the disks, and keeps those that are newer than the backup
+ * (docs/internals/backup.md, "Files with newer chunks"). A slot of a file has the same shard number
  * in every table, so one shard number at a time is enough. */
 #include <stdlib.h>
 
@@ -20,7 +20,8 @@ struct listing {
     struct metaserver *m;
     const struct shard_table *table;
     struct rpc_peer *const *peers;
-    struct bytes moved; /* struct fs_found */
+    struct bytes newer; /* struct fs_found */
+    uint64_t seq_of_backup;
     uint32_t shard_next;
     unsigned under_way;
     int status;
@@ -51,11 +52,11 @@ static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
     size_t count = lane->found.size / sizeof(struct fs_found);
-    int status = fs_keep_moved(l->m->view, (void *)lane->found.data, &count);
+    int status = fs_keep_newer(l->m->view, (void *)lane->found.data, &count);
     if (status != 0)
         l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
                             err_text(status));
-    bytes_append(&l->moved, lane->found.data, count * sizeof(struct fs_found));
+    bytes_append(&l->newer, lane->found.data, count * sizeof(struct fs_found));
     bytes_clear(&lane->found);
 }
 
@@ -86,7 +87,10 @@ static void on_list(void *arg, struct rpc_reply *reply)
     struct rec_chunk_inventory row;
     int status = reply->status ? reply->status : decode_resync_inventory_r(reply->body, &r);
     while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
-        struct fs_found one = {.id = row.id, .length = row.length, .copies = lane->ask.copies};
+        struct fs_found one = {.id = row.id,
+                               .length = row.length,
+                               .copies = lane->ask.copies,
+                               .is_newer = row.version_seq > l->seq_of_backup};
         bytes_append(&lane->found, &one, sizeof one);
         lane->ask.after = row.id;
     }
@@ -114,7 +118,13 @@ static void ask(struct lane *lane)
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why)
 {
-    struct listing l = {.m = m, .table = table, .peers = peers, .why = why};
+    struct fs_status backup;
+    fs_get_status(m->fs, &backup);
+    struct listing l = {.m = m,
+                        .table = table,
+                        .peers = peers,
+                        .seq_of_backup = chunk_seq_at(backup.applied_index),
+                        .why = why};
     struct lane lanes[LANES];
     for (unsigned i = 0; i < LANES; i++) {
         lanes[i] = (struct lane){.listing = &l, .ask.copies = COPIES_MAX};
@@ -128,8 +138,8 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
     for (unsigned i = 0; i < LANES; i++)
         bytes_release(&lanes[i].found);
     if (l.status != 0)
-        bytes_release(&l.moved);
-    seen->moved = (void *)l.moved.data;
-    seen->moved_count = l.moved.size / sizeof *seen->moved;
+        bytes_release(&l.newer);
+    seen->newer = (void *)l.newer.data;
+    seen->newer_count = l.newer.size / sizeof *seen->newer;
     return l.status;
 }

@@ -121,7 +121,7 @@ static void accept_client(struct chain *c, struct chunk_state *k, struct op *op)
         return;
     }
     uint64_t seq = k->latest.seq > s->seq_floor ? k->latest.seq : s->seq_floor;
-    op->version = (struct chunk_version){s->epoch, seq + 1};
+    op->version = (struct chunk_version){s->epoch, (seq > c->seq_min ? seq : c->seq_min) + 1};
     CHECK(version_compare(op->version, k->latest) > 0);
     enqueue(c, k, op);
 }

@@ -228,6 +228,7 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
         break;
     case CHAIN_EVENT_LEASE:
         c->lease_expires_ms = event->u.lease.expires_ms;
+        c->seq_min = chunk_seq_at(event->u.lease.index);
         break;
     case CHAIN_EVENT_VIEW:
         shard_set_view(c, &event->u.view);

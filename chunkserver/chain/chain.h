@@ -205,6 +205,7 @@ struct chain_event {
     union {
         struct {
             int64_t expires_ms;
+            uint64_t index; /* of the leader's log, when it granted the lease */
         } lease;
         struct chain_shard_view view;
         struct chain_done done;

@@ -192,6 +192,7 @@ struct chain {
     uint32_t magic;
     struct chain_options options;
     int64_t now_ms, lease_expires_ms;
+    uint64_t seq_min;                  /* of a client's write: chunk_seq_at() the newest lease */
     int64_t client_ms;                 /* when a client asked last */
     int64_t tick_ms, awake_ms;         /* the last tick; since when they have come as they should */
     struct store_watch watch;          /* over all shards */

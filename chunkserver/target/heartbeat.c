@@ -191,7 +191,7 @@ static void lease_tell(struct chunkserver *cs)
 {
     struct heartbeat *h = &cs->heartbeat;
     int64_t expires_ms = h->lease.expires_ms;
-    struct chain_event e = {.kind = CHAIN_EVENT_LEASE, .u.lease.expires_ms = expires_ms};
+    struct chain_event e = {.kind = CHAIN_EVENT_LEASE, .u.lease = {expires_ms, h->index_told}};
     driver_event(cs, &e);
     bool has = clock_now_ms() < expires_ms;
     if (has && !h->has_lease)

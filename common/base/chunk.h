@@ -26,6 +26,15 @@ struct chunk_version {
     uint64_t seq;
 };
 
+/* A write's seq is at least this. `index` is the newest entry of the metadata's log that the head
+ * has heard of. So a version is also a logical clock (Lamport, CACM 1978), which survives a resync,
+ * and a restore can tell the chunks that were written after its backup. */
+static inline uint64_t chunk_seq_at(uint64_t index)
+{
+    const uint64_t index_max = UINT64_C(1) << 43; /* leaves half of all seqs for counting */
+    return (index < index_max ? index : index_max) << 20;
+}
+
 static inline bool chunk_id_equal(const struct chunk_id *a, const struct chunk_id *b)
 {
     return a->inode == b->inode && a->index == b->index && a->generation == b->generation;

@@ -34,7 +34,7 @@ enum {
     FS_OPEN_CHUNKS_MAX = 64,       /* slots in the answer to open and create */
     /* A move to another number of copies raises a file's generation by this at its beginning, and
      * at its end. Its chunks get the generation before the first of the two. All else raises it
-     * by one, so a restore can tell the chunks of a move (restore_moved.c). */
+     * by one, so a restore can tell the chunks of a move (restore_newer.c). */
     FS_MOVE_STEP = 1024,
     FS_CHUNKS_MAX = 16384, /* slots in one answer to meta_chunks */
     FS_READDIR_BYTES_MAX = 1 << 20,

@@ -37,7 +37,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/ops.tbl \
     %D%/query.c %D%/query_trash.c \
     %D%/quota.c %D%/quota.h \
-    %D%/restore.c %D%/restore.h %D%/restore_moved.c \
+    %D%/restore.c %D%/restore.h %D%/restore_newer.c \
     %D%/rows.c \
     %D%/session.c \
     %D%/snapshot.c \

@@ -110,7 +110,9 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
         if (status != 0)
             return status == -ERR_NO_ENTRY ? 0 : status;
         *next = i.number + 1;
-        *changed_ns = i.ctime_ns > *changed_ns ? i.ctime_ns : *changed_ns;
+        if (i.version < fs->state.applied_index &&
+            i.ctime_ns > *changed_ns) /* not by the restore */
+            *changed_ns = i.ctime_ns;
         if (!S_ISREG(i.mode))
             continue;
         i.chunk_generation = raised(i.chunk_generation, generation);
@@ -120,34 +122,33 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
     return 1;
 }
 
-static int renew_files(struct fs *fs, uint32_t generation, int64_t *ret_changed_ns)
+static int renew_files(struct fs *fs, uint32_t generation, int64_t *changed_ns)
 {
     uint64_t next = ROOT_INODE;
-    int64_t changed_ns = 0;
     int more = 1;
     while (more == 1) {
         int status = fs_begin_batch(fs);
         if (status != 0)
             return status;
-        more = raise_generations(fs, generation, &next, &changed_ns);
+        more = raise_generations(fs, generation, &next, changed_ns);
         status = fs_commit_batch(fs);
         if (status != 0 || more < 0)
             return status != 0 ? status : more;
     }
-    *ret_changed_ns = changed_ns;
     return 0;
 }
 
-static int follow_moves(struct op *o, struct fs_found *chunks, size_t count)
+static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
+                        struct fs_restored *restored)
 {
     int status = 0;
-    restore_sort_moves(chunks, count);
+    restore_sort_newer(chunks, count);
     for (size_t at = 0; status == 0 && at < count;) {
         status = fs_begin_batch(o->fs);
         if (status != 0)
             return status;
         for (size_t end = at + BATCH_INODES; at < count && at < end;)
-            at += restore_follow_move(o, chunks + at, count - at);
+            at += restore_follow_file(o, chunks + at, count - at, restored);
         status = fs_commit_batch(o->fs);
     }
     return status;
@@ -156,8 +157,9 @@ static int follow_moves(struct op *o, struct fs_found *chunks, size_t count)
 /* ---- all of it ---- */
 
 int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
-               int64_t now_ns, int64_t *ret_changed_ns)
+               int64_t now_ns, struct fs_restored *ret)
 {
+    *ret = (struct fs_restored){0};
     struct fs_result result = {0};
     struct op o = {.fs = fs,
                    .view = &fs->writer,
@@ -184,6 +186,6 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
     if (status == 0)
-        status = follow_moves(&o, seen->moved, seen->moved_count);
-    return status != 0 ? status : renew_files(fs, (uint32_t)generation, ret_changed_ns);
+        status = follow_files(&o, seen->newer, seen->newer_count, ret);
+    return status != 0 ? status : renew_files(fs, (uint32_t)generation, &ret->changed_ns);
 }

@@ -11,29 +11,37 @@ struct fs_found {
     struct chunk_id id;
     uint32_t length;
     uint8_t copies; /* of its table */
+    bool is_newer;  /* it was written after the backup */
+    bool is_own;    /* the backup names it */
     bool has_old;   /* the chunk that the backup names in its place is there, too */
 };
 
-/* `chunks`: all with one shard number, of all tables, each once. Keeps the whole ones that moves
- * have made since the backup, sets their `has_old`, and lowers *count. Errors are those of the
- * store. */
-int fs_keep_moved(struct fs_view *view, struct fs_found *chunks, size_t *count);
+/* `chunks`: all with one shard number, of all tables, each once. Keeps the files' own chunks that
+ * are newer than the backup, and the whole ones that moves have made since. Sets their `is_own` and
+ * `has_old`, and lowers *count. Errors are those of the store. */
+int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* What the disks know. Each number is the highest that any of them has seen. */
 struct fs_seen {
-    struct fs_found *moved; /* all that fs_keep_moved has kept; fs_restore sorts them */
-    size_t moved_count;
+    struct fs_found *newer; /* all that fs_keep_newer has kept; fs_restore sorts them */
+    size_t newer_count;
     uint64_t term, index;
     uint64_t inode_number; /* without the number of its export */
     uint16_t export_id;
     uint32_t generation;
 };
 
+struct fs_restored {
+    int64_t changed_ns; /* the last change of a file in the backup */
+    /* Files with newer chunks. Their ctime is at least the time of the restore. */
+    uint64_t written_count, moved_count;
+};
+
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the
  * call takes it over and leaves it empty. The state is at a new index and term afterwards, and
- * holds all deletes. *ret_changed_ns: the time of the last change of a file in the backup. Errors
- * are those of the store; the state is then half changed, and must be thrown away. */
+ * holds all deletes. Errors are those of the store; the state is then half changed, and must be
+ * thrown away. */
 int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_seen *seen,
-               int64_t now_ns, int64_t *ret_changed_ns);
+               int64_t now_ns, struct fs_restored *ret);
 
 #endif

@@ -294,13 +294,15 @@ bool may_touch(const struct op *o, uint64_t inode);
 /* Runs one command, without the answers that are kept for repeats. */
 int op_run(struct op *o, uint16_t code, struct slice body);
 
-/* ---- files that have moved since a backup (restore_moved.c) ---- */
+/* ---- files with chunks that are newer than a backup (restore_newer.c) ---- */
 
 struct fs_found;
-void restore_sort_moves(struct fs_found *chunks, size_t count);
-/* Of sorted chunks, at least one: the file of the first takes those of that generation, if they
- * replace its own. Returns how many are dealt with. */
-size_t restore_follow_move(struct op *o, const struct fs_found *chunks, size_t count);
+struct fs_restored;
+void restore_sort_newer(struct fs_found *chunks, size_t count);
+/* Of sorted chunks, at least one: brings the file of the first in line with its chunks, and counts
+ * it. Returns how many chunks it has. */
+size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
+                           struct fs_restored *restored);
 
 /* ---- chunk slots (chunk_map.c) ---- */
 

@@ -1,10 +1,11 @@
 """Files of t0069, and what a restore must make of them. usage: restored.py STEP MOUNT WORK [CAIRN]"""
-import os, random, subprocess, sys
+import os, random, re, subprocess, sys
 
 step, mount, work = sys.argv[1:4]
 COUNT = int(os.environ.get('FILES', 120))
 names = [f'{"one" if i % 4 == 3 else "two"}/f{i}' for i in range(COUNT)]
 removed, appended, replaced = names[0:8], names[8:16], names[16:24]
+overwritten = names[25:29]
 moved = [f'{top}/f{i}' for top in ('more', 'back') for i in range(6)]
 
 
@@ -37,6 +38,7 @@ def make():
     for name in names:
         write(name, content(name))
     write('empty', b'')
+    write('often', content('often'))
     for name in moved:
         os.makedirs(os.path.dirname(f'{mount}/{name}'), exist_ok=True)
         write(name, content(name))
@@ -61,8 +63,27 @@ def change():
     write('more/f1', b'after it', 'ab')
 
 
+def overwrite():
+    for name in overwritten:
+        write(name, rewritten(name), 'r+b')
+    with open(f'{mount}/often', 'r+b') as file:  # this reaches the generation of a move
+        for _ in range(1023):
+            file.truncate(0)
+    write('often', rewritten('often'), 'r+b')
+
+
+def newer_are_listed():
+    with open(f'{work}/restore.out', encoding='utf-8') as file:
+        command = re.search('list them: (find MOUNT .*)', file.read())[1].replace('MOUNT', '.').split()
+    listed = {name[2:] for name in subprocess.run(command, cwd=mount, check=True, capture_output=True, text=True).stdout.split()}
+    listed &= {*names, *moved, 'often', 'empty'} - {*appended}  # those were written in the backup's own second
+    assert listed == {*overwritten, *moved, 'often'}, listed
+    for name in overwritten + ['often']:
+        assert read(name) == rewritten(name), name
+
+
 def of_first_backup():
-    for name in set(names) - set(removed) - set(replaced):
+    for name in set(names) - set(removed) - set(replaced) - set(overwritten):
         assert read(name) == content(name), name
     for name in moved:
         assert read(name) == content(name), name
@@ -75,7 +96,7 @@ def of_first_backup():
 
 def of_second_backup():
     for name in set(names) - set(removed):
-        wanted = rewritten(name) if name in replaced else content(name) + (content(name, 1) if name in appended else b'')
+        wanted = rewritten(name) if name in replaced + overwritten else content(name) + (content(name, 1) if name in appended else b'')
         assert read(name) == wanted, name
     assert read('later') == content('later')
 

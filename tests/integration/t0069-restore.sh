@@ -1,5 +1,5 @@
 #!/bin/bash
-# D4, docs/internals/backup.md: a backup under load; then servers are added, drained and removed, so that many shards have no copy
+# D4, docs/internals/backup.md: a backup under load; then servers are added, filled, drained and removed, so that many shards have no copy
 # where the backup says. All metaservers are wiped. After a restore each unchanged file is equal, and the unreadable ones are listed.
 # Nothing is deleted until --finish, so a newer backup can still be restored, also after all chunkservers were killed.
 . "$(dirname "$0")/lib.sh"
@@ -16,6 +16,9 @@ has_gone() { ! chunks_of "$1"; }
 is_serving() { all_copies && timeout 10 ls "$M/two"; }
 verdicts() { grep -c inventory.dead "$D/c3/log"; }
 has_more_verdicts() { [ "$(verdicts)" -gt "$verdicts_before" ]; }
+is_balanced() {
+    "$cairn" server ls -o json | python3 -c 'import json, sys; sys.exit(any(s["slots_moving"] or not s["slots"] for s in json.load(sys.stdin)))'
+}
 has_written() { [ "$(wc -l < "$work/manifest")" -ge "$1" ]; }
 
 few_shards "${SHARDS:-32}" --chunk 3
@@ -36,6 +39,8 @@ check "files are removed, changed, made, and given other numbers of replicas" st
 purge_trash
 later=$(stat -c %i "$M/later")
 check "two servers are added" sh -c "'$cairn' dev add-chunk && '$cairn' dev add-chunk"
+check "they get their share" wait_for 300 is_balanced
+check "files are overwritten in place" step overwrite
 check "two are drained" timeout 600 "$cairn" server drain c1 c2 --wait --yes
 check "and removed" sh -c "'$cairn' server remove c1 c2 && '$cairn' dev remove-chunk c1 && '$cairn' dev remove-chunk c2"
 check "the chunks of deleted files are gone" wait_for 60 sh -c "'$cairn' status -o json | grep -q '\"deletes_pending\": 0'"
@@ -54,6 +59,7 @@ check "it has found the new servers" grep 'from the disks: 3 of 3' "$work/restor
 check "the mount that knew the lost history mounts again" wait_for 60 grep mount.other_history "$D/mount/log"
 check "all shards serve" wait_for 60 is_serving
 check "each file that was not changed is equal" step of_first_backup
+check "those with newer bytes are listed, and no others" step newer_are_listed
 check "also those that were written just before the backup" python3 "$here/manifest_check.py" "$M" "$work/manifest.first"
 check "health says that deletes are held" health_says DELETES_HELD
 check "and that the files must be checked" health_says CHECK_DUE

@@ -4,6 +4,9 @@
 
 #define ROOT caller_of(&m, 0, 0)
 
+static struct fs_restored restored;
+static struct wire_attr before, after; /* of the file of generation_after() */
+
 /* As a target has it. */
 static struct shard_table kept_table(void)
 {
@@ -20,8 +23,7 @@ static struct shard_table kept_table(void)
 static void restore(struct shard_table *take_table, const struct fs_seen *seen)
 {
     struct fs_status status;
-    int64_t changed_ns;
-    CU_ASSERT_EQUAL_FATAL(fs_restore(m.fs, take_table, seen, m.now_ns, &changed_ns), 0);
+    CU_ASSERT_EQUAL_FATAL(fs_restore(m.fs, take_table, seen, m.now_ns, &restored), 0);
     CHECK(fs_view_renew(m.view) == 0);
     fs_get_status(m.fs, &status);
     CU_ASSERT_TRUE(status.applied_index > seen->index && status.applied_term > seen->term);
@@ -108,7 +110,7 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
     struct chunk_id id = {0};
     machine_start(&m, kv_mem_create());
     form(COPIES);
-    uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+    uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | S_ISUID | 0777);
     CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, file, CHUNK_SIZE + 10, INT64_MIN,
                           {.count = 2, .items = slots}),
                     0);
@@ -116,22 +118,23 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
         chunks[i] = on_disks[i];
         chunks[i].id.inode = file;
     }
-    CHECK(fs_view_renew(m.view) == 0 && fs_keep_moved(m.view, chunks, &count) == 0);
+    CHECK(fs_view_renew(m.view) == 0 && fs_keep_newer(m.view, chunks, &count) == 0);
     struct shard_table table = kept_table();
-    restore(&table, &(struct fs_seen){.moved = chunks, .moved_count = count, .generation = 9999});
+    CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &before), 0);
+    m.now_ns = before.ctime_ns + 1000;
+    restore(&table, &(struct fs_seen){.newer = chunks, .newer_count = count, .generation = 9999});
+    CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &after), 0);
     CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 1, &id), 0);
     machine_stop(&m);
     return id.generation;
 }
 
-#define OLD(index, length)              \
-    {                                   \
-        {0, index, 1}, length, 1, false \
-    }
-#define NEW(index, generation, length)                \
-    {                                                 \
-        {0, index, generation}, length, COPIES, false \
-    }
+#define FOUND(index, generation, size, count, newer) \
+    ((struct fs_found){                              \
+        .id = {0, index, generation}, .length = (size), .copies = (count), .is_newer = (newer)})
+#define OLD(index, length)             FOUND(index, 1, length, 1, false)
+#define WRITTEN(index, length)         FOUND(index, 1, length, 1, true)
+#define NEW(index, generation, length) FOUND(index, generation, length, COPIES, true)
 #define AFTER(...)                                     \
     generation_after((struct fs_found[]){__VA_ARGS__}, \
                      sizeof((struct fs_found[]){__VA_ARGS__}) / sizeof(struct fs_found))
@@ -161,7 +164,26 @@ static void other_chunks_are_not_taken(void)
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), 1);
 }
 
-CU_TestInfo restore_tests[] = {{"moved_files_are_found", moved_files_are_found},
+/* D4: no file has other bytes than at the backup, and the same ctime. */
+static void newer_bytes_show_in_the_times(void)
+{
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), WRITTEN(2, 10)), 1);
+    CU_ASSERT(after.ctime_ns == before.ctime_ns && after.mode == before.mode);
+    CU_ASSERT_EQUAL(restored.written_count + restored.moved_count, 0);
+
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), WRITTEN(1, 10)), 1);
+    CU_ASSERT(after.ctime_ns > before.ctime_ns && after.mtime_ns == after.ctime_ns);
+    CU_ASSERT((before.mode & S_ISUID) && !(after.mode & S_ISUID));
+    CU_ASSERT(restored.written_count == 1 && restored.changed_ns == before.ctime_ns);
+
+    /* It was moved, or truncated FIRST - 1 times and written again. */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10)), FIRST);
+    CU_ASSERT(after.ctime_ns > before.ctime_ns && after.mtime_ns == before.mtime_ns);
+    CU_ASSERT(restored.moved_count == 1 && restored.written_count == 0);
+}
+
+CU_TestInfo restore_tests[] = {{"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
+                               {"moved_files_are_found", moved_files_are_found},
                                {"other_chunks_are_not_taken", other_chunks_are_not_taken},
                                {"lost_chunks_are_dead", lost_chunks_are_dead},
                                {"the_newest_table_starts_cold", the_newest_table_starts_cold},

@@ -1,6 +1,5 @@
-/* A file that got another number of replicas after the backup has the same bytes under other chunk
- * ids. A restore finds them by their generation (docs/internals/backup.md, "Files that have
- * moved"). */
+/* Files whose chunks are newer than the backup. One was written in place, or it was moved and has
+ * its bytes under other chunk ids (docs/internals/backup.md, "Files with newer chunks"). */
 #include <stdlib.h>
 
 #include "metaserver/fs/restore.h"
@@ -9,6 +8,12 @@
 #include "common/base/banned.h"
 
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+static int by_inode(const void *left, const void *right)
+{
+    const struct fs_found *a = left, *b = right;
+    return ORDER(a->id.inode, b->id.inode);
+}
 
 static int by_slot(const void *left, const void *right)
 {
@@ -36,15 +41,22 @@ static size_t run_length(const struct fs_found *first, size_t count,
     return n;
 }
 
-/* ---- which chunks are of moves ---- */
+/* ---- which chunks matter ---- */
 
-/* True if a move has made it since the backup, and no truncate came before that move. */
+/* True if moves alone lead from the backup to this generation. FS_MOVE_STEP truncates look like
+ * one. */
 static bool is_of_a_move(const struct inode *i, uint32_t generation)
 {
     uint64_t begun = generation + 1ull; /* the file's generation while it moved */
     if (begun == i->chunk_generation)
         return i->moving_copies != 0;
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
+}
+
+static bool is_named(const struct fs_found *chunk, const struct inode *i,
+                     const struct rec_chunk_slot *slot)
+{
+    return chunk->id.generation == slot->generation && chunk->copies == i->copies;
 }
 
 /* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
@@ -61,17 +73,19 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
         return status == -ERR_NO_ENTRY ? 0 : status; /* it was appended */
     bool has_old = false;
     for (size_t n = 0; n < count; n++)
-        has_old |= chunks[n].id.generation == slot.generation && chunks[n].copies == i.copies;
+        has_old |= is_named(&chunks[n], &i, &slot);
     for (size_t n = 0; n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
-        if (is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
+        one.is_own = is_named(&one, &i, &slot);
+        if (one.is_own ? one.is_newer
+                       : is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
             kept[(*kept_count)++] = one;
     }
     return 0;
 }
 
-int fs_keep_moved(struct fs_view *v, struct fs_found *chunks, size_t *count)
+int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
 {
     size_t kept = 0;
     int status = 0;
@@ -97,24 +111,48 @@ static bool replaces(const struct inode *i, const struct fs_found *chunks, size_
     return is_needed && count == i->chunk_total;
 }
 
-void restore_sort_moves(struct fs_found *chunks, size_t count)
+void restore_sort_newer(struct fs_found *chunks, size_t count)
 {
     if (count > 0)
         qsort(chunks, count, sizeof *chunks, by_move);
 }
 
-size_t restore_follow_move(struct op *o, const struct fs_found *chunks, size_t count)
+/* The file takes the chunks of its last whole move, if there is one. */
+static bool follow_move(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    for (size_t at = 0, n; at < count; at += n) {
+        const struct fs_found *first = chunks + at;
+        n = run_length(first, count - at, by_move);
+        if (first->is_own || !replaces(i, first, n))
+            continue;
+        chunks_replace(o, i, first->id.generation);
+        copies_set(o->fs, i, first->copies);
+        i->chunk_generation = first->id.generation + 1;
+        i->data_version = o->index;
+        inode_changed(o, i); /* nothing proves that it was not written, too */
+        return true;
+    }
+    return false;
+}
+
+size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
+                           struct fs_restored *restored)
 {
     struct inode i;
-    size_t n = run_length(chunks, count, by_move);
-    if (inode_get(o->view, chunks->id.inode, &i) != 0 || !replaces(&i, chunks, n))
+    size_t n = run_length(chunks, count, by_inode);
+    bool is_written = false;
+    if (inode_get(o->view, chunks->id.inode, &i) != 0)
         return n;
-    chunks_replace(o, &i, chunks->id.generation);
-    copies_set(o->fs, &i, chunks->copies);
-    i.chunk_generation = chunks->id.generation + 1;
-    i.data_version = o->index;
+    restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
+    for (size_t k = 0; k < n; k++)
+        is_written |= chunks[k].is_own;
+    bool has_moved = follow_move(o, &i, chunks, n);
+    if (is_written) { /* by a user who is not known, so the file loses its privileges */
+        inode_contents_changed(o, &i);
+        i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
+    }
+    restored->written_count += is_written;
+    restored->moved_count += has_moved && !is_written;
     inode_put(o->fs, &i);
-    while (n < count && chunks[n].id.inode == i.number)
-        n++;
     return n;
 }
