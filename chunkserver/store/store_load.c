@@ -50,7 +50,7 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     if (error != 0)
         return error == ENOENT                 ? -ERR_LOST_CHUNK
                : store_lacks_descriptor(error) ? -ERR_LIMIT
-               : names_is_bad_inode(s, error)  ? -ERR_CORRUPT
+               : names_is_bad_file(s, error)   ? -ERR_CORRUPT
                                                : err_from_errno(error);
     if (will_read && entry->length <= PREFETCH_MAX)
         (void)posix_fadvise(fd, 0, (off_t)(DATA_AT + entry->length), POSIX_FADV_WILLNEED);

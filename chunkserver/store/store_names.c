@@ -44,6 +44,11 @@ bool names_is_bad_inode(struct store *s, int error)
     return (error == EIO || error == EUCLEAN || error == EBADMSG) && store_disk_answers(s);
 }
 
+bool names_is_bad_file(struct store *s, int error)
+{
+    return error == EISDIR || error == ELOOP || names_is_bad_inode(s, error);
+}
+
 /* Without its name a scan would take the chunk for one that was never there (D8). One byte is no
  * header, and so a damaged chunk; none would be one that was never born. */
 static int leave_mark(int to, const char *name)
@@ -220,6 +225,8 @@ static int rename_once(struct store *s, int from, const char *name, int to, cons
 {
     lock_shared(s);
     int error = renameat(from, name, to, new_name) == 0 ? 0 : errno;
+    if (error == EISDIR && unlinkat(to, new_name, AT_REMOVEDIR) == 0) /* see names_is_bad_file */
+        error = renameat(from, name, to, new_name) == 0 ? 0 : errno;
     unlock(s);
     return error;
 }
@@ -261,6 +268,8 @@ int names_remove(struct store *s, const char *name)
 {
     lock_shared(s);
     int error = unlinkat(s->root, name, 0) == 0 || errno == ENOENT ? 0 : errno;
+    if (error == EISDIR && unlinkat(s->root, name, AT_REMOVEDIR) == 0)
+        error = 0;
     unlock(s);
     return error == 0 ? 0 : free_name(s, name, false, error);
 }

@@ -365,6 +365,8 @@ int names_to_trash(struct store *s, const char *name, const char *kept);
 int names_from_trash(struct store *s, const char *kept, const char *name);
 /* Whether the error of a call for a name says that; not that the disk is away. */
 bool names_is_bad_inode(struct store *s, int error);
+/* Of names_open: the same, or the inode has turned into a directory or a symbolic link. */
+bool names_is_bad_file(struct store *s, int error);
 /* Whether the error of a call for the name and one in trash/ says that it is trash/ that is bad. */
 bool names_is_bad_trash(struct store *s, const char *name, int error);
 /* At a start: goes on with what a process was in the middle of. */

@@ -225,7 +225,7 @@ static int visit_file(void *context, const struct store_entry *found)
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
     int fd, error = names_open(r->store, name, O_RDWR, &fd);
-    if (error != 0 && names_is_bad_inode(r->store, error)) {
+    if (error != 0 && names_is_bad_file(r->store, error)) {
         e.flags = STORE_ENTRY_DAMAGED | (r->unclean ? STORE_ENTRY_SUSPECT : 0);
         return add(r, &e, true);
     }
@@ -302,7 +302,7 @@ static int drop_cached_suspects(struct recovery *r)
         for (uint32_t i = 0; status == 0 && i < count; i++) {
             store_file_name(&entries[i], name);
             int fd, error = names_open(r->store, name, O_RDONLY, &fd);
-            if (error != 0 && error != ENOENT && !names_is_bad_inode(r->store, error))
+            if (error != 0 && error != ENOENT && !names_is_bad_file(r->store, error))
                 status = err_from_errno(error);
             if (error != 0)
                 continue;

@@ -15,7 +15,7 @@ for n in $(seq "${FILES:-40}"); do head -c $((n % 20 ? 9000 + n * 7919 % 600000 
 "$cairn" cp -q -r "$work/files" cairn:/ && sync -f "$D"
 says() { "$cairn" "$1" | grep -E "$2"; }
 are_whole() { python3 "$here/rot.py" "$D"; }
-accept_all() { for server in c1 c2 c3 c4; do "$cairn" target accept $server; done; "$cairn" health; }
+accept_all() { for one in c1 c2 c3 c4; do "$cairn" target accept $one; done; "$cairn" health; }
 
 refuse "a scrub of good disks finds nothing" 0 "c4: all blocks are good" "$cairn" scrub --wait
 check "and raises no alarm" "$cairn" health
@@ -30,6 +30,11 @@ refuse "the scrub of one server finds it" 0 "$server: blocks repaired 1, lost 0"
 check "health names the disk" wait_for 20 says health "ROTTING .* $server;"
 check "and no other" test "$(says health ROTTING | wc -l)" = 1
 check "until it is accepted" wait_for 20 accept_all
+
+rm "$chunk" && mkdir "$chunk"
+check "a chunk file that has become a directory is replaced" "$cairn" scrub "$server" --wait
+check "by a good one" wait_for 60 grep -q "a needle for the scrub" "$chunk"
+check "and all copies are in sync" wait_for 60 all_copies
 
 python3 "$here/rot.py" "$D" "${FLIPS:-400}" "${SWAPS:-10}" "${REMOVALS:-6}" | sed 's/^/# /'
 check "the disks are spoilt" test "$(are_whole | grep -c ' 0 faults')" = 0

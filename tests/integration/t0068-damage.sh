@@ -61,8 +61,7 @@ for n in 0 1; do cp "$work/short$n" "${short[n]}"; done
 rm -r $files "$D"/c?/data/index
 cluster_up
 check "all are in sync after the start" wait_for 30 all_copies
-# shellcheck disable=SC2086
-rm $far
+for file in $far; do rm "$file" && mkdir "$file"; done
 for file in $middle; do spoil "$file" 9000; done
 for file in $last; do spoil "$file" 49990; done
 spoil "${apart[0]}" 0; spoil "${apart[1]}" 4096
