@@ -1,25 +1,23 @@
 #!/bin/bash
-# Builds the last release from the repository's history:  last_release.sh DIRECTORY
-# A release is the commit that added its file to tests/golden/releases. The directory is laid out like a build.
+# Builds the last release before this tree's version from the repository's history:  last_release.sh DIRECTORY
+# A release is the commit that added its file to tests/golden/releases. The directory gets its packages, and their programs laid out like a build.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 programs=(tools/cairn fuse/cairn-mount metaserver/cairn-metaserver chunkserver/cairn-chunkserver)
-newest=$(cd "$top" && printf '%s\n' tests/golden/releases/*.tar.xz | sort -V | tail -1)
+own=$(sed -n 's/^AC_INIT(\[cairn\], \[\([0-9.]*\)\].*/\1/p' "$top/configure.ac")
+last=$({ basename -s .tar.xz "$top"/tests/golden/releases/*.tar.xz; echo "$own"; } | sort -uV | grep -Fx -B1 "$own" | head -1)
 if [ "$(git -C "$top" rev-parse --is-shallow-repository)" != false ]; then
     echo "not ok build/last: this needs a clone with its history (git fetch --unshallow)"
     exit 1
 fi
-commit=$(git -C "$top" log -1 --format=%H --diff-filter=A -- "$newest")
-[ -n "$commit" ] || { echo "not ok build/last: $newest is not committed"; exit 1; }
+commit=$(git -C "$top" log -1 --format=%H --diff-filter=A -- "tests/golden/releases/$last.tar.xz")
+[ -n "$commit" ] || { echo "not ok build/last: release $last is not committed"; exit 1; }
 
 rm -rf "$1"
-mkdir -p "$1/source"
-git -C "$top" archive "$commit" | tar -x -C "$1/source"
-cd "$1/source"
-./autogen.sh > /dev/null 2>&1
-./configure -q --disable-werror --disable-dependency-tracking CFLAGS='-O0 -w'
-make -s -j"$(nproc)" "${programs[@]}" > /dev/null
-cp --parents "${programs[@]}" ..
-cd ..
-rm -rf source
-echo "ok build/last"
+mkdir -p "$1/tree"
+git -C "$top" archive "$commit" | tar -x -C "$1/tree"
+cd "$1"
+DEB_CFLAGS_APPEND="-g0 -O0 -w" DEB_BUILD_OPTIONS="parallel=$(nproc) nostrip" sh tree/packaging/build-deb.sh "$PWD/packages" > /dev/null
+(cd packages/source/debian/build && cp --parents "${programs[@]}" "$OLDPWD")
+rm -rf tree packages/source
+echo "ok build/last: $last"
