@@ -21,7 +21,7 @@ static int link_check(struct fs_view *v, const struct msg_meta_link *m, struct i
     if (status)
         return status;
     if (S_ISDIR(i->mode))
-        return -ERR_PERMISSION;
+        return i->nlink > 0 ? -ERR_PERMISSION : -ERR_NO_ENTRY; /* T1 */
     if (export_of(m->inode) != export_of(m->parent))
         return -ERR_CROSS_DEVICE;
     if (i->nlink == 0 && !hold_may_link(v, m->caller.session, i->number))
