@@ -49,13 +49,14 @@ import re
 bytes, ms = map(int, re.search(r'bytes=(\d+) ms=(\d+)', open('$work/m$late.log', errors='replace').read()).groups())
 assert ms >= (bytes - (1 << 20)) / 1048.576 * 0.9, (bytes, ms)"
 
-# while all connections to the leader break once a second
+# while all connections to the leader break after each piece
 listing() { (cd "$M" && find . -mindepth 1 | sort | sha256sum) > "$work/$1"; }
 meta_end $late 9; rm -rf "$work/m$late"; : > "$work/m$late.log"
 lead=$(leader)
 meta_start $late --snapshot-rate 1MiB
 fetched() { cat "$work/m$late"/checkpoints/* | wc -c; }
-(for _ in 1 2 3 4; do sleep 1; fetched >> "$work/sizes"; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
+has_grown() { fetched >> "$work/sizes"; [ "$(tail -1 "$work/sizes")" -gt "$1" ]; }
+(for _ in 1 2 3; do wait_for 30 has_grown "$(fetched 2> /dev/null)"; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
 check "refilled over connections that break" wait_for 90 grep -aq snapshot.installed "$work/m$late.log"
 grep -ao 'snapshot.installed.*' "$work/m$late.log" | sed 's/^/# /'
 wait $breaker

@@ -222,6 +222,7 @@ static uint64_t make_file(const char *name)
     CU_ASSERT_EQUAL(file_create(&one, name, &file), 0);
     CU_ASSERT_EQUAL(commit_chunk(file), 0);
     CU_ASSERT_EQUAL(file_release(&one, file), 0);
+    stay_alive();
     return file;
 }
 
