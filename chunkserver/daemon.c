@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <stdio.h>
 
 #include "common/base/check.h"
 #include "common/base/list.h"
@@ -50,6 +51,9 @@ struct daemon {
     void (*serves)(void *arg);
     void *arg;
     struct list units;
+    /* The metaservers as a target has learnt them. Those of the configuration may be long gone. */
+    char learnt[CHUNKSERVER_METASERVERS_MAX][SOCK_TEXT_SIZE];
+    unsigned learnt_count;
     bool settled; /* at least one of the directories was a target, or they have been made */
     bool stopping, has_ended;
     struct loop_timer retry, close_limit, end;
@@ -172,9 +176,35 @@ static struct chunkserver_config config_of(const struct daemon_config *c,
     return config;
 }
 
+static void learn_metaservers(const struct unit *u)
+{
+    struct daemon *d = u->d;
+    const char *address;
+    for (unsigned i = 0;
+         i < CHUNKSERVER_METASERVERS_MAX && (address = chunkserver_metaserver(u->cs, i)); i++) {
+        (void)snprintf(d->learnt[i], sizeof d->learnt[i], "%s", address);
+        d->learnt_count = i + 1;
+    }
+}
+
+static void add_learnt(struct daemon *d, struct chunkserver_config *c)
+{
+    EACH_UNIT(d, u)
+    if (u->state == UNIT_SERVING && chunkserver_has_lease(u->cs))
+        learn_metaservers(u);
+    for (unsigned i = 0; i < d->learnt_count; i++) {
+        unsigned at = 0;
+        while (at < c->metaserver_count && strcmp(c->metaservers[at], d->learnt[i]) != 0)
+            at++;
+        if (at == c->metaserver_count && at < CHUNKSERVER_METASERVERS_MAX)
+            c->metaservers[c->metaserver_count++] = d->learnt[i];
+    }
+}
+
 static void unit_open(struct unit *u, bool make)
 {
     struct chunkserver_config config = config_of(u->d->config, &u->target);
+    add_learnt(u->d, &config);
     config.keep_out = !make;
     u->state = UNIT_OPENING;
     u->failed = u->refused = u->unclean = false;
@@ -292,6 +322,7 @@ static void on_opened(void *arg, int status, const struct err_text *why)
 static void on_ended(void *arg, enum chunkserver_end how)
 {
     struct unit *u = arg;
+    learn_metaservers(u);
     u->failed = how == CHUNKSERVER_FAILED;
     u->refused = how == CHUNKSERVER_REFUSED;
     unit_close_soon(u);

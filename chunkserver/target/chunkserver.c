@@ -492,6 +492,11 @@ void chunkserver_abandon(struct chunkserver *cs)
     (void)release(cs, true);
 }
 
+const char *chunkserver_metaserver(const struct chunkserver *cs, unsigned index)
+{
+    return cs->leader ? rpc_leader_listed(cs->leader, index) : NULL;
+}
+
 const char *chunkserver_address(const struct chunkserver *cs)
 {
     return rpc_server_address(cs->server);

@@ -86,6 +86,8 @@ void chunkserver_abandon(struct chunkserver *cs);
 const char *chunkserver_address(const struct chunkserver *cs);
 uint32_t chunkserver_target(const struct chunkserver *cs); /* 0 until registered */
 bool chunkserver_has_lease(const struct chunkserver *cs);
+/* The metaservers as it has learnt them: see rpc_leader_listed. NULL, too, while it is not open. */
+const char *chunkserver_metaserver(const struct chunkserver *cs, unsigned index);
 struct store *chunkserver_store(struct chunkserver *cs);
 const struct uuid *chunkserver_uuid(const struct chunkserver *cs); /* of the target */
 /* The device number of the directory's file system. */

@@ -313,6 +313,11 @@ void rpc_leader_set_addresses(struct rpc_leader *leader, const char *const *addr
     (void)leader_leave(leader);
 }
 
+const char *rpc_leader_listed(const struct rpc_leader *leader, unsigned index)
+{
+    return index < leader->server_count ? leader->servers[index]->address : NULL;
+}
+
 void leader_find_init(struct rpc_leader *leader)
 {
     loop_timer_init(&leader->pause_timer, leader->loop, on_pause_over, leader);

@@ -71,6 +71,9 @@ struct rpc_peer *rpc_leader_peer(const struct rpc_leader *leader);
  * connections; calls on their way to one that goes are sent again as after a close. */
 void rpc_leader_set_addresses(struct rpc_leader *leader, const char *const *addresses,
                               unsigned address_count);
+/* The address at `index` of the present list, NULL behind its end. Valid until the next iteration.
+ */
+const char *rpc_leader_listed(const struct rpc_leader *leader, unsigned index);
 /* What is known about each address, as in the detail of a time-out. */
 void rpc_leader_describe(const struct rpc_leader *leader, char *ret_text, size_t size);
 

@@ -111,6 +111,7 @@ refuse "its daemon runs" 7 "m[356] runs" "${recover[@]}" --dir "$D" m3
 refuse "something runs on its directory" 7 "nothing was changed: .*(another process|in use)" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
 kill_nine m3
 refuse "others still answer" 7 "still reply: m5, m6" "${recover[@]}" --config "$D/m3/metaserver.conf" --yes-i-may-lose-data
+check "the others go on, and the chunkservers hear of it" wait_for 30 "$cairn" cp -q "$0" cairn:/lost --cluster "$D"
 kill_nine m6; rm -rf "$D/m6/data"
 kill_nine m5; mv "$D/m5/data" "$work/m5-old"
 chown 1234 "$D/m3/data/log"
@@ -137,6 +138,10 @@ check "confirmed with the cluster's id, one survivor becomes a cluster" on_termi
 check "the others are forgotten" test "$(wc -l < "$D/metaservers") $(grep -c '^metas = 3:' "$D/cluster.ini")" = "1 1"
 check "it starts" dev start m3
 check "it leads alone" wait_for 15 names_are "m3"
+check "a chunkserver starts over" wait_for 30 grep -aq other_history "$D/c1/log" "$D/c2/log"
+check "and finds it, although it began with m1" wait_for 60 "$cairn" cp -q "$0" cairn:/found --cluster "$D"
+check "all copies are in sync" wait_for 60 all_copies
+check "the mount is there again" wait_for 60 test -e "$M/found"
 check "content is equal" diff -r "$source_tree" "$last"
 refuse "one that never comes is added" 5 "m99 was not made a voter" "$cairn" meta add 99=127.0.0.1:9 --timeout 1 --cluster "$D"
 check "and taken out again by one alone" "$cairn" meta remove m99 --cluster "$D"
