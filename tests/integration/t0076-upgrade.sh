@@ -10,7 +10,7 @@ old=$cairn new=$stand_ins/next/tools/cairn later=$stand_ins/later/tools/cairn
 
 few_shards 64 --chunk 3
 cluster_up
-level=$("$old" upgrade --cluster "$D" | grep -oP '^level \K[0-9]+')
+level=$("$old" upgrade --cluster "$D" | grep -oP 'is at level \K[0-9]+')
 next=$((level + 1))
 check "a new mount works with old servers" "$new" mount "$D" "$second"
 python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
