@@ -47,7 +47,7 @@ static void on_reply(void *arg, int status, uint16_t code, struct slice body, co
 
 void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, struct slice in)
 {
-    struct trash_ioctl ask;
+    struct trash_ioctl ask = {0};
     if (in.size == sizeof ask)
         memcpy(&ask, in.data, sizeof ask);
     if (in.size != sizeof ask || ask.size > sizeof ask.body) {

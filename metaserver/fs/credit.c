@@ -77,7 +77,7 @@ int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
     if (o->check_only)
         return 0;
     struct msg_meta_credit_r reply = {.epoch = fs_quota_epoch(o->view)};
-    struct quota_amount left, need = {.bytes = m->need_bytes};
+    struct quota_amount left = {0}, need = {.bytes = m->need_bytes};
     struct quota_amount credit = {
         .bytes = smaller(credit_get(o->view, session, m->quota).bytes, m->owed_bytes)};
     credit_set(o, session, m->quota, credit);

@@ -208,7 +208,7 @@ void quota_dir_removed(struct op *o, uint64_t dir)
 /* No client knows an inode below it, so this needs no pause. */
 void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir)
 {
-    struct quota_row row;
+    struct quota_row row = {.path = ""};
     struct slice value;
     if (row_get(o->view, key_of_u64('h', dir), &value) != 0 ||
         view_fail(o->view, quota_unpack(value, &row)) != 0)
