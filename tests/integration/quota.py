@@ -45,6 +45,15 @@ def create(path, flags=0):
     return os.open(path, os.O_CREAT | os.O_RDWR | flags, 0o644)
 
 
+def create_closed(path):
+    os.close(create(path))
+    return path
+
+
+def restore(path):
+    return subprocess.run([cairn, 'trash', 'restore', path], capture_output=True, text=True)
+
+
 def sums():
     """The walk comes first: it recalls what a mount has not sent."""
     assert (found := walk(one)) == (kept := du(one)), (found, kept)
@@ -101,6 +110,18 @@ def borders():
     fails(errno.EXDEV, os.link, f'{one}/out/f', f'{here}/in/f')
     subprocess.run(['mv', f'{one}/out/f', f'{here}/in/f'], check=True)
     assert open(f'{two}/border/in/f').read() == 'text'
+
+
+def restore_takes_what_fits():
+    here, _ = limited('fits', '--size', '1M')
+    os.makedirs(f'{here}/d/below')
+    os.truncate(create_closed(f'{here}/d/large'), MIB - 1)
+    os.truncate(create_closed(f'{here}/d/below/small'), 1)
+    subprocess.run(['rm', '-r', f'{here}/d'], check=True)
+    os.truncate(create_closed(f'{here}/newer'), 100)
+    done = restore(here)
+    assert done.returncode != 0 and 'd/large: it does not fit the quota' in done.stderr, done
+    assert os.listdir(f'{here}/d/below') == ['small']
 
 
 def at_one_point():

@@ -184,7 +184,9 @@ static const char *refusal_text(int status)
     case ERR_ACCESS:
         return "permission denied; try --to with a directory of yours";
     case ERR_CROSS_DEVICE:
-        return "it cannot cross the border of an export";
+        return "it cannot cross the border of an export, or of a quota";
+    case ERR_QUOTA:
+        return "it does not fit the quota; delete files there, or use --to DIR";
     default:
         return err_text(status);
     }
