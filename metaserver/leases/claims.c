@@ -327,6 +327,12 @@ static int in_its_way(const struct held_file *f)
     return status;
 }
 
+bool claims_has_writer(const struct claims *c, uint64_t inode)
+{
+    const struct held_file *f = map_get(&c->files, inode);
+    return f && in_its_way(f) != 0;
+}
+
 /* It does not wait in the line: for a job nobody's session ends. */
 int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms)
 {

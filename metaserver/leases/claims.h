@@ -77,6 +77,8 @@ void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t
  * recalled; or a request waits; or claims_open limits grants. -ERR_FILE_OPEN: a client that takes
  * no delegations has the file open for writing. */
 int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms);
+/* True if a session that may be writing is in the way of claims_reserve. */
+bool claims_has_writer(const struct claims *c, uint64_t inode);
 void claims_release(struct claims *c, uint64_t inode, uint64_t now_ms);
 
 /* ---- revoking ---- */

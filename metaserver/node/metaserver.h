@@ -320,8 +320,8 @@ bool tickets_is_undisturbed(const struct metaserver *m, uint64_t inode);
 bool tickets_is_changing(const struct metaserver *m, uint64_t inode); /* a command is on its way */
 void tickets_wanted(struct metaserver *m, uint64_t inode);
 void tickets_stop(struct metaserver *m); /* the term has ended */
-/* Why a change of a number of copies cannot be proposed now; 0 for all other requests. ret_taken:
- * the file whose ticket was taken for it, for tickets_answered; else unchanged. */
+/* Why a change of a number of copies, or a restore below a quota, cannot be proposed now; 0 for all
+ * other requests. ret_taken: the file whose ticket was taken for it, for tickets_answered. */
 int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_taken,
                     struct err_text *why);
 void tickets_answered(struct metaserver *m, uint64_t taken, int status);

@@ -3,7 +3,7 @@
  * While a file's chunks are copied nobody may write to it. So the leader itself holds a read
  * delegation (claims.h), with a ticket here. A mount that wants to write gets it at once, and what
  * was copied is worthless; while a command about the file is on its way through the log, it
- * waits. */
+ * waits. A restore below a quota takes a ticket, too (docs/internals/quotas.md). */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -136,10 +136,26 @@ int tickets_check_jobs(struct metaserver *m, const struct job_copies *wanted, st
                          other->number, other->of_copies.copies);
 }
 
+/* Q7: a file without a name grows without credit. So its writer must commit before the restore is
+ * checked, and learns of the quota with its next delegation. */
+static int take_for_restore(struct metaserver *m, struct slice body, uint64_t *ret_taken)
+{
+    struct msg_trash_restore ask;
+    struct wire_attr attr;
+    if (decode_trash_restore(body, &ask) != 0 || fs_quota_of(meta_view(m), ask.parent) == 0 ||
+        fs_get_attr(meta_view(m), ask.inode, &attr) != 0 || !S_ISREG(attr.mode) || attr.nlink != 0)
+        return 0;
+    int status = tickets_take(m, ask.inode);
+    *ret_taken = status == 0 ? ask.inode : 0;
+    return status != 0 && claims_has_writer(m->claims, ask.inode) ? -ERR_QUOTA_HELD : status;
+}
+
 int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_taken,
                     struct err_text *why)
 {
     struct msg_meta_set_copies set;
+    if (request->code == MSG_trash_restore)
+        return take_for_restore(m, request->body, ret_taken);
     if (!read_change(request, &set))
         return 0;
     int status = check_jobs_for(m, &set, why);

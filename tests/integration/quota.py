@@ -124,6 +124,25 @@ def restore_takes_what_fits():
     assert os.listdir(f'{here}/d/below') == ['small']
 
 
+def restored_while_open():
+    """Q7: the other mount extends a file that has no name, before the restore and after it."""
+    here, there = limited('open', '--size', '1M')
+    for name in 'before', 'after':
+        fd = create(f'{there}/{name}')
+        os.unlink(f'{there}/{name}')
+        os.write(fd, b'kept')
+        os.fsync(fd)
+        if name == 'before':
+            os.pwrite(fd, b'x', 100 * MIB)
+            assert 'does not fit' in restore(f'{here}/{name}').stderr
+            os.ftruncate(fd, 4)
+        assert (done := restore(f'{here}/{name}')).returncode == 0, done
+        fails(errno.EDQUOT, os.pwrite, fd, b'x', 100 * MIB)
+        os.pwrite(fd, b'!', 4)
+        os.close(fd)
+        assert open(f'{here}/{name}').read() == 'kept!'
+
+
 def at_one_point():
     """Q1: both mounts write into files that are open since before the quota."""
     os.mkdir(f'{one}/point')

@@ -186,7 +186,8 @@ static const char *refusal_text(int status)
     case ERR_CROSS_DEVICE:
         return "it cannot cross the border of an export, or of a quota";
     case ERR_QUOTA:
-        return "it does not fit the quota; delete files there, or use --to DIR";
+        return "it does not fit the quota, or a program keeps writing to it; make space, stop "
+               "that program, or use --to DIR";
     default:
         return err_text(status);
     }
