@@ -208,11 +208,15 @@ static void recall(struct client *c)
 
 /* ---- paying ---- */
 
-/* 0 = paid; WAITS, and what it waits for is under way. */
-static int pay_bytes(struct client_file *f, uint64_t bytes)
+/* These three return 0, an error, or WAITS: then what the call waits for is under way. */
+
+/* With 0, f->quota holds. */
+static int find_quota(struct client_file *f)
 {
     struct client *c = f->c;
     const struct participant *p = &c->quotas.participant;
+    if (c->quotas.refused == f->inode)
+        return c->quotas.refusal;
     if (participant_is_blocked(p))
         return WAITS;
     if (f->attr.quota_epoch >= f->quota_epoch) {
@@ -223,8 +227,15 @@ static int pay_bytes(struct client_file *f, uint64_t bytes)
         place(c, f->inode);
         return WAITS;
     }
-    if (f->quota == 0)
-        return 0;
+    return 0;
+}
+
+static int pay_bytes(struct client_file *f, uint64_t bytes)
+{
+    struct client *c = f->c;
+    int status = find_quota(f);
+    if (status != 0 || f->quota == 0)
+        return status;
     struct credit *credit = credit_of(c, f->quota);
     if (credit->bytes >= bytes) {
         credit->bytes -= bytes;
@@ -235,11 +246,19 @@ static int pay_bytes(struct client_file *f, uint64_t bytes)
     return WAITS;
 }
 
-bool credit_pay_growth(const struct data_call *call, uint64_t bytes)
+/* Q7: a file without a name may get one below any quota. */
+static int judge_space(struct client_file *f)
+{
+    int status = find_quota(f);
+    bool may_enter = f->attr.nlink == 0 && f->c->quotas.participant.epoch != 0;
+    return status == 0 && (f->quota != 0 || may_enter) ? -ERR_NOT_SUPPORTED : status;
+}
+
+/* True if the call runs now. Else it fails, or waits at the gate. */
+static bool let_run(const struct data_call *call, int status)
 {
     struct client_file *f = call->f;
     struct client_quotas *q = &f->c->quotas;
-    int status = bytes == 0 ? 0 : q->refused == f->inode ? q->refusal : pay_bytes(f, bytes);
     if (status == WAITS && loop_now_ms() >= call->pay_until_ms && call->pay_until_ms != 0)
         status = -ERR_TIMEOUT;
     if (status < 0) {
@@ -256,6 +275,16 @@ bool credit_pay_growth(const struct data_call *call, uint64_t bytes)
     if (!loop_timer_is_running(&q->again))
         loop_timer_start_ms(&q->again, AGAIN_MS);
     return false;
+}
+
+bool credit_pay_growth(const struct data_call *call, uint64_t bytes)
+{
+    return bytes == 0 || let_run(call, pay_bytes(call->f, bytes));
+}
+
+bool credit_allow_space(const struct data_call *call)
+{
+    return let_run(call, judge_space(call->f));
 }
 
 /* All waiting calls run again, in order. With an error, the one of this inode fails. */

@@ -413,9 +413,6 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
         status = -ERR_FILE_TOO_BIG;
     else if (mode < CLIENT_ALLOCATE || mode > CLIENT_ZERO_RANGE_KEEP_SIZE)
         status = -ERR_NOT_SUPPORTED;
-    else if (mode == CLIENT_ALLOCATE_KEEP_SIZE && (h->file->attr.quota || h->file->quota) &&
-             offset + size > file_size(h->file))
-        status = -ERR_NOT_SUPPORTED; /* a quota counts sizes, and would not see this space */
     else
         status = file_handle_check(h, OPEN_WRITE);
     if (status != 0) {

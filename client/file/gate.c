@@ -37,6 +37,8 @@ static bool pay_for_resize(const struct data_call *call)
 {
     struct resize *r = call->resize;
     uint64_t size = file_size(call->f);
+    if (r->kind != RESIZE_GROW && r->reserve_end > size)
+        return credit_allow_space(call);
     r->growth = r->kind == RESIZE_GROW && r->size > size ? r->size - size : 0;
     return credit_pay_growth(call, r->growth);
 }

@@ -71,8 +71,6 @@ def bytes_are_exact():
         fails(errno.EDQUOT, os.posix_fallocate, fd, 0, 5 * MIB + 1)
         os.fsync(fd)
     assert os.pwrite(fds[0], b'in place', 100) == 8
-    keeps_size = ctypes.CDLL(None, use_errno=True).fallocate(fds[0], 1, ctypes.c_long(0), ctypes.c_long(50 * MIB))
-    assert keeps_size == -1 and ctypes.get_errno() == errno.EOPNOTSUPP
     assert du(here) == (10 * MIB, 2, 0)
     df = os.statvfs(there)
     assert (df.f_blocks * df.f_frsize, df.f_bavail) == (10 * MIB, 0), df
@@ -141,6 +139,26 @@ def restored_while_open():
         os.pwrite(fd, b'!', 4)
         os.close(fd)
         assert open(f'{here}/{name}').read() == 'kept!'
+
+
+def no_space_beyond_the_end():
+    """Q7: however the mount has come by the file's attributes."""
+    def error_of_keep_size(fd):
+        failed = ctypes.CDLL(None, use_errno=True).fallocate(fd, 1, ctypes.c_long(0), ctypes.c_long(2 * MIB))
+        return ctypes.get_errno() if failed else 0
+
+    os.mkdir(here := f'{one}/space')
+    fds = {'older than the quota': create(f'{here}/older')}
+    outside = create(f'{one}/no-quota')
+    tool('quota', 'set', here, '--size', '1M')
+    fds['nameless'] = os.open(here, os.O_TMPFILE | os.O_RDWR)
+    for name in 'plain', 'renamed', 'removed':
+        fds[name] = create(f'{here}/{name}')
+    os.rename(f'{here}/renamed', f'{here}/other')
+    os.unlink(f'{here}/removed')
+    allowed = [name for name, fd in fds.items() if error_of_keep_size(fd) != errno.EOPNOTSUPP]
+    assert not allowed, allowed
+    assert error_of_keep_size(outside) == 0
 
 
 def at_one_point():

@@ -24,6 +24,7 @@ step "write-behind fills a quota to the file" files_are_exact
 step "nothing is moved across a border" borders
 step "a restore brings back all that fits" restore_takes_what_fits
 step "also an open file is restored within the limit" restored_while_open
+step "no space is reserved that the quota does not see" no_space_beyond_the_end
 step "a quota begins at one point for all" at_one_point
 step "pauses and delegations do not wait for each other" shared_file
 step "a stopped mount holds up nobody, and loses nothing" stopped_mount "$(pgrep -f "^cairn-mount .*$second\$")"
