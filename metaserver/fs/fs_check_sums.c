@@ -75,8 +75,8 @@ static int judge(struct walk *w, const struct seen *s)
     return WRONG(w,
                  "directory %llu: sums/recount: bytes %llu/%llu files %llu/%llu directories "
                  "%llu/%llu",
-                 (unsigned long long)s->number, (unsigned long long)sums.total.bytes,
-                 (unsigned long long)s->recount.bytes, (unsigned long long)sums.total.files,
+                 (unsigned long long)s->number, (unsigned long long)totals_bytes(sums.total),
+                 (unsigned long long)totals_bytes(s->recount), (unsigned long long)sums.total.files,
                  (unsigned long long)s->recount.files, (unsigned long long)sums.total.dirs,
                  (unsigned long long)s->recount.dirs);
 }

@@ -117,7 +117,7 @@ int quota_check_border(struct fs_view *v, uint64_t dir, uint64_t other)
 static struct quota_amount used_of(struct fs_view *v, uint64_t quota)
 {
     struct totals t = sums_get(v, quota).total;
-    return (struct quota_amount){t.bytes, t.files + t.dirs};
+    return (struct quota_amount){totals_bytes(t), t.files + t.dirs};
 }
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -173,7 +173,7 @@ int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 {
     if (i->nlink > 0)
         return quota_check_border(o->view, i->counted_in, dir);
-    return quota_admit(o, dir, (struct quota_amount){totals_of_file(i).bytes, 1});
+    return quota_admit(o, dir, (struct quota_amount){totals_bytes(totals_of_file(i)), 1});
 }
 
 /* ---- set and remove ---- */

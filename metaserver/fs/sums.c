@@ -8,7 +8,7 @@
 #include "common/base/banned.h"
 
 enum {
-    SUMS_SIZE = 37,
+    SUMS_SIZE = 45,
     SUMS_STATE_SIZE = 28,
     COUNT_STEP = 1024, /* directory entries in one log entry: a few ms */
 };
@@ -48,6 +48,7 @@ int sums_unpack(struct slice value, struct sums *ret)
                          .total = {load_u64(p + 8), load_u64(p + 16), load_u64(p + 24)},
                          .height = load_u32(p + 32),
                          .has_quota = p[36] != 0};
+    ret->total.bytes |= (unsigned __int128)load_u64(p + 37) << 64;
     return 0;
 }
 
@@ -68,11 +69,12 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
         return;
     }
     store_u64(row, s->parent);
-    store_u64(row + 8, s->total.bytes);
+    store_u64(row + 8, (uint64_t)s->total.bytes);
     store_u64(row + 16, s->total.files);
     store_u64(row + 24, s->total.dirs);
     store_u32(row + 32, s->height);
     row[36] = s->has_quota;
+    store_u64(row + 37, (uint64_t)(s->total.bytes >> 64));
     row_put(fs, key_of_u64('f', dir), slice_of(row, sizeof row));
 }
 
@@ -281,8 +283,9 @@ void sums_name_moved(struct op *o, struct inode *i, struct name_place from, stru
 
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
 {
-    if (i->counted_in != 0 && i->size != old_size)
-        change(o, (struct sums_change){.dir = i->counted_in, .by = {.bytes = i->size - old_size}});
+    struct totals by = {.bytes = (unsigned __int128)i->size - old_size};
+    if (i->counted_in != 0 && by.bytes != 0)
+        change(o, (struct sums_change){.dir = i->counted_in, .by = by});
 }
 
 /* ---- the count after an upgrade ---- */
@@ -336,8 +339,10 @@ int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
     if (status != 0)
         return status;
     struct totals t = S_ISDIR(i.mode) ? sums_get(q->view, i.number).total : totals_of_file(&i);
-    struct msg_meta_usage_r reply = {
-        .is_complete = fs_has_sums(q->view), .bytes = t.bytes, .files = t.files, .dirs = t.dirs};
+    struct msg_meta_usage_r reply = {.is_complete = fs_has_sums(q->view),
+                                     .bytes = totals_bytes(t),
+                                     .files = t.files,
+                                     .dirs = t.dirs};
     if (q->view->failure == 0)
         encode_meta_usage_r(q->out, &reply);
     return q->view->failure;

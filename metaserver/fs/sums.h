@@ -11,10 +11,10 @@ struct inode;
 enum { SUMS_PENDING_MAX = 64 }; /* directories; with one more the changes go up early */
 #define SUMS_COMPLETE UINT64_MAX
 
-/* Also a change of them, modulo 2^64. */
+/* Also a change of them, in modular arithmetic. */
 struct totals {
-    uint64_t bytes; /* the sizes of regular files */
-    uint64_t files; /* inodes that are not directories */
+    unsigned __int128 bytes; /* the sizes of regular files. Q6: sparse ones can exceed 2^64 */
+    uint64_t files;          /* inodes that are not directories */
     uint64_t dirs;
 };
 
@@ -55,6 +55,12 @@ static inline void totals_add(struct totals *to, struct totals more)
 static inline bool totals_are_equal(struct totals a, struct totals b)
 {
     return a.bytes == b.bytes && a.files == b.files && a.dirs == b.dirs;
+}
+
+/* For replies and limits, which end at INT64_MAX. */
+static inline uint64_t totals_bytes(struct totals t)
+{
+    return t.bytes < INT64_MAX ? (uint64_t)t.bytes : INT64_MAX;
 }
 
 static inline bool sums_count_name(const struct sums_state *s, struct name_place at)

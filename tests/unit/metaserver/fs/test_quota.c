@@ -201,7 +201,29 @@ static void restore_meets_quotas(void)
     end();
 }
 
-CU_TestInfo quota_tests[] = {{"restore_meets_quotas", restore_meets_quotas},
+/* Q6: these sizes add up to 2^64. Were that 0, their holes could be filled under any limit. */
+static void sparse_files_do_not_wrap_the_sum(void)
+{
+    struct fs_quota q;
+    uint64_t last = 0;
+    begin();
+    CU_ASSERT_EQUAL(set_quota(outer, 0, 0, true), 0);
+    CU_ASSERT_EQUAL(set_quota(inner, 0, 0, true), 0);
+    for (unsigned n = 0; n < 128; n++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "%u", n);
+        last = machine_make(&m, ROOT, inner, name, S_IFREG | 0644);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, last, SETATTR_SIZE, .size = 1ull << 57), 0);
+    }
+    CU_ASSERT_EQUAL(set_quota(outer, 1000, 0, true), 0);
+    CU_ASSERT(fs_next_quota(m.view, 0, &q) == 0 && q.used.bytes == INT64_MAX);
+    CU_ASSERT_EQUAL(resize(1), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, last, SETATTR_SIZE, .size = 0), 0);
+    end();
+}
+
+CU_TestInfo quota_tests[] = {{"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
+                             {"restore_meets_quotas", restore_meets_quotas},
                              {"limits_are_exact", limits_are_exact},
                              {"nothing_crosses_a_border", nothing_crosses_a_border},
                              {"credit_is_reserved", credit_is_reserved},
