@@ -47,7 +47,9 @@ struct fake_cluster {
     struct loop_timer alive_timer;
     uint64_t renumbered, recalled; /* what the next answer says: another number; an inode */
     uint32_t recall_count;
-    bool recalls_early; /* the next claim is asked back before the chunks are told */
+    struct pause_word pause, vote; /* in the answers to keep-alives, and in the last one */
+    uint64_t credit_bytes;         /* of each grant; 0: -ERR_BUSY */
+    bool recalls_early;            /* the next claim is asked back before the chunks are told */
     struct {
         uint64_t session, op;
     } ops[FAKE_OPS];

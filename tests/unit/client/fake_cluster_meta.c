@@ -302,6 +302,8 @@ static void answer_alive(void *arg)
                                       .term = 1,
                                       .leased = 1 + k->renumbered,
                                       .is_ample = 1,
+                                      .pause = k->pause.id,
+                                      .phase = k->pause.phase,
                                       .recall_count = k->recall_count,
                                       .recalls = {.count = k->recalled != 0, .items = &recall}});
     k->recalled = 0;
@@ -330,6 +332,7 @@ static void dispatch(void *arg, struct rpc_request *req)
         if (k->alive)
             rpc_request_drop(k->alive);
         k->alive = req;
+        k->vote = (struct pause_word){r.pause, r.vote};
         k->told = r.reclaim ? r.leased : k->told;
         loop_timer_start_ms(&k->alive_timer, r.leased != 0 && !r.reclaim ? ALIVE_MS : 0);
     } else if (req->code == MSG_shard_table) {
@@ -338,6 +341,11 @@ static void dispatch(void *arg, struct rpc_request *req)
     } else if (req->code == MSG_session_close || req->code == MSG_late) {
         encode_done_r(&body, &(struct msg_done_r){0});
         reply(req, MSG_done_r, &body);
+    } else if (req->code == MSG_meta_credit && k->credit_bytes == 0) {
+        rpc_reply_error(req, -ERR_BUSY, NULL, NULL);
+    } else if (req->code == MSG_meta_credit) {
+        encode_meta_credit_r(&body, &(struct msg_meta_credit_r){.bytes = k->credit_bytes});
+        reply(req, MSG_meta_credit_r, &body);
     } else if (req->code == MSG_meta_member) {
         rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* the list of metaservers */
     } else {

@@ -1,5 +1,6 @@
 /* A mount's delegation when its leader, its session or the order of messages is against it
  * (docs/internals/coherence.md, "Delegations"). */
+#include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/file/file.h"
@@ -231,7 +232,35 @@ static void a_read_older_than_a_inval_tells_no_end(void)
     client_release(df.handle);
 }
 
+/* Q2: the recall waits for a write, and the write for credit and then for the end of the pause. */
+static void a_vote_waits_for_no_write(void)
+{
+    write_one();
+    struct client_file *f = df.handle->file;
+    unsigned waits = 0;
+    f->attr.quota = ROOT_INODE;
+    df.cluster->credit_bytes = 4096;
+    CU_ASSERT_EQUAL(data_write(4096, 4096, 2), 0);
+    loop_timer_stop(&f->data->commit_timer); /* it comes too late for a pause */
+    df.cluster->credit_bytes = 0;
+    data_begin();
+    client_write(df.handle, 8192, data_pattern(4096, 3), 0, 4096, data_on_done, NULL);
+    df.cluster->recalled = f->inode;
+    df.cluster->pause = (struct pause_word){1, PAUSE_PREPARE};
+    while (df.cluster->vote.phase != PAUSE_PREPARE && df.pending == 1 && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT(waits < WAITS_MAX && df.pending == 1);
+    CU_ASSERT_EQUAL(df.cluster->files[f->inode].size, 8192);
+    df.cluster->pause = (struct pause_word){0};
+    df.cluster->credit_bytes = 4096;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_read(8192, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 3));
+    client_release(df.handle);
+}
+
 #define TESTS(T)                              \
+    T(a_vote_waits_for_no_write)              \
     T(busy_readers_hold_up_no_empty_answer)   \
     T(the_end_is_told_first)                  \
     T(a_read_older_than_a_inval_tells_no_end) \
