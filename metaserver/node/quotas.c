@@ -279,7 +279,7 @@ void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
     }
 }
 
-/* ---- clients of level 1 ---- */
+/* ---- clients of level 1 (Q8) ---- */
 
 static bool may_add(const struct rpc_request *request)
 {

@@ -25,9 +25,11 @@ check_PROGRAMS += %D%/test-metaserver
     %D%/test_daemon_jobs.c \
     %D%/test_daemon_locks.c \
     %D%/test_daemon_moves.c \
+    %D%/test_daemon_quotas.c \
     %D%/test_daemon_space.c \
     %D%/test_daemon_targets.c \
     %D%/test_daemon_trash.c
+%C%_test_metaserver_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=this_program
 %C%_test_metaserver_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)
 
 # Starts metaserver-with-faults: cairn-metaserver with calls of libc that fail on request.
