@@ -91,6 +91,15 @@ def full_disk():
     is_well('it has room again')
 
 
+def full_quota():
+    os.mkdir(directory := f'{mount}/<b>quota')
+    cairn('quota', 'set', directory, '--size', '1000')
+    write('<b>quota/file', 900)
+    shows('a quota that is used to 90 %', SHOWN_S, verdict='1 quota is used.* to 90 %: /<b>quota.*cairn quota ls.*QUOTA')
+    os.truncate(f'{directory}/file', 899)
+    is_well('it is below that')
+
+
 def damaged_file():
     write('victim', 50000)
     for copy in glob.glob(f'{cluster}/c?/data/2-*/**/{os.stat(f"{mount}/victim").st_ino:x}.0.*', recursive=True):
@@ -134,7 +143,7 @@ with browser() as driver:
     set_screen(driver, 1400)
     driver.get(url)
     is_well('a new cluster')
-    for step in names_stay_text, keyboard_and_phone, failures, full_disk, damaged_file, drain:
+    for step in names_stay_text, keyboard_and_phone, failures, full_disk, full_quota, damaged_file, drain:
         step()
     console = driver.get_log('browser')
     assert not console, console

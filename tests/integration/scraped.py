@@ -61,6 +61,13 @@ for of, selector in ('session', MINE), ('client', ''):
         assert abs(told - done) <= 0.02 * done, (of, name, told, done)
         ok(f'cairn_{of}_{name} is {told:.0f}, and the job did {done}')
 
+os.mkdir(f'{mount}/limited')
+cairn('quota', 'set', f'{mount}/limited', '--files', '1')
+os.mkdir(f'{mount}/limited/all')
+wait_for('cairn_problem{code="QUOTA", severity="warning"}')
+wait_for('ALERTS{alertname="CairnWarning", alertstate="firing", code="QUOTA"}')
+ok('an alert fires for a full quota')
+
 cairn('server', 'drain', 'c3', '--bwlimit', '1K', '--yes')
 cairn('job', 'pause', '1')
 cairn('dev', 'kill', 'c2')
