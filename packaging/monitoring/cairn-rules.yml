@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.server }} does not answer"
-          action: "Start it, or mount the disk. Stop no other server until cairn health is OK."
+          action: "Start it, or mount the disk. Stop no other server until all copies are in sync again."
 
       - alert: CairnError
         expr: >
