@@ -17,7 +17,7 @@
 #include "common/wire/types.h"
 
 enum {
-    PAUSE_CAN_COMMIT_MS = 7000, /* a tool sends a keep-alive every 6 s */
+    PAUSE_CAN_COMMIT_MS = 7000, /* time to write out a large buffer; nobody waits meanwhile */
     PAUSE_PREPARE_MS = 2000,    /* so long writers wait for each other at most (Q3) */
 };
 
