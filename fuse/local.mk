@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_trash.c %D%/ops_xattr.c \
     %D%/options.c %D%/options.h \
     %D%/raw.c %D%/raw.h \
+    %D%/refusal.c %D%/refusal.h \
     %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
     %D%/timing.c %D%/timing.h \

@@ -16,6 +16,7 @@
 #include "fuse/notify.h"
 #include "fuse/ops.h"
 #include "fuse/raw.h"
+#include "fuse/refusal.h"
 #include "fuse/remount.h"
 #include "fuse/timing.h"
 
@@ -280,6 +281,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     list_init(&m->files);
     list_init(&m->directories);
     list_init(&m->invals);
+    list_init(&m->refusals);
     m->client = client;
     m->loop = client_loop(client);
     m->flags = options->flags;
@@ -335,7 +337,9 @@ void mount_destroy(struct mount *m)
 {
     m->ended = true;
     loop_watch_release(&m->watch);
+    refusals_reply(m);
     notify_destroy(m->notify, refuse_one, m);
+    refusals_release(m);
     LIST_EACH(node, &m->invals)
     {
         struct invalidated *s = CONTAINER_OF(node, struct invalidated, node);

@@ -53,6 +53,7 @@ struct mount {
     struct estale estale;
     struct list directories; /* struct directory: those that are open */
     struct list invals;      /* invalidations that a notify thread is working on */
+    struct list refusals;    /* of refusal.c */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_remount, *on_end;
     void *arg; /* of these */

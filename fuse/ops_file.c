@@ -14,6 +14,7 @@
 #include "fuse/convert.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
+#include "fuse/refusal.h"
 #include "fuse/remount.h"
 
 #include "common/base/banned.h"
@@ -233,7 +234,10 @@ static void on_written(void *arg, int status)
     if (r->append.is_placed)
         r->offset = r->append.offset;
     bool is_moved = r->offset != believed;
-    if (status != 0) {
+    if (status == -ERR_QUOTA && !r->is_direct && r->req) {
+        struct deleg_range written = {believed, believed + r->size};
+        refusal_start(m, request_end(r), inode, written);
+    } else if (status != 0) {
         request_end_status(r, status);
     } else if (r->syncs && r->req) {
         r->append.is_placed = false; /* it is not done before it is on the disks */

@@ -84,6 +84,20 @@ def bytes_are_exact():
     fails(errno.EDQUOT, os.link, f'/proc/self/fd/{nameless}', 'c', dst_dir_fd=os.open(here, os.O_RDONLY))
 
 
+def refused_bytes_are_gone():
+    """Q9: within the cached last page, over further pages, and with a last page that is not cached."""
+    here, _ = limited('refused', '--size', '20000')
+    for n, (offset, size) in enumerate(((17500, 2600), (100, 8 * 4096 - 100), (17500, 20000))):
+        fd = create(path := f'{here}/{n}')
+        os.write(fd, b'a' * 18000)
+        os.pread(fd, 18000, 0)
+        fails(errno.EDQUOT, os.pwrite, fd, b'b' * size, offset)
+        assert b'b' not in os.pread(fd, 18000, 0), n
+        os.pwrite(fd, b'a', 19999)
+        assert os.pread(fd, 20000, 0) == b'a' * 18000 + bytes(1999) + b'a', n
+        os.unlink(path)
+
+
 def files_are_exact():
     """In a new directory, where the mount acknowledges creates by itself."""
     here, there = limited('files', '--files', '1k')

@@ -20,6 +20,7 @@ check "ends the warning" sh -c "! '$cairn' health | grep QUOTA"
 check "and lets the tool write" "$cairn" cp "$0" cairn:/bytes/copy
 check "without the quota" "$cairn" quota rm "$M/bytes"
 check "a file may have any size" sh -c "head -c 20M /dev/zero > '$second/bytes/large'"
+step "a refused write leaves no bytes in the page cache" refused_bytes_are_gone
 step "write-behind fills a quota to the file" files_are_exact
 step "nothing is moved across a border" borders
 step "a restore brings back all that fits" restore_takes_what_fits

@@ -1,0 +1,16 @@
+/* The reply to a buffered write that a quota refuses (Q9). The kernel has copied its bytes into the
+ * page cache already, and newer kernels keep them there. So the mount invalidates those pages, and
+ * replies then. On the loop. */
+#ifndef CAIRN_FUSE_REFUSAL_H
+#define CAIRN_FUSE_REFUSAL_H
+
+#include "client/api/range.h"
+#include "fuse/mount.h"
+
+/* Replies to `req` with EDQUOT. */
+void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written);
+/* The mount ends. Call the first before notify_destroy, and the second after it. */
+void refusals_reply(struct mount *m);
+void refusals_release(struct mount *m);
+
+#endif
