@@ -24,6 +24,19 @@ static int move_check(const struct trash_scope *s, const struct restore *r)
     return inode_access(s->view, &r->inode, &s->caller, MAY_WRITE);
 }
 
+/* T10: a removed name must not lead to what others have put into the file by another name. That
+ * would be a new hard link, so the rule of fs.protected_hardlinks holds. */
+static int link_check(const struct trash_scope *s, const struct restore *r)
+{
+    const struct inode *i = &r->inode;
+    bool was_written = i->mtime_ns > r->row.time_ns && i->mtime_ns <= i->ctime_ns;
+    if (!S_ISREG(i->mode) || caller_owns(&s->caller, i) || (i->nlink == 0 && !was_written))
+        return 0;
+    bool may_link = set_id_rights(i, &s->caller) == 0 &&
+                    inode_access(s->view, i, &s->caller, MAY_READ | MAY_WRITE) == 0;
+    return may_link ? 0 : -ERR_PERMISSION;
+}
+
 static int restore_check(struct fs_view *v, const struct msg_trash_restore *m, struct restore *r)
 {
     struct trash_scope s;
@@ -44,9 +57,24 @@ static int restore_check(struct fs_view *v, const struct msg_trash_restore *m, s
         status = directory_writable(v, &r->to, &s.caller);
     if (status == 0 && r->from.number != r->to.number)
         status = move_check(&s, r);
+    if (status == 0)
+        status = link_check(&s, r);
     if (status == 0 && (S_ISDIR(r->inode.mode) ? r->to.nlink : r->inode.nlink) >= FS_LINK_MAX)
         status = -ERR_TOO_MANY_LINKS;
     return status ? status : dentry_place(v, m->parent, m->name, &r->cookie);
+}
+
+/* T10: the program may have been removed to take its rights away. It keeps those that the caller
+ * could give to a new file. */
+static void take_rights(struct op *o, struct inode *i, const struct wire_caller *c)
+{
+    if (c->uid == 0 || i->nlink > 0 || !S_ISREG(i->mode))
+        return;
+    if (c->uid != i->uid)
+        i->mode &= ~(uint32_t)S_ISUID;
+    if (!caller_in_group(c, i->gid))
+        i->mode &= ~(uint32_t)S_ISGID;
+    capability_drop(o, i);
 }
 
 static void give_name(struct op *o, struct inode *i, struct inode *dir)
@@ -81,6 +109,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
         inode_put(o->fs, &r.from);
     sums_name_added(o, &r.inode, (struct name_place){r.to.number, r.cookie});
     quota_dir_restored(o, r.inode.number, r.inode.number);
+    take_rights(o, &r.inode, &m->caller);
     give_name(o, &r.inode, &r.to);
     dentry_put(o->fs, r.to.number, r.cookie, r.inode.number, r.inode.mode, m->name);
     inode_contents_changed(o, &r.to);

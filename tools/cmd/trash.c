@@ -183,6 +183,8 @@ static const char *refusal_text(int status)
         return "it has left the trash, or its directory is in another user's; try --to DIR";
     case ERR_ACCESS:
         return "permission denied; try --to with a directory of yours";
+    case ERR_PERMISSION:
+        return "the file has another name, or has changed since; ask its owner to restore it";
     case ERR_CROSS_DEVICE:
         return "it cannot cross the border of an export, or of a quota";
     case ERR_QUOTA:

@@ -1,5 +1,5 @@
 /* The trash: removed names come back as they were, only for those who may see them, and what leaves
- * it is freed (T1 to T5, T7). */
+ * it is freed (T1 to T5, T7, T10). */
 #include "common/base/prng.h"
 #include "metaserver/fs/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
@@ -306,6 +306,50 @@ static void holders_and_the_trash_keep_a_file(void)
     end();
 }
 
+/* Root has removed a program of this owner and group, or Bob has. Bob restores it. */
+static struct wire_attr restored_program(uint32_t remover, uint32_t uid, uint32_t gid)
+{
+    (void)APPLY(&m, meta_unlink, as(0), ROOT_INODE, S("p"));
+    uint64_t file = make_file(0, ROOT_INODE, "p");
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, as(0), file, SETATTR_UID | SETATTR_GID | SETATTR_MODE,
+                          06755, uid, gid),
+                    0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_set_xattr, as(0), file, S(XATTR_CAPABILITY), S("all")), 0);
+    CU_ASSERT_EQUAL(restore(0, remove_name(remover, ROOT_INODE, "p")), 0);
+    CU_ASSERT(attr_of(file).mode == (S_IFREG | 06755) && attr_of(file).extras != 0);
+    CU_ASSERT_EQUAL(restore(BOB, remove_name(remover, ROOT_INODE, "p")), 0);
+    CU_ASSERT_EQUAL(attr_of(file).extras, 0);
+    return attr_of(file);
+}
+
+static void a_restore_gives_no_rights(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(restored_program(0, BOB, BOB).mode, S_IFREG | 06755);
+    CU_ASSERT_EQUAL(restored_program(0, BOB, ANN).mode, S_IFREG | 04755);
+    CU_ASSERT_EQUAL(restored_program(BOB, 0, 0).mode, S_IFREG | 0755);
+    end();
+}
+
+static void an_old_name_leads_to_nothing_new(void)
+{
+    begin();
+    uint64_t shut = make_dir(ANN, ROOT_INODE, "shut", 0700), file = make_file(ANN, shut, "f");
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, as(ANN), file, SETATTR_MODE, 0644), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, as(ANN), file, ROOT_INODE, S("f")), 0);
+    uint64_t row = remove_name(BOB, ROOT_INODE, "f");
+    CU_ASSERT_EQUAL(restore(BOB, row), -ERR_PERMISSION);
+    CU_ASSERT_EQUAL(write_block(file, 1), 0);
+    CU_ASSERT_EQUAL(purge(ANN, shut, remove_name(ANN, shut, "f")), 1);
+    CU_ASSERT_EQUAL(restore(BOB, row), -ERR_PERMISSION);
+    CU_ASSERT_EQUAL(restore(ANN, row), 0);
+    CU_ASSERT_EQUAL(restore(BOB, remove_name(BOB, ROOT_INODE, "f")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, as(ANN), file, SETATTR_MODE, 0666), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, as(ANN), file, shut, S("f")), 0);
+    CU_ASSERT_EQUAL(restore(BOB, remove_name(BOB, ROOT_INODE, "f")), 0);
+    end();
+}
+
 static void level_1_has_no_trash(void)
 {
     struct msg_config_get_r config;
@@ -406,6 +450,8 @@ static void random_histories_keep_the_counts(void)
     T(every_row_keeps_its_path)           \
     T(the_oldest_go_first)                \
     T(holders_and_the_trash_keep_a_file)  \
+    T(a_restore_gives_no_rights)          \
+    T(an_old_name_leads_to_nothing_new)   \
     T(level_1_has_no_trash)               \
     T(random_histories_keep_the_counts)
 #define T(name) {#name, name},
