@@ -8,6 +8,9 @@
 enum {
     ROW_FIXED_SIZE = 36,
     SETTING_DEPTH_MAX = 4096, /* a setting counts for so many levels: each removal walks them */
+    /* T11: removed directories count for no depth, so moves can stack them without end. This is a
+     * whole removed tree below the deepest directory. */
+    CLIMB_MAX = 2 * FS_DEPTH_MAX,
 };
 
 /* ---- rows ---- */
@@ -154,9 +157,12 @@ int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire
 static int climb(struct trash_scope *s)
 {
     int refusal = 0;
+    unsigned reads_max = s->reads + CLIMB_MAX;
     s->branch.number = 0;
     for (struct inode at = s->dir; at.number != s->top.number; s->reads++) {
         if (at.number == ROOT_INODE || !S_ISDIR(at.mode))
+            return -ERR_NO_ENTRY;
+        if (s->reads == reads_max)
             return -ERR_NO_ENTRY;
         if (refusal == 0)
             refusal = inode_access(s->view, &at, &s->caller, MAY_EXECUTE);

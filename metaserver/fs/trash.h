@@ -55,8 +55,8 @@ struct trash_scope {
 /* -ERR_NO_ENTRY, -ERR_NOT_DIR, -ERR_ACCESS: the caller may not search `top`. */
 int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire_caller *caller,
                      uint64_t top);
-/* Sets s->dir and s->branch. -ERR_NO_ENTRY: it does not lie below `top`; -ERR_ACCESS: the caller
- * may not search it, or one on the way. It may be in the trash. */
+/* Sets s->dir and s->branch. -ERR_NO_ENTRY: it does not lie below `top`, or too far below;
+ * -ERR_ACCESS: the caller may not search it, or one on the way. It may be in the trash. */
 int trash_scope_enter(struct trash_scope *s, uint64_t dir);
 /* Enters the row's directory, and reads its inode. -ERR_NO_ENTRY: it is hidden from the caller. */
 int trash_scope_see(struct trash_scope *s, const struct trash_row *row, struct inode *ret_inode);

@@ -1,5 +1,5 @@
 /* The trash: removed names come back as they were, only for those who may see them, and what leaves
- * it is freed (T1 to T5, T7, T10). */
+ * it is freed (T1 to T5, T7, T10, T11). */
 #include "common/base/prng.h"
 #include "metaserver/fs/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
@@ -350,6 +350,25 @@ static void an_old_name_leads_to_nothing_new(void)
     end();
 }
 
+/* Each new directory takes the last one, which is then removed: no path is ever long. */
+static void the_way_up_is_bounded(void)
+{
+    begin();
+    uint64_t deepest = make_dir(ANN, ROOT_INODE, "a", 0755), above = 0;
+    for (unsigned level = 1; level <= 2 * FS_DEPTH_MAX; level++) {
+        uint64_t dir = make_dir(ANN, ROOT_INODE, "b", 0755);
+        CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_rename, as(ANN), ROOT_INODE, S("a"), dir, S("a")), 0);
+        CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_rmdir, as(ANN), dir, S("a")), 0);
+        CU_ASSERT_EQUAL_FATAL(
+            APPLY(&m, meta_rename, as(ANN), ROOT_INODE, S("b"), ROOT_INODE, S("a")), 0);
+        above = level == 1 ? dir : above;
+    }
+    CU_ASSERT_EQUAL(ASK(&m, trash_dir, as(ANN), ROOT_INODE, above), 0);
+    CU_ASSERT_EQUAL(ASK(&m, trash_dir, as(ANN), ROOT_INODE, deepest), -ERR_NO_ENTRY);
+    expire_all();
+    end();
+}
+
 static void level_1_has_no_trash(void)
 {
     struct msg_config_get_r config;
@@ -452,6 +471,7 @@ static void random_histories_keep_the_counts(void)
     T(holders_and_the_trash_keep_a_file)  \
     T(a_restore_gives_no_rights)          \
     T(an_old_name_leads_to_nothing_new)   \
+    T(the_way_up_is_bounded)              \
     T(level_1_has_no_trash)               \
     T(random_histories_keep_the_counts)
 #define T(name) {#name, name},
