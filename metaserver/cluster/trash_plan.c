@@ -14,7 +14,7 @@
 /* What others keep on the disk is no part of its capacity: no purge frees that. */
 static void add_disk(uint64_t used, uint64_t left, uint64_t *capacity, double *lack)
 {
-    double share = used + left > 0 ? (double)left / (double)(used + left) : 0;
+    double share = used > 0 ? (double)left / (double)(used + left) : 1;
     *capacity += used + left;
     if (share < FREE_MIN && FREE_WANTED - share > *lack)
         *lack = FREE_WANTED - share;

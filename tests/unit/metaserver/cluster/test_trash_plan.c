@@ -48,6 +48,16 @@ static void trash_stays_while_there_is_room(void)
     CU_ASSERT_EQUAL(w.sight.bytes, GIB);
 }
 
+/* As after its drain. */
+static void a_full_disk_without_chunks_costs_no_trash(void)
+{
+    begin(100 * GIB, 100 * GIB);
+    trash_sight_add(&w.sight, &(struct wire_figures){
+                                  .bytes_total = GIB, .bytes_used = GIB, .inodes_total = 1000});
+    run(100);
+    CU_ASSERT_EQUAL(w.sight.bytes, 100 * GIB);
+}
+
 static void slow_deletes_cost_no_more_trash(void)
 {
     begin(170 * GIB, 800 * GIB);
@@ -102,6 +112,7 @@ static void inodes_and_metadata_count_too(void)
 
 #define TESTS(T)                                 \
     T(trash_stays_while_there_is_room)           \
+    T(a_full_disk_without_chunks_costs_no_trash) \
     T(slow_deletes_cost_no_more_trash)           \
     T(stuck_deletes_do_not_stop_the_rounds)      \
     T(a_refused_write_frees_space)               \
