@@ -57,12 +57,14 @@ bool expiry_frees_space(const struct metaserver *m)
 static struct trash_sight look(const struct metaserver *m, const struct fs_status *counts)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
+    uint64_t in_checkpoints = 2 * counts->trash_names * TRASH_NAME_BYTES; /* the next two */
     struct trash_sight s = {.now_ms = loop_now_ms(),
                             .names = counts->trash_names,
                             .bytes = counts->trash_bytes,
                             .garbage_made = counts->garbage_made,
                             .garbage_done = counts->garbage_made - counts->garbage_count,
-                            .is_meta_full = space_refusal(m, MSG_meta_create) == -ERR_NO_SPACE};
+                            .is_meta_tight = space_is_tight(m, in_checkpoints),
+                            .meta_bytes = counts->store_bytes};
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         if (!h || !h->is_told || t->targets[i].state != TARGET_UP)
@@ -126,8 +128,12 @@ void expiry_tick(struct metaserver *m)
         return;
     fs_get_status(m->fs, &counts);
     struct trash_sight sight = look(m, &counts);
-    bool was_purging = e->plan.phase == TRASH_PURGING;
+    bool was_purging = e->plan.phase == TRASH_PURGING, was_capped = e->plan.is_capped;
     trash_plan_step(&e->plan, &sight);
+    if (!was_capped && e->plan.is_capped && sight.names > 0)
+        log_warn("trash.short",
+                 "names=%llu: the metaservers have little space, the oldest names go early",
+                 (unsigned long long)sight.names);
     if (!was_purging && e->plan.phase == TRASH_PURGING)
         log_warn("trash.short", "names=%llu mib=%llu: space is short, the oldest names go early",
                  (unsigned long long)sight.names, (unsigned long long)sight.bytes >> 20);

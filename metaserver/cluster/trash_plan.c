@@ -87,6 +87,22 @@ static void go_on(struct trash_plan *p, const struct trash_sight *s)
         p->phase = TRASH_IDLE;
 }
 
+/* T12: a purge gives no space back to a metaserver's disk. It frees pages inside the database, so
+ * it helps exactly when the database would grow. */
+static void cap_names(struct trash_plan *p, const struct trash_sight *s)
+{
+    bool has_grown = p->meta_bytes_seen != 0 && s->meta_bytes > p->meta_bytes_seen;
+    p->meta_bytes_seen = s->meta_bytes;
+    p->is_capped = p->is_capped && s->is_meta_tight;
+    if (!s->is_meta_tight || !has_grown ||
+        (p->is_capped && s->now_ms < p->capped_ms + TRASH_MEASURE_MS))
+        return;
+    uint64_t names = p->is_capped && p->cap < s->names ? p->cap : s->names;
+    p->cap = names - names / 10;
+    p->capped_ms = s->now_ms;
+    p->is_capped = true;
+}
+
 void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
 {
     go_on(p, s);
@@ -96,7 +112,8 @@ void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
     p->names_seen = s->names;
     if (p->phase != TRASH_PURGING)
         p->bytes_max = p->names_max = UINT64_MAX;
-    uint64_t names_max = s->is_meta_full ? 0 : TRASH_NAMES_MAX;
+    cap_names(p, s);
+    uint64_t names_max = p->is_capped && p->cap < TRASH_NAMES_MAX ? p->cap : TRASH_NAMES_MAX;
     p->names_max = p->names_max < names_max ? p->names_max : names_max;
     p->frees_space = !p->is_spent && (p->phase != TRASH_IDLE || s->bytes > 0);
 }

@@ -367,5 +367,7 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
 bool space_is_ample(const struct metaserver *m);
 /* L8: enough metaservers have free space for the write-behind queues of all clients. */
 bool space_is_for_all(const struct metaserver *m);
+/* The leader or a majority would be near LOW with so many bytes more. */
+bool space_is_tight(const struct metaserver *m, uint64_t more_bytes);
 
 #endif

@@ -25,6 +25,7 @@ enum {
     HAND_OVER_FOR_MS = 10000, /* so long a change is asked to come again rather than refused */
     PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* in log and database, of what a client has answered */
+    TIGHT_RESERVES = 4,       /* so the trash gives way well before new files are refused */
 };
 
 static const char *const level_names[SPACE_UNHEARD] = {"ok", "low", "short", "none"};
@@ -341,6 +342,20 @@ bool space_is_for_all(const struct metaserver *m)
             with_room += peer->bytes_free >= wanted;
     }
     return space_is_ample(m) && s->left >= wanted && with_room > raft_config_voters(config) / 2;
+}
+
+bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
+{
+    const struct space *s = m->space;
+    const struct raft_config *config = raft_driver_config(m->driver);
+    uint64_t wanted = TIGHT_RESERVES * m->options.reserve + more_bytes;
+    unsigned lacking = 0;
+    for (unsigned i = 0; i < config->count; i++) {
+        const struct space_peer *peer = find_peer(s, config->servers[i].id);
+        lacking += config->servers[i].voter && peer && peer->bytes_free < wanted;
+    }
+    return (s->is_known && s->left < wanted) || 2 * lacking >= raft_config_voters(config) ||
+           database_left(m) < m->options.database_max / 4;
 }
 
 /* ---- life ---- */

@@ -1,4 +1,5 @@
-/* How much of the trash goes when space is short: enough, and not the same shortage twice (T8). */
+/* How much of the trash goes when space is short: enough, and not the same shortage twice (T8,
+ * T12). */
 #include "metaserver/cluster/trash_plan.h"
 #include "tests/unit/metaserver/cluster/cluster_fixture.h"
 
@@ -98,16 +99,34 @@ static void writers_hear_when_the_trash_is_not_enough(void)
     CU_ASSERT(w.plan.frees_space && w.sight.bytes > 370 * GIB);
 }
 
-static void inodes_and_metadata_count_too(void)
+static void inodes_count_too(void)
 {
     struct trash_plan plan = {.phase = TRASH_IDLE};
     struct trash_sight s = {.names = 900, .bytes = GIB};
     trash_sight_add(&s, &(struct wire_figures){.inodes_total = 1000, .chunks = 1000});
     trash_plan_step(&plan, &s);
     CU_ASSERT(plan.names_max < 771 && plan.names_max > 760 && plan.bytes_max == UINT64_MAX);
-    s.is_meta_full = true;
-    trash_plan_step(&plan, &s);
-    CU_ASSERT_EQUAL(plan.names_max, 0);
+}
+
+static uint64_t names_max_after(uint64_t ms, uint64_t growth)
+{
+    w.sight.now_ms += ms;
+    w.sight.meta_bytes += growth;
+    trash_plan_step(&w.plan, &w.sight);
+    return w.plan.names_max;
+}
+
+static void names_go_only_for_a_database_that_grows(void)
+{
+    w = (struct world){.sight = {.names = 1000, .meta_bytes = GIB, .is_meta_tight = true}};
+    CU_ASSERT_EQUAL(names_max_after(100, 0), TRASH_NAMES_MAX);
+    CU_ASSERT_EQUAL(names_max_after(60000, 0), TRASH_NAMES_MAX); /* others have filled the disk */
+    CU_ASSERT_EQUAL(names_max_after(100, 4096), 900);
+    CU_ASSERT_EQUAL(names_max_after(100, 4096), 900); /* by the purge itself */
+    CU_ASSERT_EQUAL(names_max_after(60000, 0), 900);
+    CU_ASSERT_EQUAL(names_max_after(100, 4096), 810);
+    w.sight.is_meta_tight = false;
+    CU_ASSERT_EQUAL(names_max_after(60000, 4096), TRASH_NAMES_MAX);
 }
 
 #define TESTS(T)                                 \
@@ -117,7 +136,8 @@ static void inodes_and_metadata_count_too(void)
     T(stuck_deletes_do_not_stop_the_rounds)      \
     T(a_refused_write_frees_space)               \
     T(writers_hear_when_the_trash_is_not_enough) \
-    T(inodes_and_metadata_count_too)
+    T(inodes_count_too)                          \
+    T(names_go_only_for_a_database_that_grows)
 #define T(name) {#name, name},
 static CU_TestInfo tests[] = {TESTS(T) CU_TEST_INFO_NULL};
 CU_SuiteInfo suite_trash_plan = {"cluster/trash_plan", NULL, NULL, NULL, NULL, tests};
