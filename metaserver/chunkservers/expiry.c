@@ -81,7 +81,7 @@ static struct trash_sight look(const struct metaserver *m, const struct fs_statu
 static int64_t old_before_ns(struct metaserver *m)
 {
     uint64_t keep_ms = fs_trash_keep_ms(m->fs);
-    int64_t now_ns = meta_time_ns(m);
+    int64_t now_ns = space_agreed_time_ns(m); /* T13 */
     if (keep_ms == 0)
         return INT64_MAX;
     return keep_ms < (uint64_t)now_ns / 1000000 ? now_ns - (int64_t)keep_ms * 1000000 : INT64_MIN;

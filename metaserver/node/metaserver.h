@@ -369,5 +369,8 @@ bool space_is_ample(const struct metaserver *m);
 bool space_is_for_all(const struct metaserver *m);
 /* The leader or a majority would be near LOW with so many bytes more. */
 bool space_is_tight(const struct metaserver *m, uint64_t more_bytes);
+/* The latest time that the wall clocks of this node and of a majority have reached; 0 = too few
+ * have told theirs. */
+int64_t space_agreed_time_ns(struct metaserver *m);
 
 #endif

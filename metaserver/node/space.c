@@ -38,6 +38,7 @@ struct space_peer {
     struct program_info program;
     uint64_t heard_ms;
     int64_t skew_ms; /* its wall clock minus ours */
+    int64_t wall_ns; /* as it told it */
 };
 
 struct space {
@@ -252,7 +253,8 @@ void space_on_told(struct metaserver *m, struct rpc_request *take_request)
                                     .bytes_free = said.bytes_free,
                                     .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms(),
-                                    .skew_ms = wall_skew_ms(said.wall_ns)};
+                                    .skew_ms = wall_skew_ms(said.wall_ns),
+                                    .wall_ns = said.wall_ns};
         size_t size = said.place.size < PLACE_SIZE ? said.place.size : PLACE_SIZE - 1;
         memcpy(peer->place, said.place.data, size);
     }
@@ -356,6 +358,31 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
     }
     return (s->is_known && s->left < wanted) || 2 * lacking >= raft_config_voters(config) ||
            database_left(m) < m->options.database_max / 4;
+}
+
+/* ---- clocks, which the same message tells ---- */
+
+static bool is_past_for_most(const struct metaserver *m, int64_t time_ns)
+{
+    const struct raft_config *config = raft_driver_config(m->driver);
+    unsigned count = 0;
+    for (unsigned i = 0; i < config->count; i++) {
+        const struct space_peer *peer = find_peer(m->space, config->servers[i].id);
+        count += config->servers[i].voter &&
+                 (config->servers[i].id == m->options.id || (peer && peer->wall_ns >= time_ns));
+    }
+    return count > raft_config_voters(config) / 2;
+}
+
+int64_t space_agreed_time_ns(struct metaserver *m)
+{
+    int64_t own_ns = meta_time_ns(m), agreed_ns = is_past_for_most(m, own_ns) ? own_ns : 0;
+    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        int64_t its_ns = m->space->peers[i].wall_ns;
+        if (its_ns > agreed_ns && its_ns < own_ns && is_past_for_most(m, its_ns))
+            agreed_ns = its_ns;
+    }
+    return agreed_ns;
 }
 
 /* ---- life ---- */

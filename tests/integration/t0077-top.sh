@@ -41,20 +41,7 @@ check "the mount goes on in a new session" wait_for 20 touch "$busy/project/afte
 check "a new leader's totals do not leap" figures leader "$busy" "$D"
 "$cairn" dev start --dir "$D" all > /dev/null
 
-cat > "$work/clock.c" << 'C'
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t clock, struct timespec *now)
-{
-    int result = (int)syscall(SYS_clock_gettime, clock, now);
-    now->tv_sec += clock == CLOCK_REALTIME ? atoi(getenv("SKEW_S")) : 0;
-    return result;
-}
-C
-check "a wrong clock is made" cc -shared -fPIC -o "$work/clock.so" "$work/clock.c"
-skewed() { SKEW_S=$1 ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}verify_asan_link_order=0" LD_PRELOAD="$work/clock.so" "$cairn" "${@:2}"; }
+. "$here/wrong_clock.sh"
 check "all is well" wait_for 60 "$cairn" health
 check "a mount that is 90 s behind" skewed -90 mount "$D" "$ahead" -o name=late
 check "has that in its column" wait_for 20 says "late:.* -1m3[0-9]s " client ls

@@ -1,7 +1,7 @@
 #!/bin/bash
 # The trash (docs/internals/trash.md): a tree with everything that a file system can hold comes back as it was, also when the leader
 # is killed during the removal and during the restore. So do replaced files. An open finds a file that has just lost its name, and
-# no purge takes it away (T1, T5 to T7).
+# no purge takes it away (T1, T5 to T7, T13).
 #   FILES=20000 LEVELS=1000 OPEN_SECONDS=60 for the long form
 . "$(dirname "$0")/lib.sh"
 begin t0084-trash
@@ -72,6 +72,12 @@ check "that holds for all below" equal "$(listed "$M/build")" "$M/build/keep/f"
 head -c 1M /dev/urandom > "$M/large" && sync "$M/large" && large=$(printf %x "$(stat -c %i "$M/large")") && rm "$M/large"
 has_chunks() { find "$D"/c?/data/2-* -name "$large.*" | grep .; }
 check "the chunks of a removed file stay" has_chunks
+. "$here/wrong_clock.sh"
+ahead=m$(($(status_value meta.leader) % 3 + 1)) before=$(names)
+"$cairn" dev kill "$ahead" > /dev/null && skewed $((3 * 86400)) dev start "$ahead" > /dev/null
+check "a metaserver that is three days ahead leads" wait_for 30 "$cairn" meta transfer "$ahead"
+check "and purges nothing for that" eval 'wait_for 30 "$cairn" fsck && ! wait_for 2 eval "[ \$(names) != $before ]"'
+"$cairn" dev kill "$ahead" > /dev/null && "$cairn" dev start "$ahead" > /dev/null
 "$cairn" config set trash_keep 2s > /dev/null
 check "after trash_keep they go" wait_for 30 eval '[ "$(names)" = 0 ] && ! has_chunks'
 
