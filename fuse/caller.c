@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/banned.h"
 
@@ -77,4 +78,16 @@ struct caller_rights caller_rights(pid_t pid, uint32_t uid)
                         : strtoull(status_of(pid, "CapEff:\t", space), NULL, 16);
     return (struct caller_rights){.over_owners = (held & (1u << CAP_FOWNER | 1u << CAP_CHOWN)) != 0,
                                   .over_groups = (held & 1u << CAP_FSETID) != 0};
+}
+
+/* A new user namespace gives all capabilities, but none over the ids that it does not map. Uid 1
+ * stands for the other users. */
+bool caller_is_confined_root(pid_t pid, uint32_t uid)
+{
+    char space[LINE_SIZE];
+    const char *held = uid == 0 ? status_of(pid, "CapEff:\t", space) : "";
+    if (!held[0])
+        return false;
+    return !(strtoull(held, NULL, 16) & 1u << CAP_DAC_OVERRIDE) ||
+           caller_maps(pid, "uid_map", 1) != caller_maps(getpid(), "uid_map", 1);
 }

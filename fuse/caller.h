@@ -20,6 +20,9 @@ struct caller_rights {
 /* `uid` is the one in the kernel's request. Root of the thread's namespace has all rights, because
  * overlayfs uses that uid for any thread. A thread that is not visible from here has none. */
 struct caller_rights caller_rights(pid_t pid, uint32_t uid);
+/* It is root of the host without CAP_DAC_OVERRIDE, so modes bind it. False for a thread that is not
+ * to be seen from here. */
+bool caller_is_confined_root(pid_t pid, uint32_t uid);
 /* Its user namespace maps this id of the host. `map`: "uid_map" or "gid_map". */
 bool caller_maps(pid_t pid, const char *map, uint32_t id);
 

@@ -7,6 +7,7 @@
 
 #include "client/api/trash_ioctl.h"
 #include "common/wire/codec.h"
+#include "fuse/caller.h"
 #include "fuse/directory.h"
 
 #include "common/base/banned.h"
@@ -56,6 +57,10 @@ void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, stru
     }
     if (ask.code != MSG_trash_list && ask.code != MSG_trash_dir && !d->is_writable) {
         reply(req, -ERR_READ_ONLY, 0, slice_of(NULL, 0));
+        return;
+    }
+    if (caller_is_confined_root(fuse_req_ctx(req)->pid, fuse_req_ctx(req)->uid)) {
+        reply(req, -ERR_ACCESS, 0, slice_of(NULL, 0)); /* T4: the leader would show it all */
         return;
     }
     struct client_caller who = request_caller_with_groups(req);

@@ -25,6 +25,10 @@ check "she sees what she removed or owns" equal "$(sees $ann)" "home/?/d/ home/?
 check "he not his own file in her directory" equal "$(sees $bob)" "team/anns team/bobs"
 check "a third sees nothing" equal "$(sees 1003)" ""
 check "root sees all" equal "$(listed "$M/home" "$cairn")" "ann/d/ ann/d/diary ann/d/moved-secretly"
+for confined in "setpriv --bounding-set -all" "setpriv --bounding-set -all unshare --user --keep-caps"; do
+    # shellcheck disable=SC2086 # words
+    refuse "but not without its capabilities: $confined" 4 "permission denied" $confined "$cairn" trash ls "$M"
+done
 refuse "he does not get into her directory" 4 "permission denied" "$as" $bob cairn trash restore "$M/home/ann/d"
 check "nor by guessing rows, nor by other requests" "$as" $bob python3 - "$M" "$("$cairn" trash ls "$M/home" -o json)" "$(stat -c %i "$M/home/bob")" < "$here/trash_forger.py"
 check "he restores her file that he removed" "$as" $bob cairn trash restore "$M/team/anns" --to "$M/home/bob"
