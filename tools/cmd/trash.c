@@ -180,16 +180,18 @@ static const char *refusal_text(int status)
     case ERR_EXISTS:
         return "the name is in use; move that away, or use --to DIR";
     case ERR_NO_ENTRY:
-        return "it has left the trash, or its directory is in another user's; try --to DIR";
+        return "it has left the trash, or another user has removed its directory; try --to DIR";
     case ERR_ACCESS:
         return "permission denied; try --to with a directory of yours";
     case ERR_PERMISSION:
         return "the file has another name, or has changed since; ask its owner to restore it";
     case ERR_CROSS_DEVICE:
-        return "it cannot cross the border of an export, or of a quota";
+        return "it would cross the border of an export, or its hard links that of a quota";
     case ERR_QUOTA:
         return "it does not fit the quota, or a program keeps writing to it; make space, stop "
                "that program, or use --to DIR";
+    case ERR_NAME_TOO_LONG:
+        return "the tree would be too deep; use --to DIR";
     default:
         return err_text(status);
     }

@@ -112,7 +112,7 @@ static bool is_about_the_name(int status)
 {
     return status == -ERR_EXISTS || status == -ERR_NO_ENTRY || status == -ERR_ACCESS ||
            status == -ERR_PERMISSION || status == -ERR_CROSS_DEVICE ||
-           status == -ERR_TOO_MANY_LINKS || status == -ERR_QUOTA;
+           status == -ERR_TOO_MANY_LINKS || status == -ERR_QUOTA || status == -ERR_NAME_TOO_LONG;
 }
 
 static void *work(void *arg)
