@@ -59,6 +59,7 @@ check "and nothing else" equal "$(cd "$M/p" && find . -type f && cat src/a)" $'.
 check "--since goes by the time of the removal" equal "$(listed "$M/p" --since 1h | wc -w) $(listed "$M/p" --since 1ms)" "2 "
 refuse "there is nothing to restore elsewhere" 3 "nothing of yours" "$cairn" trash restore "$M/old"
 refuse "purge asks first" 7 "yes" "$cairn" trash purge "$M/p"
+refuse "an empty word is no path" 2 "is empty" env -C "$M" "$cairn" trash purge "" --yes
 check "purge" trash purge "$M/p" --yes
 in_removed() { mkdir "$M/here" && cd "$M/here" && echo kept > f && rm -r "$M/here" && ! touch g && trash restore . && cd "$M/here" && touch g && grep kept f; }
 check "a working directory is removed, takes no file, and comes back" eval '(in_removed)'

@@ -46,6 +46,8 @@ static int with_client(const struct arguments *a, run_fn *then)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct run r = {.a = a, .word = a->word_count ? a->words[0] : "."};
+    if (!r.word[0]) /* an unset variable must not purge the working directory */
+        return complain_text(EXIT_USAGE, "the path is empty; write . for the working directory");
     int code = is_remote(r.word) ? cluster_of(a, cluster) : EXIT_GOOD;
     (void)caller_self(); /* before there are threads */
     if (code == EXIT_GOOD && is_remote(r.word))
