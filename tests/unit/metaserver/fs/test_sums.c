@@ -216,6 +216,11 @@ static void depth_is_bounded(void)
                     -ERR_NAME_TOO_LONG);
     CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, ROOT_INODE, S("b"), a + 1095, S("b")), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, end_of_b, S("d")), -ERR_NAME_TOO_LONG);
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1h")), 0);
+    uint64_t removed = machine_make(&m, ROOT, ROOT_INODE, "r", S_IFDIR | 0755);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, ROOT_INODE, S("r")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, trash_restore, ROOT, ROOT_INODE, removed, end_of_b, S("r"), 1),
+                    -ERR_NAME_TOO_LONG);
     CU_ASSERT_FALSE(m.result.is_too_deep);
     (void)dig(end_of_b, 1); /* acknowledged, so not refused */
     CU_ASSERT_TRUE(m.result.is_too_deep);
