@@ -61,6 +61,10 @@ refuse "there is nothing to restore elsewhere" 3 "nothing of yours" "$cairn" tra
 refuse "purge asks first" 7 "yes" "$cairn" trash purge "$M/p"
 refuse "an empty word is no path" 2 "is empty" env -C "$M" "$cairn" trash purge "" --yes
 check "purge" trash purge "$M/p" --yes
+mkdir -p "$M/made/again" && echo old | tee "$M/made/again/"{f,g,h} > /dev/null && rm -r "$M/made" && mkdir -p "$M/made/again"
+check "a file is found although its directory was made again" equal "$(listed "$M/made/again/f")" "$M/made/again/f"
+check "and comes back into the new one" sh -c "'$cairn' trash restore '$M/made/again/f' --to '$M/made/again' && grep old '$M/made/again/f'"
+check "a purge finds it too, and no other" equal "$(trash purge cairn:/made/again/g --yes) $(listed "$M/made/again/h")" "purged 1 name $M/made/again/h"
 in_removed() { mkdir "$M/here" && cd "$M/here" && echo kept > f && rm -r "$M/here" && ! touch g && trash restore . && cd "$M/here" && touch g && grep kept f; }
 check "a working directory is removed, takes no file, and comes back" eval '(in_removed)'
 check "a mount that has just missed a name finds it" sh -c "rm '$M/here/f'; ! ls '$M/here/f' '$second/here/f'; '$cairn' trash restore '$M/here/f' && cat '$M/here/f' '$second/here/f'"

@@ -85,6 +85,14 @@ static int with_listing(struct run *r, run_fn *then)
     if (code != EXIT_GOOD)
         return code;
     int status = trash_listing_fetch(&r->listing, &r->top, &filter);
+    /* A directory on the way may have been removed, and made again. The entries are in the old one.
+     */
+    if (status == 0 && r->listing.chosen_count == 0 && trash_top_widen(&r->top)) {
+        bool is_off = r->listing.is_off;
+        trash_listing_release(&r->listing);
+        status = trash_listing_fetch(&r->listing, &r->top, &filter);
+        r->listing.is_off = is_off;
+    }
     code = status ? trash_complain(status, r->word) : then(r);
     trash_listing_release(&r->listing);
     trash_top_close(&r->top);

@@ -135,6 +135,23 @@ int trash_top_above(struct blocking_client *client, const char *word, struct tra
     return EXIT_GOOD;
 }
 
+bool trash_top_widen(struct trash_top *t)
+{
+    char word[PATH_MAX];
+    struct trash_top above;
+    bool has_moved = false;
+    if (!t->rest[0] || place_join(t->path, t->rest, word) != 0)
+        return false;
+    while (!t->is_root && open_above(t->client, t->path, &above) == 0) {
+        size_t size = strlen(above.path);
+        trash_top_close(t);
+        *t = above;
+        (void)snprintf(t->rest, sizeof t->rest, "%s", word + (size > 1 ? size + 1 : 1));
+        has_moved = true;
+    }
+    return has_moved;
+}
+
 int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, struct trash_top *ret)
 {
     char one[PATH_MAX + 1], other[PATH_MAX + 1];

@@ -25,6 +25,9 @@ int trash_top_above(struct blocking_client *client, const char *word, struct tra
 /* The nearest directory that contains both. */
 int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, struct trash_top *ret);
 void trash_top_close(struct trash_top *t);
+/* Moves the top up as far as the caller can open directories; the word stays the same. False: it
+ * has not moved. */
+bool trash_top_widen(struct trash_top *t);
 
 /* Call it before changes, on the thread that has opened the top. -ERR_READ_ONLY. */
 int trash_top_allow_changes(const struct trash_top *t);
