@@ -57,12 +57,14 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
 
 /* The rename may hold the lock of the old parent, too. Then the name is dropped when the kernel has
  * given up, before it tries once more. */
-enum { DROP_MS = 200 };
+enum { DROP_MS = 200, RETRY_MS = 2000 };
 
 struct drop {
     struct list node;  /* m->drops */
     struct request *r; /* NULL once it has gone on */
     struct loop_timer timer;
+    pid_t thread;
+    bool holds_retry; /* `r` is, or was, that thread's next lookup */
 };
 
 static void on_found(void *arg, int status, const struct wire_attr *attr);
@@ -119,12 +121,30 @@ static bool drop_old_name(struct request *r, uint64_t inode)
         return false;
     struct drop *d = xcalloc(1, sizeof *d);
     d->r = r;
+    d->thread = fuse_req_ctx(r->req)->pid;
     r->has_dropped = true;
     list_append(&r->m->drops, &d->node);
     loop_timer_init(&d->timer, r->m->loop, look_again, d);
     loop_timer_start_ms(&d->timer, DROP_MS);
     notify_name(r->m->notify, inode, old->parent, old->name, on_dropped, d);
     return true;
+}
+
+/* The kernel's second try begins with lookups of the parents, without their locks. The first one
+ * waits for the drop, or the rename could take the lock before the notify thread has run. */
+static bool waits_for_drop(struct request *r)
+{
+    LIST_EACH(node, &r->m->drops)
+    {
+        struct drop *d = CONTAINER_OF(node, struct drop, node);
+        if (d->r || d->holds_retry || d->thread != fuse_req_ctx(r->req)->pid)
+            continue;
+        d->r = r;
+        d->holds_retry = true;
+        loop_timer_start_ms(&d->timer, RETRY_MS); /* a path without parents has the lock again */
+        return true;
+    }
+    return false;
 }
 
 /* ---- entries and attributes ---- */
@@ -174,7 +194,9 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     estale_note_lookup(&request_mount(req)->estale, fuse_req_ctx(req)->pid);
-    look_up(request_in(req, parent, name));
+    struct request *r = request_in(req, parent, name);
+    if (!waits_for_drop(r))
+        look_up(r);
 }
 
 void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
