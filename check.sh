@@ -18,6 +18,9 @@ asan=${CAIRN_BUILD:-$out/asan} release=${CAIRN_BUILD:-$out/release}
 export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktrace=1
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
+# With more clusters at a time the long checks end no sooner, and their timers slip.
+[ $check = quick ] || export WAITERS=${WAITERS:-$((2 * $(nproc)))}
+
 case $check in
 quick) parts="lint unit integration sim" ;;
 full) parts="lint integration unit analysis fuzz sim plants" ;;

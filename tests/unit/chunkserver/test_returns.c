@@ -223,7 +223,7 @@ static void older_copy_is_not_taken(void)
     lose_header(first);
     start_alone(first);
     server_start(second);
-    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 60000));
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 300000)); /* 16,384 lost blocks: 12 s of CPU */
     CU_ASSERT_TRUE(is_lost(first) && is_lost(second));
     CU_ASSERT_EQUAL(count_files("c*/trash/kept.*", false), 2);
 }
