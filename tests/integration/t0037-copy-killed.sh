@@ -45,6 +45,7 @@ sys.exit(bad != 0)
 PY
 }
 inodes() { (cd "$1" && find . -type f ! -name '.cairn-cp-*' -printf '%i %p\n' | sort); }
+sessions() { [ "$("$cairn" fsck -o json | python3 -c 'import json, sys; print(json.load(sys.stdin)["sessions"])')" = "$1" ]; }
 # killed_again NAME FROM TO SOURCE TARGET: SOURCE and TARGET are where FROM and TO can be looked at
 killed_again() {
     local name=$1 from=$2 to=$3 source=$4 target=$5 round kills=0 half=0 again=0 status
@@ -61,6 +62,8 @@ killed_again() {
         mv "$work/now" "$work/before"
         [ $status = 0 ] && rm -rf "$target" "$work/before" # it came to its end: from the start again
     done
+    # A request of a killed run may still be served, and make a temporary file behind the last run's back.
+    [ "$name" = out ] || check "$name: the sessions of the killed runs end" wait_for 90 sessions 1
     "$cairn" cp -r "$from" "$to" > "$work/last" 2>&1; status=$?
     sleep 1.1
     inodes "$target" > "$work/now"
@@ -77,7 +80,6 @@ killed_again in "$L/source" cairn:/copy "$L/source" "$M/copy"
 killed_again out cairn:/copy "$L/back" "$M/copy" "$L/back"
 
 # ---- a copy that is frozen until the cluster has given it up: its session is gone, and what it had begun ----
-sessions() { [ "$("$cairn" fsck -o json | python3 -c 'import json, sys; print(json.load(sys.stdin)["sessions"])')" = "$1" ]; }
 "$cairn" cp -r "$L/source" cairn:/frozen > "$work/last" 2>&1 &
 copy=$!
 check "a copy begins" wait_for 20 test -e "$M/frozen/d10"
