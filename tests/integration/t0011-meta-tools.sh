@@ -76,7 +76,8 @@ check "health is good again" wait_for 30 healthy
 # ---- meta transfer ----
 leader=$(members "v['leader']")
 to=$(other_than "$leader")
-check "m$to takes over" bash -c "timeout 60 '$cairn' meta transfer m$to --cluster '$D' --timeout 30 | grep '^m$to leads'"
+# It may be the one that was just started, which the leader refuses until it has heard it.
+check "m$to takes over" wait_for 20 bash -c "timeout 60 '$cairn' meta transfer m$to --cluster '$D' --timeout 30 | grep '^m$to leads'"
 check "it is the leader" test "$(members "v['leader']")" = "$to"
 check "again: nothing to do" bash -c "timeout 20 '$cairn' meta transfer m$to --cluster '$D' | grep already"
 check "writing goes on" bash -c "echo x > '$M/a/after' && sync '$M/a/after'"
