@@ -53,7 +53,7 @@ mapfile -t apart < <(copies_of apart)
 mapfile -t short < <(copies_of short)
 for n in 0 1; do cp "${short[n]}" "$work/short$n"; done
 echo "never synced" >> "$M/short"
-files=$(copies_of gone; copies_of "$odd")
+files=$(copies_of gone) no_files=$(copies_of "$odd")
 far=$(copies_of far 1) middle=$(copies_of middle) last=$(copies_of last)
 cluster_down
 for n in 0 1; do cp "$work/short$n" "${short[n]}"; done
@@ -61,7 +61,9 @@ for n in 0 1; do cp "$work/short$n" "${short[n]}"; done
 rm -r $files "$D"/c?/data/index
 cluster_up
 check "all are in sync after the start" wait_for 30 all_copies
-for file in $far; do rm "$file" && mkdir "$file"; done
+# shellcheck disable=SC2086
+rm $far
+for file in $no_files; do rm "$file" && mkdir "$file"; done
 for file in $middle; do spoil "$file" 9000; done
 for file in $last; do spoil "$file" 49990; done
 spoil "${apart[0]}" 0; spoil "${apart[1]}" 4096
