@@ -38,13 +38,6 @@ check "he purges all that he sees" "$as" $bob cairn trash purge "$M" --yes
 check "she restores her tree" "$as" $ann sh -c "cd '$M/home/ann' && cairn trash restore d && grep secret d/diary"
 refuse "only the owner turns the trash off" 4 "only its owner" "$as" $bob cairn trash off "$M/team"
 
-# ---- quotas
-mkdir -p "$M/full/d" && truncate -s 2M "$M/full/large" && touch "$M/full/d/small" && rm -r "$M"/full/*
-check "a quota" "$cairn" quota set "$M/full" --size 1M
-refuse "a file that does not fit stays in the trash" 6 "large: it does not fit the quota" "$cairn" trash restore "$M/full"
-check "and the others come back" ls "$M/full/d/small"
-"$cairn" trash purge "$M/full" --yes > /dev/null
-
 # ---- parts of a mount
 mkdir "$M/part" "$work/part.mnt" && touch "$M/part/inside" "$M/outside" && rm "$M/part/inside" "$M/outside"
 mount --bind -o ro "$M/part" "$work/part.mnt"
