@@ -1,10 +1,10 @@
 /* The targets of one process, each with a life of its own. */
 #include "chunkserver/daemon.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <stdio.h>
 
 #include "common/base/check.h"
 #include "common/base/list.h"

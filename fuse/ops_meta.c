@@ -131,7 +131,9 @@ static bool drop_old_name(struct request *r, uint64_t inode)
 }
 
 /* The kernel's second try begins with lookups of the parents, without their locks. The first one
- * waits for the drop, or the rename could take the lock before the notify thread has run. */
+ * waits for the drop, or the rename could take the lock before the notify thread has run. A rename
+ * by directory descriptors looks up no parent, and holds the lock again: so the wait has a limit.
+ */
 static bool waits_for_drop(struct request *r)
 {
     LIST_EACH(node, &r->m->drops)
@@ -141,7 +143,7 @@ static bool waits_for_drop(struct request *r)
             continue;
         d->r = r;
         d->holds_retry = true;
-        loop_timer_start_ms(&d->timer, RETRY_MS); /* a path without parents has the lock again */
+        loop_timer_start_ms(&d->timer, RETRY_MS);
         return true;
     }
     return false;

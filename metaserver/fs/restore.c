@@ -110,8 +110,8 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
         if (status != 0)
             return status == -ERR_NO_ENTRY ? 0 : status;
         *next = i.number + 1;
-        if (i.version < fs->state.applied_index &&
-            i.ctime_ns > *changed_ns) /* not by the restore */
+        bool is_untouched = i.version < fs->state.applied_index; /* by this restore */
+        if (is_untouched && i.ctime_ns > *changed_ns)
             *changed_ns = i.ctime_ns;
         if (!S_ISREG(i.mode))
             continue;

@@ -10,15 +10,15 @@
 struct fs_found {
     struct chunk_id id;
     uint32_t length;
-    uint8_t copies; /* of its table */
-    bool is_newer;  /* it was written after the backup */
-    bool is_own;    /* the backup names it */
-    bool has_old;   /* the chunk that the backup names in its place is there, too */
+    uint8_t copies;    /* of its table */
+    bool is_newer;     /* it was written after the backup */
+    bool is_in_backup; /* the backup names it */
+    bool has_old;      /* the chunk that the backup names in its place is there, too */
 };
 
 /* `chunks`: all with one shard number, of all tables, each once. Keeps the files' own chunks that
- * are newer than the backup, and the whole ones that moves have made since. Sets their `is_own` and
- * `has_old`, and lowers *count. Errors are those of the store. */
+ * are newer than the backup, and the whole ones that moves have made since. Sets their
+ * `is_in_backup` and `has_old`, and lowers *count. Errors are those of the store. */
 int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* What the disks know. Each number is the highest that any of them has seen. */

@@ -53,8 +53,8 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
 }
 
-static bool is_named(const struct fs_found *chunk, const struct inode *i,
-                     const struct rec_chunk_slot *slot)
+static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
+                          const struct rec_chunk_slot *slot)
 {
     return chunk->id.generation == slot->generation && chunk->copies == i->copies;
 }
@@ -73,13 +73,13 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
         return status == -ERR_NO_ENTRY ? 0 : status; /* it was appended */
     bool has_old = false;
     for (size_t n = 0; n < count; n++)
-        has_old |= is_named(&chunks[n], &i, &slot);
+        has_old |= is_slot_chunk(&chunks[n], &i, &slot);
     for (size_t n = 0; n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
-        one.is_own = is_named(&one, &i, &slot);
-        if (one.is_own ? one.is_newer
-                       : is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
+        one.is_in_backup = is_slot_chunk(&one, &i, &slot);
+        if (one.is_in_backup ? one.is_newer
+                             : is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
             kept[(*kept_count)++] = one;
     }
     return 0;
@@ -123,7 +123,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     for (size_t at = 0, n; at < count; at += n) {
         const struct fs_found *first = chunks + at;
         n = run_length(first, count - at, by_move);
-        if (first->is_own || !replaces(i, first, n))
+        if (first->is_in_backup || !replaces(i, first, n))
             continue;
         chunks_replace(o, i, first->id.generation);
         copies_set(o->fs, i, first->copies);
@@ -145,9 +145,9 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
         return n;
     restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
     for (size_t k = 0; k < n; k++)
-        is_written |= chunks[k].is_own;
+        is_written |= chunks[k].is_in_backup;
     bool has_moved = follow_move(o, &i, chunks, n);
-    if (is_written) { /* by a user who is not known, so the file loses its privileges */
+    if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
         inode_contents_changed(o, &i);
         i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
     }
