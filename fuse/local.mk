@@ -8,6 +8,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/estale.c %D%/estale.h \
     %D%/mount.c %D%/mount.h \
     %D%/moved.c %D%/moved.h \
+    %D%/notifier.c %D%/notifier.h \
     %D%/notify.c %D%/notify.h \
     %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_trash.c %D%/ops_xattr.c \
     %D%/options.c %D%/options.h \

@@ -15,6 +15,7 @@
 #include "common/net/service.h"
 #include "fuse/bdi.h"
 #include "fuse/mount.h"
+#include "fuse/notifier.h"
 #include "fuse/options.h"
 #include "fuse/remount.h"
 #include "fuse/unmount.h"
@@ -394,6 +395,7 @@ int main(int argc, char **argv)
 {
     static struct program p = {.report_fd = -1};
     struct err_text why = {""};
+    notifier_run_if_started(argc, argv);
     int status = options_parse(argc, argv, geteuid() == 0, &p.options, &why);
     if (status != 0) {
         fprintf(stderr, "cairn-mount: %s\n%s", why.text, options_usage);

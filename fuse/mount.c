@@ -26,7 +26,6 @@
 enum {
     BACKGROUND_MAX = 128, /* reads ahead and asynchronous writes under way; the kernel's 12 would
                              leave a chain of 1 MiB reads idle */
-    REFUSE_WAIT_MS = 10,
 };
 
 static void on_init(void *arg, struct fuse_conn_info *conn)
@@ -92,7 +91,6 @@ const struct fuse_lowlevel_ops mount_ops = {
 
 /* ---- between libfuse and the kernel ---- */
 
-/* Also called on the notify threads, which start after the reply to INIT. */
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
@@ -121,20 +119,13 @@ void mount_stop(struct mount *m)
     m->on_end(m->arg);
 }
 
-/* One request, to m->block; what read(2) says. */
-static ssize_t read_one(struct mount *m, uint8_t **ret_at)
-{
-    if (!m->block)
-        m->block = buf_create(MOUNT_BLOCK_SIZE);
-    *ret_at = m->block->data + MOUNT_READ_AT;
-    return read(fuse_session_fd(m->session), *ret_at, MOUNT_BLOCK_SIZE - MOUNT_READ_AT);
-}
-
 /* False when there is nothing more to read now. */
 static bool handle_one(struct mount *m)
 {
-    uint8_t *at;
-    ssize_t size = read_one(m, &at);
+    if (!m->block)
+        m->block = buf_create(MOUNT_BLOCK_SIZE);
+    uint8_t *at = m->block->data + MOUNT_READ_AT;
+    ssize_t size = read(fuse_session_fd(m->session), at, MOUNT_BLOCK_SIZE - MOUNT_READ_AT);
     if (size < 0) {
         if (errno == EINTR || errno == ENOENT) /* ENOENT: the request was interrupted before */
             return true;
@@ -258,9 +249,9 @@ static struct fuse_session *make_session(struct mount *m, const struct mount_opt
     return session;
 }
 
-static int attach(struct fuse_session *session, const struct mount_options *options,
-                  struct err_text *why)
+static int attach(struct mount *m, const struct mount_options *options, struct err_text *why)
 {
+    struct fuse_session *session = m->session;
     const char *path = options->mount_point;
     if (fuse_session_mount(session, path) != 0)
         return err_set(ERR_IO, why, "cannot mount on %s: %s", path,
@@ -268,10 +259,13 @@ static int attach(struct fuse_session *session, const struct mount_options *opti
                                                              : "/dev/fuse is not accessible");
     int error =
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
-    if (error == 0)
-        return 0;
-    fuse_session_unmount(session);
-    return err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path, strerror(error));
+    int status = error == 0
+                     ? notify_create(m->loop, fuse_session_fd(session), path, &m->notify, why)
+                     : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
+                               strerror(error));
+    if (status != 0)
+        fuse_session_unmount(session);
+    return status;
 }
 
 int mount_create(struct client *client, const struct mount_options *options,
@@ -294,7 +288,7 @@ int mount_create(struct client *client, const struct mount_options *options,
         free(m);
         return err_set(ERR_CONFIG, why, "mount options refused: %s", options->mount_flags);
     }
-    int status = attach(m->session, options, why);
+    int status = attach(m, options, why);
     if (status != 0) {
         fuse_session_destroy(m->session);
         free(m);
@@ -311,7 +305,6 @@ int mount_create(struct client *client, const struct mount_options *options,
     CHECK(fuse_session_custom_io(m->session, &custom_io, fd) == 0);
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
-    m->notify = notify_create(m->loop, m->session);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
     loop_watch_init(&m->watch, m->loop, fd, on_readable, NULL, m);
@@ -320,35 +313,18 @@ int mount_create(struct client *client, const struct mount_options *options,
     return 0;
 }
 
-/* Whatever the kernel still asks for. Waits for that, but not for long. */
-static void refuse_one(void *arg)
-{
-    struct mount *m = arg;
-    struct pollfd device = {.fd = fuse_session_fd(m->session), .events = POLLIN};
-    uint8_t *at;
-    if (poll(&device, 1, REFUSE_WAIT_MS) <= 0 || !(device.revents & POLLIN))
-        return;
-    ssize_t size = read_one(m, &at);
-    if (size > 0)
-        raw_refuse(device.fd, at, (size_t)size, ENOTCONN);
-}
-
 void mount_destroy(struct mount *m)
 {
     m->ended = true;
     loop_watch_release(&m->watch);
-    refusals_reply(m);
-    notify_destroy(m->notify, refuse_one, m);
-    refusals_release(m);
+    notify_stop(m->notify);
+    refusals_end(m);
     LIST_EACH(node, &m->invals)
-    {
-        struct invalidated *s = CONTAINER_OF(node, struct invalidated, node);
-        loop_post_cancel(m->loop, on_invalidated, s);
-        free(s);
-    }
+    free(CONTAINER_OF(node, struct invalidated, node));
     ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
+    notify_destroy(m->notify);
     LIST_EACH(node, &m->files)
     free(CONTAINER_OF(node, struct open_file, node)); /* the client has ended its handles */
     buf_unref(m->block);

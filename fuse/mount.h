@@ -1,8 +1,7 @@
 /* One mount: the FUSE session on the client's loop.
  *
- * Everything runs on the loop's thread, except the threads of notify.c, which send invalidations to
- * the kernel. An invalidation waits for page locks that only the loop's replies release, so the
- * loop must never send one. */
+ * Everything runs on the loop's thread. A child process sends the invalidations to the kernel
+ * (notifier.h): they wait for locks that only the loop's replies release. */
 #ifndef CAIRN_FUSE_MOUNT_H
 #define CAIRN_FUSE_MOUNT_H
 
@@ -52,7 +51,7 @@ struct mount {
     uint64_t renamed_ms;      /* when the last one ended */
     struct estale estale;
     struct list directories; /* struct directory: those that are open */
-    struct list invals;      /* invalidations that a notify thread is working on */
+    struct list invals;      /* invalidations that the notifier is working on */
     struct list refusals;    /* of refusal.c */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_remount, *on_end;
@@ -69,7 +68,8 @@ struct mount_options {
     void *arg;               /* of these */
 };
 
-/* Mounts. The client is borrowed and must outlive the mount. -ERR_IO with the reason. */
+/* Mounts. The program must have called notifier_run_if_started. The client is borrowed and must
+ * outlive the mount. -ERR_IO with the reason. */
 int mount_create(struct client *client, const struct mount_options *options,
                  struct mount **ret_mount, struct err_text *why);
 /* No more requests are read; on_end runs unless it has run already. Before client_close. */

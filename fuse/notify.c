@@ -1,256 +1,220 @@
-/* The threads that invalidate the kernel's caches. */
+/* Invalidations of the kernel's caches, on their way to the notifier and back. */
 #include "fuse/notify.h"
 
-#include <pthread.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/list.h"
+#include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "client/api/page_cache.h"
-#include "fuse/raw.h"
+#include "fuse/notifier.h"
 
 #include "common/base/banned.h"
 
-struct notice {
-    struct list node;
-    uint64_t inode;
-    off_t offset, size; /* size 0 = to the end */
-    bool is_end;        /* the last byte of the file is at the offset */
-    uint64_t parent;    /* not 0: it is about `name` there */
-    loop_fn *done;      /* or NULL */
+enum { RESTART_MS = 1000 }; /* between two starts of the notifier, at least */
+
+struct pending {
+    struct list node; /* of notify: unsent or sent */
+    struct notice notice;
+    loop_fn *done; /* or NULL */
     void *arg;
-    char name[NAME_LENGTH_MAX + 1];
 };
-
-/* One thread at a time sends the notices of an inode, in order. Notices of other inodes never wait
- * for them. Otherwise two mounts could deadlock, each with a page of one file locked until the
- * other has returned the delegation of another file. */
-struct worker {
-    struct list node; /* of notify: workers or ended */
-    struct notify *n;
-    pthread_t thread;
-    uint64_t inode; /* that it tells of; 0 = none */
-};
-
-enum { IDLE_MAX = 2, STACK_BYTES = 256 << 10, STUCK_MS = 2 };
 
 struct notify {
     struct loop *loop;
-    struct fuse_session *session;
-    pthread_mutex_t lock; /* of the fields below */
-    pthread_cond_t changed;
-    struct list queue, workers, ended;
-    unsigned idle;
-    uint64_t taken; /* notices so far */
-    bool stop;
-    struct loop_timer look; /* the loop's alone, and */
-    uint64_t seen;          /* `taken` at its last time */
+    int device;
+    const char *mount_point;
+    int socket; /* negative: no notifier runs */
+    pid_t pid;
+    uint64_t started_ms, last_id;
+    struct loop_watch watch;
+    struct loop_timer restart;
+    struct list unsent, sent;
 };
 
-static bool is_in_work(const struct notify *n, uint64_t inode)
-{
-    LIST_EACH(node, &n->workers)
-    if (CONTAINER_OF(node, struct worker, node)->inode == inode)
-        return true;
-    return false;
-}
-
-static struct notice *next(const struct notify *n)
-{
-    LIST_EACH(node, &n->queue)
-    {
-        struct notice *notice = CONTAINER_OF(node, struct notice, node);
-        if (!is_in_work(n, notice->inode))
-            return notice;
-    }
-    return NULL;
-}
-
-static void *run(void *arg);
-
-/* Where the system has no thread left, on_look tries again. */
-static void start_worker(struct notify *n)
-{
-    pthread_attr_t small;
-    struct worker *w = xcalloc(1, sizeof *w);
-    w->n = n;
-    list_append(&n->workers, &w->node);
-    CHECK(pthread_attr_init(&small) == 0 && pthread_attr_setstacksize(&small, STACK_BYTES) == 0);
-    if (pthread_create(&w->thread, &small, run, w) != 0) {
-        list_remove(&w->node);
-        free(w);
-    }
-    (void)pthread_attr_destroy(&small);
-}
-
-/* Most notices take some us, so one worker does thousands of them. */
-static void go_on(struct notify *n)
-{
-    if (n->idle > 0)
-        CHECK(pthread_cond_signal(&n->changed) == 0);
-    else if (list_empty(&n->workers))
-        start_worker(n);
-}
-
-/* All workers wait for pages: another one goes on with the other files. */
-static void on_look(void *arg)
+static void send_unsent(void *arg)
 {
     struct notify *n = arg;
-    CHECK(pthread_mutex_lock(&n->lock) == 0);
-    if (n->idle == 0 && n->taken == n->seen && next(n))
-        start_worker(n);
-    n->seen = n->taken;
-    if (!list_empty(&n->queue))
-        loop_timer_start_ms(&n->look, STUCK_MS);
-    CHECK(pthread_mutex_unlock(&n->lock) == 0);
-}
-
-/* NULL = the worker ends. */
-static struct notice *take(struct worker *w)
-{
-    struct notify *n = w->n;
-    struct notice *notice = NULL;
-    CHECK(pthread_mutex_lock(&n->lock) == 0);
-    w->inode = 0;
-    n->idle++;
-    while (!n->stop && (notice = next(n)) == NULL && n->idle <= IDLE_MAX)
-        CHECK(pthread_cond_wait(&n->changed, &n->lock) == 0);
-    n->idle--;
-    if (n->stop)
-        notice = NULL;
-    if (notice) {
-        list_remove(&notice->node);
-        n->taken++;
-        w->inode = notice->inode;
-        go_on(n);
-    } else {
-        list_remove(&w->node);
-        list_append(&n->ended, &w->node);
+    if (n->socket < 0)
+        return;
+    LIST_EACH(node, &n->unsent)
+    {
+        const struct notice *notice = &CONTAINER_OF(node, struct pending, node)->notice;
+        if (send(n->socket, notice, sizeof *notice, MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
+            break;
+        list_remove(node);
+        list_append(&n->sent, node);
     }
-    CHECK(pthread_mutex_unlock(&n->lock) == 0);
-    return notice;
+    loop_watch_write(&n->watch, !list_empty(&n->unsent));
 }
 
-static void tell(const struct notify *n, struct notice *notice)
+static void finish(struct notify *n, uint64_t id)
 {
-    /* An inode the kernel does not know is an error that means: nothing to do. */
-    if (notice->parent != 0)
-        (void)fuse_lowlevel_notify_inval_entry(n->session, notice->parent, notice->name,
-                                               strlen(notice->name));
-    else if (notice->is_end)
-        raw_store_nothing(fuse_session_fd(n->session), notice->inode, (uint64_t)notice->offset);
-    else
-        (void)fuse_lowlevel_notify_inval_inode(n->session, notice->inode, notice->offset,
-                                               notice->size);
-}
-
-static void *run(void *arg)
-{
-    struct worker *w = arg;
-    for (struct notice *notice; (notice = take(w)) != NULL; free(notice)) {
-        tell(w->n, notice);
-        if (notice->done)
-            loop_post(w->n->loop, notice->done, notice->arg);
+    LIST_EACH(node, &n->sent)
+    {
+        struct pending *p = CONTAINER_OF(node, struct pending, node);
+        if (p->notice.id != id)
+            continue;
+        list_remove(node);
+        if (p->done)
+            p->done(p->arg);
+        free(p);
+        return;
     }
-    return NULL;
 }
 
-struct notify *notify_create(struct loop *loop, struct fuse_session *session)
+void notify_stop(struct notify *n)
+{
+    loop_timer_stop(&n->restart);
+    loop_watch_release(&n->watch);
+    if (n->socket >= 0)
+        close(n->socket);
+    n->socket = -1;
+}
+
+static void reap(struct notify *n)
+{
+    while (n->pid > 0 && waitpid(n->pid, NULL, 0) < 0 && errno == EINTR)
+        ;
+    n->pid = 0;
+}
+
+static void unsend(struct notify *n)
+{
+    while (!list_empty(&n->sent)) {
+        struct list *newest = n->sent.previous;
+        list_remove(newest);
+        list_prepend(&n->unsent, newest);
+    }
+}
+
+/* The next notifier gets all unfinished notices again, in their order. */
+static void on_ended(struct notify *n)
+{
+    log_warn("notifier.ended", "path=%s: the mount starts another one", n->mount_point);
+    notify_stop(n);
+    reap(n);
+    unsend(n);
+    loop_timer_start_at_ms(&n->restart, n->started_ms + RESTART_MS);
+}
+
+static void on_readable(void *arg)
+{
+    struct notify *n = arg;
+    uint64_t id;
+    ssize_t size = recv(n->socket, &id, sizeof id, MSG_DONTWAIT);
+    if (size == sizeof id)
+        finish(n, id);
+    else if (size >= 0 || (errno != EAGAIN && errno != EINTR))
+        on_ended(n);
+}
+
+/* Returns an errno value. */
+static int start(struct notify *n)
+{
+    n->started_ms = loop_now_ms();
+    n->socket = notifier_start(n->device, n->mount_point, &n->pid);
+    if (n->socket < 0)
+        return -n->socket;
+    loop_watch_init(&n->watch, n->loop, n->socket, on_readable, send_unsent, n);
+    loop_watch_read(&n->watch, true);
+    send_unsent(n);
+    return 0;
+}
+
+static void on_restart(void *arg)
+{
+    struct notify *n = arg;
+    int error = start(n);
+    if (error == 0)
+        return;
+    log_error("notifier.failed", "path=%s error=\"%s\": invalidations wait; the mount tries again",
+              n->mount_point, strerror(error));
+    loop_timer_start_ms(&n->restart, RESTART_MS);
+}
+
+int notify_create(struct loop *loop, int device, const char *mount_point, struct notify **ret,
+                  struct err_text *why)
 {
     struct notify *n = xcalloc(1, sizeof *n);
     n->loop = loop;
-    n->session = session;
-    list_init(&n->queue);
-    list_init(&n->workers);
-    list_init(&n->ended);
-    loop_timer_init(&n->look, loop, on_look, n);
-    CHECK(pthread_mutex_init(&n->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&n->changed, NULL) == 0);
-    return n;
+    n->device = device;
+    n->mount_point = mount_point;
+    list_init(&n->unsent);
+    list_init(&n->sent);
+    loop_timer_init(&n->restart, loop, on_restart, n);
+    int error = start(n);
+    if (error != 0) {
+        free(n);
+        return err_set(
+            ERR_IO, why,
+            "cannot start the notifier of %s: %s; it needs /proc, /dev/fuse and one more "
+            "process",
+            mount_point, strerror(error));
+    }
+    *ret = n;
+    return 0;
 }
 
-static void join_ended(struct notify *n)
+void notify_destroy(struct notify *n)
 {
-    LIST_EACH(node, &n->ended)
-    {
-        struct worker *w = CONTAINER_OF(node, struct worker, node);
-        CHECK(pthread_join(w->thread, NULL) == 0);
-        list_remove(node);
-        free(w);
-    }
-}
-
-void notify_destroy(struct notify *n, loop_fn *refuse, void *arg)
-{
-    loop_timer_stop(&n->look);
-    CHECK(pthread_mutex_lock(&n->lock) == 0);
-    n->stop = true;
-    CHECK(pthread_cond_broadcast(&n->changed) == 0);
-    while (!list_empty(&n->workers)) {
-        CHECK(pthread_mutex_unlock(&n->lock) == 0);
-        refuse(arg);
-        CHECK(pthread_mutex_lock(&n->lock) == 0);
-    }
-    CHECK(pthread_mutex_unlock(&n->lock) == 0);
-    join_ended(n);
-    LIST_EACH(node, &n->queue)
-    free(CONTAINER_OF(node, struct notice, node));
-    pthread_cond_destroy(&n->changed);
-    pthread_mutex_destroy(&n->lock);
+    reap(n);
+    unsend(n);
+    LIST_EACH(node, &n->unsent)
+    free(CONTAINER_OF(node, struct pending, node));
     free(n);
 }
 
-static void add(struct notify *n, const struct notice *what)
+static struct notice *add(struct notify *n, enum notice_kind kind, uint64_t inode, loop_fn *done,
+                          void *arg)
 {
-    struct notice *notice = xmalloc(sizeof *notice);
-    *notice = *what;
-    CHECK(pthread_mutex_lock(&n->lock) == 0);
-    join_ended(n); /* they wait for nothing but this lock's release */
-    list_append(&n->queue, &notice->node);
-    go_on(n);
-    CHECK(pthread_mutex_unlock(&n->lock) == 0);
-    if (!loop_timer_is_running(&n->look))
-        loop_timer_start_ms(&n->look, STUCK_MS);
+    struct pending *p = xcalloc(1, sizeof *p);
+    p->notice.id = ++n->last_id;
+    p->notice.kind = kind;
+    p->notice.inode = inode;
+    p->done = done;
+    p->arg = arg;
+    list_append(&n->unsent, &p->node);
+    return &p->notice;
 }
 
 void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
                   unsigned count, loop_fn *done, void *arg)
 {
     if (count == 0)
-        add(n, &(struct notice){.inode = inode, .offset = -1, .done = done, .arg = arg});
-    for (unsigned i = 0; i < count; i++)
-        add(n, &(struct notice){.inode = inode,
-                                .offset = (off_t)ranges[i].from,
-                                .size = (off_t)(ranges[i].end - ranges[i].from),
-                                .done = i + 1 == count ? done : NULL,
-                                .arg = arg});
+        add(n, NOTICE_PAGES, inode, done, arg)->offset = -1;
+    for (unsigned i = 0; i < count; i++) {
+        struct notice *notice = add(n, NOTICE_PAGES, inode, i + 1 == count ? done : NULL, arg);
+        notice->offset = (off_t)ranges[i].from;
+        notice->size = (off_t)(ranges[i].end - ranges[i].from);
+    }
+    send_unsent(n);
 }
 
 void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg)
 {
     CHECK(size > 0);
-    add(n,
-        &(struct notice){
-            .inode = inode, .offset = (off_t)size - 1, .is_end = true, .done = done, .arg = arg});
+    add(n, NOTICE_SIZE, inode, done, arg)->offset = (off_t)size - 1;
+    send_unsent(n);
 }
 
 void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *name, loop_fn *done,
                  void *arg)
 {
-    struct notice notice = {.inode = inode, .parent = parent, .done = done, .arg = arg};
-    (void)snprintf(notice.name, sizeof notice.name, "%s", name);
-    add(n, &notice);
+    struct notice *notice = add(n, NOTICE_NAME, inode, done, arg);
+    notice->parent = parent;
+    (void)snprintf(notice->name, sizeof notice->name, "%s", name);
+    send_unsent(n);
 }
 
 void notify_invalidate(struct notify *n, uint64_t inode)
 {
-    CHECK(pthread_mutex_lock(&n->lock) == 0);
-    const struct notice *last = CONTAINER_OF(n->queue.previous, struct notice, node);
-    bool is_queued = !list_empty(&n->queue) && last->inode == inode && !last->is_end;
-    CHECK(pthread_mutex_unlock(&n->lock) == 0);
-    if (!is_queued)
-        add(n, &(struct notice){.inode = inode});
+    add(n, NOTICE_PAGES, inode, NULL, NULL)->may_merge = true;
+    send_unsent(n);
 }

@@ -1,14 +1,19 @@
-/* The threads that invalidate the kernel's caches. They wait for locked pages. */
+/* Invalidations of the kernel's caches. The notifier carries them out (notifier.h). On the loop. */
 #ifndef CAIRN_FUSE_NOTIFY_H
 #define CAIRN_FUSE_NOTIFY_H
 
 #include "fuse/mount.h"
 #include "client/api/range.h"
 
-struct notify *notify_create(struct loop *loop, struct fuse_session *session);
-/* Drops the queued notices. A thread may wait for a page that only the reply to a request releases.
- * So this calls refuse(arg) repeatedly until all threads have ended. */
-void notify_destroy(struct notify *n, loop_fn *refuse, void *arg);
+/* Starts the notifier for the /dev/fuse `device`, and again whenever it ends. `device` and
+ * `mount_point` are borrowed. -ERR_IO with the reason. */
+int notify_create(struct loop *loop, int device, const char *mount_point, struct notify **ret,
+                  struct err_text *why);
+/* Tells the notifier to end. No `done` runs afterwards. */
+void notify_stop(struct notify *n);
+/* Waits for its end. Call it after notify_stop, and close `device` before: the notifier may wait
+ * for a request that the mount has read. */
+void notify_destroy(struct notify *n);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */
 void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,

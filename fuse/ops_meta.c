@@ -97,11 +97,7 @@ static void on_dropped(void *arg)
 void ops_end_drops(struct mount *m)
 {
     LIST_EACH(node, &m->drops)
-    {
-        struct drop *d = CONTAINER_OF(node, struct drop, node);
-        loop_post_cancel(m->loop, on_dropped, d);
-        on_dropped(d);
-    }
+    on_dropped(CONTAINER_OF(node, struct drop, node));
 }
 
 /* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
@@ -131,7 +127,7 @@ static bool drop_old_name(struct request *r, uint64_t inode)
 }
 
 /* The kernel's second try begins with lookups of the parents, without their locks. The first one
- * waits for the drop, or the rename could take the lock before the notify thread has run. A rename
+ * waits for the drop, or the rename could take the lock before the notifier has run. A rename
  * by directory descriptors looks up no parent, and holds the lock again: so the wait has a limit.
  */
 static bool waits_for_drop(struct request *r)

@@ -1,8 +1,11 @@
 /* The parts of the kernel's protocol that libfuse 3.14 does not pass on. */
 #include "fuse/raw.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <linux/fuse.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "common/base/banned.h"
@@ -79,16 +82,49 @@ void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
     (void)!write(fd, &out, sizeof out); /* fails for requests that expect no reply */
 }
 
+int raw_clone_device(int fd)
+{
+    uint32_t original = (uint32_t)fd;
+    int clone_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
+    if (clone_fd < 0)
+        return -errno;
+    if (ioctl(clone_fd, FUSE_DEV_IOC_CLONE, &original) == 0)
+        return clone_fd;
+    int status = -errno;
+    close(clone_fd);
+    return status;
+}
+
+/* An inode that the kernel does not know is an error that means: nothing to do. */
+static void notify(int fd, int code, struct iovec body, struct iovec tail)
+{
+    struct fuse_out_header header = {.len = (uint32_t)(sizeof header + body.iov_len + tail.iov_len),
+                                     .error = code};
+    const struct iovec parts[] = {{&header, sizeof header}, body, tail};
+    (void)!writev(fd, parts, 3);
+}
+
+void raw_inval_inode(int fd, uint64_t inode, off_t offset, off_t size)
+{
+    struct fuse_notify_inval_inode_out inval = {.ino = inode, .off = offset, .len = size};
+    notify(fd, FUSE_NOTIFY_INVAL_INODE, (struct iovec){&inval, sizeof inval}, (struct iovec){0});
+}
+
+void raw_inval_entry(int fd, uint64_t parent, const char *name)
+{
+    size_t size = strlen(name);
+    struct fuse_notify_inval_entry_out inval = {.parent = parent, .namelen = (uint32_t)size};
+    notify(fd, FUSE_NOTIFY_INVAL_ENTRY, (struct iovec){&inval, sizeof inval},
+           (struct iovec){(void *)(uintptr_t)name, size + 1});
+}
+
 /* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
- * address fails, which libfuse would log. A real byte would overwrite what a mapping has put there
+ * address fails. A real byte would overwrite what a mapping has put there
  * (L26). */
 void raw_store_nothing(int fd, uint64_t inode, uint64_t offset)
 {
     struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = 1};
-    struct fuse_out_header header = {.len = sizeof header + sizeof store + 1,
-                                     .error = FUSE_NOTIFY_STORE};
-    const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {NULL, 1}};
-    (void)!writev(fd, parts, 3);
+    notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, 1});
 }
 
 bool raw_write_kills_setid(const uint8_t *request, size_t size)

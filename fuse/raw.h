@@ -32,8 +32,16 @@ size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr);
 bool raw_write_kills_setid(const uint8_t *request, size_t size);
 bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
 
-/* Makes the file at least `offset` + 1 bytes long for the kernel, and changes no page. `fd` is the
- * device. It waits for the lock of that page: never on the loop. */
+/* Another descriptor of the same connection as the device `fd`, or -errno. It does not block. Its
+ * close fails only the requests that were read from it; the last close ends the connection. */
+int raw_clone_device(int fd);
+
+/* For the notifier only: these three wait for locks of the kernel. `fd` is the device. */
+/* Drops the attributes, and the pages of that range. Offset -1: no page; size 0: to the end. */
+void raw_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
+/* Drops the directory entry. */
+void raw_inval_entry(int fd, uint64_t parent, const char *name);
+/* Makes the file at least `offset` + 1 bytes long for the kernel, and changes no page. */
 void raw_store_nothing(int fd, uint64_t inode, uint64_t offset);
 
 /* Replies with an errno value to a request that was read from the device `fd`. */

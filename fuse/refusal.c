@@ -47,18 +47,8 @@ void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg
     notify_inval(m->notify, inode, &written, 1, on_invalidated, r);
 }
 
-void refusals_reply(struct mount *m)
+void refusals_end(struct mount *m)
 {
     LIST_EACH(node, &m->refusals)
-    reply(CONTAINER_OF(node, struct refusal, node));
-}
-
-void refusals_release(struct mount *m)
-{
-    LIST_EACH(node, &m->refusals)
-    {
-        struct refusal *r = CONTAINER_OF(node, struct refusal, node);
-        loop_post_cancel(m->loop, on_invalidated, r);
-        on_invalidated(r);
-    }
+    on_invalidated(CONTAINER_OF(node, struct refusal, node));
 }

@@ -9,8 +9,7 @@
 
 /* Replies to `req` with EDQUOT. */
 void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written);
-/* The mount ends. Call the first before notify_destroy, and the second after it. */
-void refusals_reply(struct mount *m);
-void refusals_release(struct mount *m);
+/* The mount ends: all get their replies. After notify_stop. */
+void refusals_end(struct mount *m);
 
 #endif

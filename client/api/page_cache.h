@@ -7,7 +7,7 @@
 #include "client/api/range.h"
 
 /* Tells the mount to invalidate all cached pages of an inode, because their data could not be
- * written. The mount passes this to the kernel on a notify thread. */
+ * written. The mount passes this to the kernel through its notifier. */
 typedef void client_discard_fn(void *arg, uint64_t inode);
 void client_on_discard(struct client *c, client_discard_fn *discard, void *arg);
 
