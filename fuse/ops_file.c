@@ -226,20 +226,30 @@ static void on_synced(void *arg, int status)
         request_end_status(arg, status);
 }
 
+static void fail_write(struct request *r, int status)
+{
+    struct mount *m = r->m;
+    uint64_t inode = r->inode;
+    struct deleg_range written = {r->offset, r->offset + r->size};
+    if (r->is_direct || r->is_writeback || m->ended)
+        request_end_status(r, status);
+    else
+        refusal_start(m, request_end(r), inode, written, status);
+}
+
 static void on_written(void *arg, int status)
 {
     struct request *r = arg;
     struct mount *m = r->m;
     uint64_t inode = r->inode, believed = r->offset;
+    if (status != 0) {
+        fail_write(r, status);
+        return;
+    }
     if (r->append.is_placed)
         r->offset = r->append.offset;
     bool is_moved = r->offset != believed;
-    if (status == -ERR_QUOTA && !r->is_direct && r->req) {
-        struct deleg_range written = {believed, believed + r->size};
-        refusal_start(m, request_end(r), inode, written);
-    } else if (status != 0) {
-        request_end_status(r, status);
-    } else if (r->syncs && r->req) {
+    if (r->syncs && r->req) {
         r->append.is_placed = false; /* it is not done before it is on the disks */
         sync_file(r, on_synced);
     } else if (r->is_direct) {
@@ -269,7 +279,7 @@ static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr
     struct request *r = arg;
     if (status != 0 || !r->req) { /* an interrupted request may outlive its handle */
         buf_unref(r->block);
-        request_end_status(r, status);
+        fail_write(r, status);
         return;
     }
     r->file->mode = attr->mode;

@@ -1,7 +1,6 @@
-/* Writes that a quota refuses. */
+/* Buffered writes that fail. */
 #include "fuse/refusal.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
@@ -18,6 +17,7 @@ struct refusal {
     struct list node; /* mount.refusals */
     struct loop_timer timer;
     fuse_req_t req; /* NULL: it has its reply */
+    int status;
 };
 
 static void reply(void *arg)
@@ -25,7 +25,7 @@ static void reply(void *arg)
     struct refusal *r = arg;
     loop_timer_stop(&r->timer);
     if (r->req)
-        fuse_reply_err(r->req, EDQUOT);
+        fuse_reply_err(r->req, err_errno(r->status));
     r->req = NULL;
 }
 
@@ -37,10 +37,12 @@ static void on_invalidated(void *take_refusal)
     free(r);
 }
 
-void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written)
+void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written,
+                   int status)
 {
     struct refusal *r = xcalloc(1, sizeof *r);
     r->req = req;
+    r->status = status;
     list_append(&m->refusals, &r->node);
     loop_timer_init(&r->timer, m->loop, reply, r);
     loop_timer_start_ms(&r->timer, LOCKED_MS);

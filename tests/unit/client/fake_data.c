@@ -1,6 +1,7 @@
 /* A data path for the tests of the metadata side. */
 #include "tests/unit/client/fake_data.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,6 +16,13 @@ static struct {
     uint8_t *data;
     size_t size;
 } contents[FILES];
+
+static _Atomic int next_write_status;
+
+void fake_data_fail_write(int status)
+{
+    next_write_status = status;
+}
 
 void fake_data_reset(void)
 {
@@ -140,11 +148,14 @@ void client_read(struct client_handle *h, uint64_t offset, size_t size, client_r
 void client_write(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                   size_t size, client_done_fn *done, void *arg)
 {
-    grow(h->file->inode, offset + size);
-    memcpy(contents[h->file->inode].data + offset, take_block->data + at, size);
+    int status = atomic_exchange(&next_write_status, 0);
+    if (status == 0) {
+        grow(h->file->inode, offset + size);
+        memcpy(contents[h->file->inode].data + offset, take_block->data + at, size);
+        file_wrote(h->file, h, offset, offset + size);
+    }
     buf_unref(take_block);
-    file_wrote(h->file, h, offset, offset + size);
-    done(arg, 0);
+    done(arg, status);
 }
 
 void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,

@@ -8,5 +8,7 @@
 void fake_data_reset(void);
 /* What somebody else wrote at the begin of a file that is as long already. */
 void fake_data_put(uint64_t inode, const char *text);
+/* The next write fails with this status, and changes nothing. Any thread. */
+void fake_data_fail_write(int status);
 
 #endif

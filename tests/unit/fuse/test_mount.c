@@ -326,6 +326,23 @@ static void other_clients(void)
     close(fd);
 }
 
+/* Q9: the bytes of a failed write do not stay in the page cache. The reply waits for the
+ * invalidation only briefly, so on a busy machine they go a little later. */
+static void failed_write(void)
+{
+    char data[4] = "";
+    int fd = open(at("failed"), O_CREAT | O_RDWR, 0644);
+    CU_ASSERT_EQUAL(write(fd, "old", 3), 3);
+    CU_ASSERT_EQUAL(pread(fd, data, 3, 0), 3);
+    fake_data_fail_write(-ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(pwrite(fd, "new", 3, 0), -1);
+    CU_ASSERT_EQUAL(errno, ENOSPC);
+    for (unsigned ms = 0; ms < 10000 && pread(fd, data, 3, 0) == 3 && data[0] == 'n'; ms++)
+        usleep(1000);
+    CU_ASSERT_STRING_EQUAL(data, "old");
+    close(fd);
+}
+
 static void stop_mount(void *arg)
 {
     (void)arg;
@@ -359,6 +376,7 @@ CU_TestInfo tests_detached[] = {{"detached", detached}, CU_TEST_INFO_NULL};
     T(directories)      \
     T(attributes)       \
     T(other_clients)    \
+    T(failed_write)     \
     T(replicas)
 CU_TestInfo tests_mount[] = {
 #define T(name) {#name, name},
