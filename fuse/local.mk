@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
     %D%/timing.c %D%/timing.h \
+    %D%/title.c %D%/title.h \
     %D%/unmount.c %D%/unmount.h \
     %D%/watcher.c %D%/watcher.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)

@@ -18,6 +18,7 @@
 #include "fuse/notifier.h"
 #include "fuse/options.h"
 #include "fuse/remount.h"
+#include "fuse/title.h"
 #include "fuse/unmount.h"
 #include "fuse/watcher.h"
 
@@ -396,6 +397,7 @@ int main(int argc, char **argv)
     static struct program p = {.report_fd = -1};
     struct err_text why = {""};
     notifier_run_if_started(argc, argv);
+    title_init(argc, argv);
     int status = options_parse(argc, argv, geteuid() == 0, &p.options, &why);
     if (status != 0) {
         fprintf(stderr, "cairn-mount: %s\n%s", why.text, options_usage);
@@ -425,11 +427,8 @@ int main(int argc, char **argv)
     }
     (void)descriptors_raise(); /* a connection for each disk */
     if (!p.options.foreground)
-        watcher_run(kept, &(struct watcher_options){.mount_point = p.mount_point,
-                                                    .argc = argc,
-                                                    .argv = argv,
-                                                    .detach = detach_watcher,
-                                                    .arg = &p});
+        watcher_run(kept, &(struct watcher_options){
+                              .mount_point = p.mount_point, .detach = detach_watcher, .arg = &p});
     p.follows_crash = kept->was_mounted;
     do {
         p.exit_code = 0;

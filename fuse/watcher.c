@@ -3,17 +3,14 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/xalloc.h"
 #include "common/net/loop.h"
+#include "fuse/title.h"
 
 #include "common/base/banned.h"
 
@@ -56,15 +53,10 @@ static void await_crash(pid_t child, const struct watched *watched, const char *
 void watcher_run(const struct watched *watched, const struct watcher_options *o)
 {
     uint64_t restarts_ms[RESTARTS_MAX] = {0};
-    /* The kernel has put the arguments one behind the other, and shows these bytes to `ps`. */
-    char *line = o->argv[0], *last = o->argv[o->argc - 1];
-    size_t size = (size_t)(last - line) + strlen(last) + 1;
-    char *saved = memcpy(xmalloc(size), line, size);
     (void)signal(SIGHUP, SIG_IGN);  /* as the mount does */
     (void)signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, waitpid would tell nothing */
+    title_set("cairn-watcher", o->mount_point);
     for (unsigned count = 0;; count++) {
-        memset(line, 0, size);
-        (void)snprintf(line, size, "cairn-watcher %s", o->mount_point);
         pid_t child = fork();
         CHECK(child >= 0);
         if (child == 0)
@@ -74,6 +66,5 @@ void watcher_run(const struct watched *watched, const struct watcher_options *o)
         await_crash(child, watched, o->mount_point, restarts_ms[count % RESTARTS_MAX]);
         restarts_ms[count % RESTARTS_MAX] = loop_now_ms();
     }
-    memcpy(line, saved, size);
-    free(saved);
+    title_restore();
 }

@@ -12,8 +12,6 @@ struct watched {
 
 struct watcher_options {
     const char *mount_point;
-    int argc;
-    char **argv;               /* of main: `ps` shows the watcher as cairn-watcher */
     void (*detach)(void *arg); /* runs once in the watcher: it lets go of terminal and pipes */
     void *arg;
 };
