@@ -15,7 +15,6 @@
 #include "common/net/service.h"
 #include "fuse/bdi.h"
 #include "fuse/mount.h"
-#include "fuse/notifier.h"
 #include "fuse/options.h"
 #include "fuse/remount.h"
 #include "fuse/title.h"
@@ -137,6 +136,8 @@ static void on_closed(void *arg, int status)
         log_error("mount.lost", "unflushed data could not be written: %s", err_text(status));
         p->exit_code = 1;
     }
+    if (p->mount->has_failed)
+        abort(); /* the dead mount stays in place, and the watcher starts a new process */
     p->client = NULL;
     loop_stop(p->loop);
 }
@@ -396,7 +397,6 @@ int main(int argc, char **argv)
 {
     static struct program p = {.report_fd = -1};
     struct err_text why = {""};
-    notifier_run_if_started(argc, argv);
     title_init(argc, argv);
     int status = options_parse(argc, argv, geteuid() == 0, &p.options, &why);
     if (status != 0) {

@@ -237,6 +237,14 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
     notify_inval(m->notify, inode, ranges, count, on_invalidated, s);
 }
 
+/* The kernel would go on serving old pages. */
+static void on_no_notifier(void *arg)
+{
+    struct mount *m = arg;
+    m->has_failed = !m->ended;
+    mount_stop(m);
+}
+
 static struct fuse_session *make_session(struct mount *m, const struct mount_options *options)
 {
     char name[] = "cairn-mount", flag[] = "-o", none[] = "";
@@ -259,10 +267,13 @@ static int attach(struct mount *m, const struct mount_options *options, struct e
                                                              : "/dev/fuse is not accessible");
     int error =
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
-    int status = error == 0
-                     ? notify_create(m->loop, fuse_session_fd(session), path, &m->notify, why)
-                     : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
-                               strerror(error));
+    struct notify_options notify = {.device = fuse_session_fd(session),
+                                    .mount_point = path,
+                                    .on_failure = on_no_notifier,
+                                    .arg = m};
+    int status = error == 0 ? notify_create(m->loop, &notify, &m->notify, why)
+                            : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
+                                      strerror(error));
     if (status != 0)
         fuse_session_unmount(session);
     return status;
@@ -317,14 +328,13 @@ void mount_destroy(struct mount *m)
 {
     m->ended = true;
     loop_watch_release(&m->watch);
-    notify_stop(m->notify);
+    notify_destroy(m->notify);
     refusals_end(m);
     LIST_EACH(node, &m->invals)
     free(CONTAINER_OF(node, struct invalidated, node));
     ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
-    notify_destroy(m->notify);
     LIST_EACH(node, &m->files)
     free(CONTAINER_OF(node, struct open_file, node)); /* the client has ended its handles */
     buf_unref(m->block);

@@ -1,6 +1,6 @@
 /* One mount: the FUSE session on the client's loop.
  *
- * Everything runs on the loop's thread. A child process sends the invalidations to the kernel
+ * Everything runs on the loop's thread. Another process sends the invalidations to the kernel
  * (notifier.h): they wait for locks that only the loop's replies release. */
 #ifndef CAIRN_FUSE_MOUNT_H
 #define CAIRN_FUSE_MOUNT_H
@@ -39,6 +39,7 @@ struct mount {
     const uint8_t *request; /* the one being handled, and its size */
     size_t request_size;
     bool init_done, ready, ended;
+    bool has_failed;          /* it has ended because it had no notifier */
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
@@ -63,12 +64,12 @@ struct mount_options {
     const char *mount_flags; /* for libfuse: "nosuid,nodev,..." */
     unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
     loop_fn *on_ready;       /* the kernel has taken the reply to INIT; may be NULL */
-    loop_fn *on_end;         /* once: the kernel let go of the mount */
+    loop_fn *on_end;         /* once: the kernel let go of the mount, or it has failed */
     loop_fn *on_remount;     /* mount->flags have changed; may be NULL */
     void *arg;               /* of these */
 };
 
-/* Mounts. The program must have called notifier_run_if_started. The client is borrowed and must
+/* Mounts. The client is borrowed and must
  * outlive the mount. -ERR_IO with the reason. */
 int mount_create(struct client *client, const struct mount_options *options,
                  struct mount **ret_mount, struct err_text *why);

@@ -1,22 +1,22 @@
 /* The process that invalidates the kernel's caches. */
-#define _GNU_SOURCE /* closefrom, POSIX_SPAWN_SETSID */
+#define _GNU_SOURCE /* close_range, closefrom */
 #include "fuse/notifier.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <spawn.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/xalloc.h"
 #include "fuse/raw.h"
+#include "fuse/title.h"
 
 #include "common/base/banned.h"
 
@@ -168,13 +168,23 @@ static void tell_mount(uint64_t id)
         ;
 }
 
+static void on_told(void *take_queued)
+{
+    struct queued *q = take_queued;
+    tell_mount(q->notice.id);
+    free(q);
+}
+
 static void *run(void *take_worker)
 {
-    for (struct queued *q; (q = take(take_worker)) != NULL; free(q)) {
+    struct worker *w = take_worker;
+    /* A worker that waits in the kernel survives SIGKILL. It must not keep the socket open. */
+    (void)close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE);
+    for (struct queued *q; (q = take(w)) != NULL;) {
         tell_kernel(&q->notice);
-        tell_mount(q->notice.id);
+        loop_post(w->n->loop, on_told, q);
     }
-    free(take_worker);
+    free(w);
     return NULL;
 }
 
@@ -238,18 +248,18 @@ static void refuse_requests(struct notifier *n)
     free(request);
 }
 
-void notifier_run_if_started(int argc, char **argv)
+/* Its first message says whether it is ready: 0, or an errno value. */
+static _Noreturn void serve(void)
 {
-    if (argc < 1 || strcmp(argv[0], NOTIFIER_NAME) != 0)
-        return;
-    (void)prctl(PR_SET_NAME, NOTIFIER_NAME);
-    closefrom(STDERR_FILENO + 1);
-    CHECK(chdir("/") == 0);
     struct notifier n = {.loop = loop_create(),
                          .lock = PTHREAD_MUTEX_INITIALIZER,
                          .changed = PTHREAD_COND_INITIALIZER};
     list_init(&n.queue);
     list_init(&n.workers);
+    CHECK(pthread_mutex_lock(&n.lock) == 0);
+    start_worker(&n);
+    tell_mount(list_empty(&n.workers) ? EAGAIN : 0);
+    CHECK(pthread_mutex_unlock(&n.lock) == 0);
     loop_timer_init(&n.look, n.loop, on_look, &n);
     loop_watch_init(&n.watch, n.loop, SOCKET_FD, on_readable, NULL, &n);
     loop_watch_read(&n.watch, true);
@@ -258,42 +268,56 @@ void notifier_run_if_started(int argc, char **argv)
     _exit(0);
 }
 
-/* ---- in the mount ---- */
+/* ---- the start ---- */
 
-/* Returns an errno value. The child inherits the blocked SIGTERM, SIGINT and SIGHUP. Its own
- * session keeps it from a kill of the mount's process group. */
-static int spawn(int socket_fd, int clone_fd, const char *mount_point, pid_t *ret_pid)
+/* The first child only forks, so the mount never waits for a notifier's exit. Its exit status is an
+ * errno value. The notifier inherits the blocked SIGTERM, SIGINT and SIGHUP. Its own session keeps
+ * it from a kill of the mount's process group. */
+static _Noreturn void detach(int socket_fd, int device, const char *mount_point)
 {
-    char name[] = NOTIFIER_NAME;
-    char *argv[] = {name, xstrdup(mount_point), NULL};
-    posix_spawnattr_t attributes;
-    posix_spawn_file_actions_t files;
-    CHECK(posix_spawnattr_init(&attributes) == 0 &&
-          posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID) == 0);
-    CHECK(posix_spawn_file_actions_init(&files) == 0 &&
-          posix_spawn_file_actions_adddup2(&files, socket_fd, SOCKET_FD) == 0 &&
-          posix_spawn_file_actions_adddup2(&files, clone_fd, DEVICE_FD) == 0 &&
-          posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0) == 0);
-    int error = posix_spawn(ret_pid, "/proc/self/exe", &files, &attributes, argv, environ);
-    (void)posix_spawn_file_actions_destroy(&files);
-    (void)posix_spawnattr_destroy(&attributes);
-    free(argv[1]);
-    return error;
+    title_set(NOTIFIER_NAME, mount_point);
+    (void)prctl(PR_SET_NAME, NOTIFIER_NAME);
+    CHECK(dup2(socket_fd, SOCKET_FD) >= 0 && dup2(device, DEVICE_FD) >= 0);
+    closefrom(STDERR_FILENO);
+    CHECK(open("/dev/null", O_WRONLY) == STDERR_FILENO && chdir("/") == 0 && setsid() >= 0);
+    int clone_fd = raw_clone_device(DEVICE_FD);
+    if (clone_fd < 0)
+        _exit(-clone_fd);
+    CHECK(dup2(clone_fd, DEVICE_FD) >= 0);
+    close(clone_fd);
+    pid_t child = fork();
+    if (child == 0)
+        serve();
+    _exit(child < 0 ? errno : 0);
 }
 
-int notifier_start(int device, const char *mount_point, pid_t *ret_pid)
+/* Returns an errno value. */
+static int await_ready(pid_t child, int socket_fd)
 {
-    int ends[2], clone_fd = raw_clone_device(device);
-    if (clone_fd < 0)
-        return clone_fd;
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
-        int status = -errno;
-        close(clone_fd);
-        return status;
-    }
-    int error = spawn(ends[1], clone_fd, mount_point, ret_pid);
-    close(clone_fd);
+    int status = 0;
+    uint64_t error = ESRCH;
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+        ;
+    if (WIFEXITED(status) && WEXITSTATUS(status) != 0)
+        return WEXITSTATUS(status);
+    while (recv(socket_fd, &error, sizeof error, 0) < 0 && errno == EINTR)
+        ;
+    return (int)error;
+}
+
+/* It runs no new program: the libraries of that might be gone, or lie in this very mount. */
+int notifier_start(int device, const char *mount_point)
+{
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+        return -errno;
+    pid_t child = fork();
+    if (child == 0)
+        detach(ends[1], device, mount_point);
+    int error = child < 0 ? errno : 0;
     close(ends[1]);
+    if (error == 0)
+        error = await_ready(child, ends[0]);
     if (error == 0)
         return ends[0];
     close(ends[0]);

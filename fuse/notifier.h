@@ -1,4 +1,4 @@
-/* The notifier: a child process of the mount that invalidates the kernel's caches.
+/* The notifier: a process beside the mount that invalidates the kernel's caches.
  *
  * An invalidation waits for page and directory locks that only replies release, and no signal ends
  * that wait. A thread of the mount would keep its process and /dev/fuse alive after a kill or a
@@ -31,10 +31,8 @@ struct notice {
     char name[NAME_LENGTH_MAX + 1];
 };
 
-/* Starts this program again, as the notifier of the mount whose /dev/fuse is `device`. Returns the
- * mount's end of the socket, or -errno. To end the notifier, close it and wait for `ret_pid`. */
-int notifier_start(int device, const char *mount_point, pid_t *ret_pid);
-/* Call it first in main. In a process that notifier_start has started, it never returns. */
-void notifier_run_if_started(int argc, char **argv);
+/* Forks the notifier of the mount whose /dev/fuse is `device`, and waits until it is ready. Returns
+ * the mount's end of the socket, or -errno. The notifier ends when that is closed. */
+int notifier_start(int device, const char *mount_point);
 
 #endif

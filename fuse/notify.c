@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -17,7 +16,7 @@
 
 #include "common/base/banned.h"
 
-enum { RESTART_MS = 1000 }; /* between two starts of the notifier, at least */
+enum { RESTART_MS = 100 }; /* between two starts of the notifier, at least */
 
 struct pending {
     struct list node; /* of notify: unsent or sent */
@@ -28,10 +27,8 @@ struct pending {
 
 struct notify {
     struct loop *loop;
-    int device;
-    const char *mount_point;
+    struct notify_options options;
     int socket; /* negative: no notifier runs */
-    pid_t pid;
     uint64_t started_ms, last_id;
     struct loop_watch watch;
     struct loop_timer restart;
@@ -69,24 +66,13 @@ static void finish(struct notify *n, uint64_t id)
     }
 }
 
-void notify_stop(struct notify *n)
+/* The next notifier gets all unfinished notices again, in their order. */
+static void disconnect(struct notify *n)
 {
-    loop_timer_stop(&n->restart);
     loop_watch_release(&n->watch);
     if (n->socket >= 0)
         close(n->socket);
     n->socket = -1;
-}
-
-static void reap(struct notify *n)
-{
-    while (n->pid > 0 && waitpid(n->pid, NULL, 0) < 0 && errno == EINTR)
-        ;
-    n->pid = 0;
-}
-
-static void unsend(struct notify *n)
-{
     while (!list_empty(&n->sent)) {
         struct list *newest = n->sent.previous;
         list_remove(newest);
@@ -94,13 +80,10 @@ static void unsend(struct notify *n)
     }
 }
 
-/* The next notifier gets all unfinished notices again, in their order. */
 static void on_ended(struct notify *n)
 {
-    log_warn("notifier.ended", "path=%s: the mount starts another one", n->mount_point);
-    notify_stop(n);
-    reap(n);
-    unsend(n);
+    log_warn("notifier.ended", "path=%s: the mount starts another one", n->options.mount_point);
+    disconnect(n);
     loop_timer_start_at_ms(&n->restart, n->started_ms + RESTART_MS);
 }
 
@@ -119,7 +102,7 @@ static void on_readable(void *arg)
 static int start(struct notify *n)
 {
     n->started_ms = loop_now_ms();
-    n->socket = notifier_start(n->device, n->mount_point, &n->pid);
+    n->socket = notifier_start(n->options.device, n->options.mount_point);
     if (n->socket < 0)
         return -n->socket;
     loop_watch_init(&n->watch, n->loop, n->socket, on_readable, send_unsent, n);
@@ -134,18 +117,17 @@ static void on_restart(void *arg)
     int error = start(n);
     if (error == 0)
         return;
-    log_error("notifier.failed", "path=%s error=\"%s\": invalidations wait; the mount tries again",
-              n->mount_point, strerror(error));
-    loop_timer_start_ms(&n->restart, RESTART_MS);
+    log_error("notifier.failed", "path=%s error=\"%s\": the mount writes its data out, and crashes",
+              n->options.mount_point, strerror(error));
+    n->options.on_failure(n->options.arg);
 }
 
-int notify_create(struct loop *loop, int device, const char *mount_point, struct notify **ret,
+int notify_create(struct loop *loop, const struct notify_options *options, struct notify **ret,
                   struct err_text *why)
 {
     struct notify *n = xcalloc(1, sizeof *n);
     n->loop = loop;
-    n->device = device;
-    n->mount_point = mount_point;
+    n->options = *options;
     list_init(&n->unsent);
     list_init(&n->sent);
     loop_timer_init(&n->restart, loop, on_restart, n);
@@ -154,9 +136,8 @@ int notify_create(struct loop *loop, int device, const char *mount_point, struct
         free(n);
         return err_set(
             ERR_IO, why,
-            "cannot start the notifier of %s: %s; it needs /proc, /dev/fuse and one more "
-            "process",
-            mount_point, strerror(error));
+            "cannot start the notifier of %s: %s; check the limits on processes and descriptors",
+            options->mount_point, strerror(error));
     }
     *ret = n;
     return 0;
@@ -164,8 +145,8 @@ int notify_create(struct loop *loop, int device, const char *mount_point, struct
 
 void notify_destroy(struct notify *n)
 {
-    reap(n);
-    unsend(n);
+    loop_timer_stop(&n->restart);
+    disconnect(n);
     LIST_EACH(node, &n->unsent)
     free(CONTAINER_OF(node, struct pending, node));
     free(n);

@@ -5,14 +5,17 @@
 #include "fuse/mount.h"
 #include "client/api/range.h"
 
-/* Starts the notifier for the /dev/fuse `device`, and again whenever it ends. `device` and
- * `mount_point` are borrowed. -ERR_IO with the reason. */
-int notify_create(struct loop *loop, int device, const char *mount_point, struct notify **ret,
+struct notify_options {
+    int device;              /* /dev/fuse; borrowed */
+    const char *mount_point; /* borrowed */
+    loop_fn *on_failure;     /* the notifier has ended, and no other one can be started */
+    void *arg;
+};
+
+/* Starts the notifier, and again whenever it ends. -ERR_IO with the reason. */
+int notify_create(struct loop *loop, const struct notify_options *options, struct notify **ret,
                   struct err_text *why);
-/* Tells the notifier to end. No `done` runs afterwards. */
-void notify_stop(struct notify *n);
-/* Waits for its end. Call it after notify_stop, and close `device` before: the notifier may wait
- * for a request that the mount has read. */
+/* Drops the unfinished notices; no `done` runs. The notifier ends by itself. */
 void notify_destroy(struct notify *n);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */

@@ -42,21 +42,22 @@ done
 check "after the crash it is back" wait_for 10 is_back
 
 # The same with a request that the mount has not read. The reply to the write does not wait for a stopped notifier.
-python3 - "$at/limited/file" "$server" "$notifier" 2> /dev/null << 'P' & reader=$!
+locks_page='
 import contextlib, os, signal, sys
 def stop(pid):
     os.kill(int(pid), signal.SIGSTOP)
-    while '\nState:\tT' not in open(f'/proc/{pid}/status').read():
+    while "\nState:\tT" not in open(f"/proc/{pid}/status").read():
         pass
-fd, last_page = os.open(sys.argv[1], os.O_RDWR), (1 << 20) - 4096
-os.pread(fd, 1, last_page)
-stop(sys.argv[3])
+path, notifier, server = sys.argv[1:]
+fd, last_page = os.open(path, os.O_RDWR), (1 << 20) - 4096
+os.fstat(fd)
+stop(notifier)
 with contextlib.suppress(OSError):
     os.pwrite(fd, bytes(8192), last_page)
-stop(sys.argv[2])
+stop(server)
 os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-os.pread(fd, 1, last_page)
-P
+os.pread(fd, 1, last_page)'
+python3 -c "$locks_page" "$at/limited/file" "$notifier" "$server" 2> /dev/null & reader=$!
 check "a read waits for a stopped mount" wait_for 20 eval 'is_stopped "$server" && waits_for_page "$reader"'
 kill -CONT "$notifier"
 check "and an invalidation for its page" wait_for 10 waits_for_page "$notifier"
@@ -77,5 +78,27 @@ check "the old page is gone" test "$(read_open)" = new
 check "the log tells of it" grep notifier.ended "$log"
 exec 7<&-
 check "there is a new one" find_them
+
+# A thread of the killed one survives while its page waits for the stopped chunkserver.
+chunkserver=$(pgrep -f "cairn-chunkserver.*$D/")
+python3 -c "$locks_page" "$at/limited/file" "$notifier" "$chunkserver" & reader=$!
+check "a read waits for a stopped chunkserver" wait_for 20 eval 'is_stopped "$chunkserver" && waits_for_page "$reader"'
+kill -CONT "$notifier"
+check "and an invalidation for its page" wait_for 10 waits_for_page "$notifier"
+kill -KILL "$notifier"
+check "that notifier is replaced, too" wait_for 10 eval '[ "$(grep -c notifier.ended "$log")" = 2 ]'
+kill -CONT "$chunkserver"
+check "the read succeeds" wait "$reader"
+check "the old notifier ends" wait_for 10 has_ended "$notifier"
+
+check "there is a new one" wait_for 10 find_them
+exec 7>> "$at/shared"
+echo unsynced >&7
+prlimit --pid "$server" --nofile=3:
+kill -KILL "$notifier"
+check "a mount that cannot replace it ends" wait_for 10 grep notifier.failed "$log"
+check "its data is written" wait_for 20 grep unsynced "$M/shared"
+exec 7>&-
+check "and it comes back" wait_for 20 eval 'grep unsynced "$at/shared" && find_them'
 check "it is unmounted" "$cairn" umount "$at"
 check "which ends the notifier" wait_for 10 has_ended "$server" "$notifier"

@@ -1,7 +1,6 @@
 /* test-fuse: the parts without a kernel, then a real mount where one is possible. */
 #include <stdio.h>
 
-#include "fuse/notifier.h"
 #include "tests/unit/fuse/test_fuse.h"
 
 int main(int argc, char **argv)
@@ -13,7 +12,6 @@ int main(int argc, char **argv)
         CU_SUITE_INFO_NULL,
     };
     CU_SuiteInfo pure[] = {all[0], CU_SUITE_INFO_NULL};
-    notifier_run_if_started(argc, argv);
     if (!mount_is_possible())
         puts("ok fuse/mount and fuse/detached # skipped: needs root and /dev/fuse");
     return tap_run(mount_is_possible() ? all : pure, argc, argv);
