@@ -393,10 +393,19 @@ static void detach_watcher(void *arg)
     leave_terminal();
 }
 
+/* Else a pipe or socket gets a number that leave_terminal overwrites. */
+static void fill_standard_descriptors(void)
+{
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fcntl(fd, F_GETFD) < 0)
+            CHECK(open("/dev/null", O_RDWR) == fd);
+}
+
 int main(int argc, char **argv)
 {
     static struct program p = {.report_fd = -1};
     struct err_text why = {""};
+    fill_standard_descriptors();
     title_init(argc, argv);
     int status = options_parse(argc, argv, geteuid() == 0, &p.options, &why);
     if (status != 0) {

@@ -34,7 +34,7 @@ check "the log says so" grep "crashes too often" "$log"
 check "it is mounted by hand" mount_it
 crash KILL
 check "a killed one is not mounted again" wait_for 10 is_alone
-check "it is mounted by hand again" mount_it
+check "it is mounted by hand again, without standard descriptors" timeout 30 sh -c 'exec "$@" <&- >&- 2>&-' sh "$cairn" mount "$D" "$at" -o log="$log"
 check "it is unmounted" "$cairn" umount "$at"
 check "which ends both processes" wait_for 10 is_alone
 
