@@ -86,6 +86,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
     /* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
      * truncate. */
     r->opened = *opened;
+    if (opened->is_elsewhere)
+        client_attr_replaced(r->m->client, opened->attr.inode);
     if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
         notify_inval(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
     else

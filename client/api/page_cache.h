@@ -57,6 +57,9 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
 /* Reports that the kernel has this size. Until then client_size_is_news is true for other callers,
  * too. */
 void client_size_told(struct client *c, uint64_t inode, uint64_t size);
+/* Reports that the kernel gets new attributes of the inode, or loses its old ones. It then discards
+ * the end that a waiting read would show it (L35). */
+void client_attr_replaced(struct client *c, uint64_t inode);
 /* True if the page cache may contain a part of the bytes [from, end). */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 

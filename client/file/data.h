@@ -254,7 +254,7 @@ struct data_call {
     bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
     uint64_t pay_until_ms;        /* not 0: it has waited to pay, and does so until then at most */
     bool is_direct, is_writeback, has_waited;
-    /* The size when the delegation was returned while this call waited; or 0. */
+    /* The size when the kernel's attributes were replaced while this call waited; or 0. */
     uint64_t invalidated_size;
     struct resize *resize;
     client_read_fn *read_done;

@@ -643,6 +643,22 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
 
 /* ---- the kernel ---- */
 
+/* The kernel knows of this mount's own truncate: reads behind one are safe. */
+void client_attr_replaced(struct client *c, uint64_t inode)
+{
+    const struct client_file *f = file_find(c, inode);
+    if (!f || !f->data || f->data->gate_closed)
+        return;
+    LIST_EACH(node, &f->data->waiting)
+    {
+        struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+        if (call->kind == CALL_RESIZE)
+            return;
+        if (call->invalidated_size < file_size(f))
+            call->invalidated_size = file_size(f);
+    }
+}
+
 /* The store locks the last page, as a read does. So the next invalidation waits for it, and no
  * other mount truncates the file before the kernel has this size. */
 bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)

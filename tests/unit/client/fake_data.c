@@ -276,6 +276,11 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
     return false;
 }
 
+void client_attr_replaced(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
 void client_size_told(struct client *c, uint64_t inode, uint64_t size)
 {
     (void)c, (void)inode, (void)size;

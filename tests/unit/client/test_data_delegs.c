@@ -232,6 +232,26 @@ static void a_read_older_than_a_inval_tells_no_end(void)
     client_release(df.handle);
 }
 
+/* L35 */
+static void a_read_older_than_a_lookup_tells_no_end(void)
+{
+    write_one();
+    uint64_t inode = client_handle_inode(df.handle);
+    unsigned waits = 0;
+    df.cluster->recalled = inode;
+    while (df.cluster->claimed != DELEG_MODE_NONE && ++waits < WAITS_MAX)
+        data_sleep_ms(WAIT_MS);
+    data_begin();
+    client_read(df.handle, 0, 4096, note_answer, NULL);
+    client_attr_replaced(df.client, inode);
+    df.cluster->files[inode].size = 300;
+    df.cluster->files[inode].version++;
+    CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(df.read_size, 300);
+    client_release(df.handle);
+}
+
 /* Q2: the recall waits for a write, and the write for credit and then for the end of the pause. */
 static void a_vote_waits_for_no_write(void)
 {
@@ -259,16 +279,17 @@ static void a_vote_waits_for_no_write(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                              \
-    T(a_vote_waits_for_no_write)              \
-    T(busy_readers_hold_up_no_empty_answer)   \
-    T(the_end_is_told_first)                  \
-    T(a_read_older_than_a_inval_tells_no_end) \
-    T(pages_of_a_lost_session_stay_out)       \
-    T(pages_end_with_the_file)                \
-    T(a_recall_before_the_chunks_counts)      \
-    T(opens_again_without_asking)             \
-    T(each_call_has_its_own_time)             \
+#define TESTS(T)                               \
+    T(a_vote_waits_for_no_write)               \
+    T(busy_readers_hold_up_no_empty_answer)    \
+    T(the_end_is_told_first)                   \
+    T(a_read_older_than_a_inval_tells_no_end)  \
+    T(a_read_older_than_a_lookup_tells_no_end) \
+    T(pages_of_a_lost_session_stay_out)        \
+    T(pages_end_with_the_file)                 \
+    T(a_recall_before_the_chunks_counts)       \
+    T(opens_again_without_asking)              \
+    T(each_call_has_its_own_time)              \
     T(a_new_number_gives_all_back)
 
 CU_TestInfo tests_data_delegs[] = {
