@@ -185,6 +185,19 @@ static bool may_grant(const struct claims *c, uint64_t session)
     return c->open_to == CLAIMS_ALL || c->open_to == session;
 }
 
+/* L36: the mount has ignored a recall that came while its request waited. So it gets another. */
+static void grant(struct claims *c, struct held_file *f, struct claim *claim, uint64_t now_ms)
+{
+    struct hold *h = get(c, f, claim->session);
+    h->hold = claim->hold;
+    answer(c, claim, claim->hold);
+    if (h->asked_ms == 0)
+        return;
+    h->asked_ms = 0;
+    list_remove(&h->recall);
+    ask(c, h, now_ms);
+}
+
 /* Grants what comes next, and asks for what is in the way of the one behind. */
 static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
 {
@@ -194,8 +207,7 @@ static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
             ask_back(c, f, claim->session, claim->hold, now_ms);
         if (!is_free(f, claim->session, claim->hold) || !may_grant(c, claim->session))
             return;
-        get(c, f, claim->session)->hold = claim->hold;
-        answer(c, claim, claim->hold);
+        grant(c, f, claim, now_ms);
     }
     tidy(c, f);
 }

@@ -235,6 +235,25 @@ static void reserved(void)
     stop();
 }
 
+/* L36: a mount ignores a recall while its request waits. */
+static void asked_while_it_waits(void)
+{
+    struct claim a, b;
+    start();
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    ask(&b, B, FILE_1, DELEG_MODE_READ);
+    asked_back(A);
+    claims_ask_all(c, FILE_1, A, now_ms);
+    asked_back(B);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
+    answered(&b, DELEG_MODE_READ);
+    asked_back(B);
+    ask(&b, B, FILE_1, DELEG_MODE_NONE);
+    answered(&b, DELEG_MODE_NONE);
+    answered(&a, DELEG_MODE_WRITE);
+    stop();
+}
+
 CU_TestInfo tests_claims[] = {{"turns", turns},
                               {"opens", opens},
                               {"asked_again", asked_again},
@@ -242,5 +261,6 @@ CU_TestInfo tests_claims[] = {{"turns", turns},
                               {"silent_or_slow", silent_or_slow},
                               {"new_leader", new_leader},
                               {"who_has_it_open", who_has_it_open},
+                              {"asked_while_it_waits", asked_while_it_waits},
                               {"reserved", reserved},
                               CU_TEST_INFO_NULL};
