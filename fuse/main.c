@@ -136,7 +136,7 @@ static void on_closed(void *arg, int status)
         log_error("mount.lost", "unflushed data could not be written: %s", err_text(status));
         p->exit_code = 1;
     }
-    if (p->mount->has_failed)
+    if (p->mount->has_failed && !p->signalled)
         abort(); /* the dead mount stays in place, and the watcher starts a new process */
     p->client = NULL;
     loop_stop(p->loop);
@@ -342,6 +342,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
                               &(struct mount_options){.mount_point = p->mount_point,
                                                       .mount_flags = flags,
                                                       .flags = p->options.flags,
+                                                      .is_successor = p->kept->was_mounted,
                                                       .on_ready = on_mounted,
                                                       .on_remount = on_remount,
                                                       .on_end = on_unmounted,

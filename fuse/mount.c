@@ -269,6 +269,7 @@ static int attach(struct mount *m, const struct mount_options *options, struct e
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
     struct notify_options notify = {.device = fuse_session_fd(session),
                                     .mount_point = path,
+                                    .is_patient = options->is_successor,
                                     .on_failure = on_no_notifier,
                                     .arg = m};
     int status = error == 0 ? notify_create(m->loop, &notify, &m->notify, why)

@@ -63,10 +63,11 @@ struct mount_options {
     const char *mount_point; /* must outlive the mount */
     const char *mount_flags; /* for libfuse: "nosuid,nodev,..." */
     unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
-    loop_fn *on_ready;       /* the kernel has taken the reply to INIT; may be NULL */
-    loop_fn *on_end;         /* once: the kernel let go of the mount, or it has failed */
-    loop_fn *on_remount;     /* mount->flags have changed; may be NULL */
-    void *arg;               /* of these */
+    bool is_successor;   /* of another mount: it stays in place while its notifier cannot start */
+    loop_fn *on_ready;   /* the kernel has taken the reply to INIT; may be NULL */
+    loop_fn *on_end;     /* once: the kernel let go of the mount, or it has failed */
+    loop_fn *on_remount; /* mount->flags have changed; may be NULL */
+    void *arg;           /* of these */
 };
 
 /* Mounts. The client is borrowed and must

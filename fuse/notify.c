@@ -16,7 +16,10 @@
 
 #include "common/base/banned.h"
 
-enum { RESTART_MS = 100 }; /* between two starts of the notifier, at least */
+enum {
+    RESTART_MS = 100,  /* between two starts of the notifier, at least */
+    RESTARTS_MAX = 50, /* that fail in a row; it must stay far below the 30 s of a recall */
+};
 
 struct pending {
     struct list node; /* of notify: unsent or sent */
@@ -30,6 +33,7 @@ struct notify {
     struct notify_options options;
     int socket; /* negative: no notifier runs */
     uint64_t started_ms, last_id;
+    unsigned failures; /* of starts, in a row */
     struct loop_watch watch;
     struct loop_timer restart;
     struct list unsent, sent;
@@ -115,8 +119,13 @@ static void on_restart(void *arg)
 {
     struct notify *n = arg;
     int error = start(n);
+    n->failures = error == 0 ? 0 : n->failures + 1;
     if (error == 0)
         return;
+    if (n->failures < RESTARTS_MAX) {
+        loop_timer_start_ms(&n->restart, RESTART_MS);
+        return;
+    }
     log_error("notifier.failed", "path=%s error=\"%s\": the mount writes its data out, and crashes",
               n->options.mount_point, strerror(error));
     n->options.on_failure(n->options.arg);
@@ -132,7 +141,9 @@ int notify_create(struct loop *loop, const struct notify_options *options, struc
     list_init(&n->sent);
     loop_timer_init(&n->restart, loop, on_restart, n);
     int error = start(n);
-    if (error != 0) {
+    if (error != 0 && options->is_patient) {
+        loop_timer_start_ms(&n->restart, RESTART_MS);
+    } else if (error != 0) {
         free(n);
         return err_set(
             ERR_IO, why,

@@ -8,6 +8,7 @@
 struct notify_options {
     int device;              /* /dev/fuse; borrowed */
     const char *mount_point; /* borrowed */
+    bool is_patient;         /* the first start is tried again, too */
     loop_fn *on_failure;     /* the notifier has ended, and no other one can be started */
     void *arg;
 };

@@ -92,11 +92,17 @@ check "the read succeeds" wait "$reader"
 check "the old notifier ends" wait_for 10 has_ended "$notifier"
 
 check "there is a new one" wait_for 10 find_them
+prlimit --pid "$server" --nofile=3:
+kill -KILL "$notifier"
+check "without descriptors it is not replaced at once" wait_for 10 eval '[ "$(grep -c notifier.ended "$log")" = 3 ] && ! find_them'
+prlimit --pid "$server" --nofile=1024:
+first=$server
+check "but as soon as there are some" wait_for 10 eval 'find_them && [ "$server" = "$first" ]'
 exec 7>> "$at/shared"
 echo unsynced >&7
 prlimit --pid "$server" --nofile=3:
 kill -KILL "$notifier"
-check "a mount that cannot replace it ends" wait_for 10 grep notifier.failed "$log"
+check "a mount that cannot replace it ends" wait_for 30 grep notifier.failed "$log"
 check "its data is written" wait_for 20 grep unsynced "$M/shared"
 exec 7>&-
 check "and it comes back" wait_for 20 eval 'grep unsynced "$at/shared" && find_them'
