@@ -19,6 +19,11 @@ for archive in "$here"/../golden/releases/*.tar.xz; do
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$here/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
+    if [ "$release" != 0.2.0 ]; then
+        refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
+        check "$release: its trash has a tree with a quota" sh -c "'$cairn' trash restore '$M/removed' && '$cairn' quota ls | grep /removed"
+        check "$release: and its contents" grep restorable "$M/removed/file"
+    fi
     check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
     check "$release: it gets its sums" wait_for 30 python3 "$here/quota.py" sums "$cairn" "$M" "$M"
     check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1

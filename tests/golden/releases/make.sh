@@ -15,6 +15,13 @@ echo three > "$M/three/file"
 check "another number of replicas, by a job" "$cairn" replicas set -r --wait 3 "$M/three"
 check "a client with an export" "$cairn" client add web --only /export
 check "a policy" "$cairn" config set scrub_every 7d
+mkdir -p "$M/limited/scratch" "$M/removed"
+echo linked > "$M/limited/file"
+ln "$M/limited/file" "$M/limited/link"
+echo restorable > "$M/removed/file"
+check "quotas" sh -c "'$cairn' quota set '$M/limited' --size 1M --files 100 && '$cairn' quota set '$M/removed' --size 2M"
+check "a directory without a trash" "$cairn" trash off "$M/limited/scratch"
+check "a tree with a quota in the trash" sh -c "rm -r '$M/removed' && sync '$M'"
 for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
 # These are in the log only.
 mv "$M/three/file" "$M/three/renamed"
