@@ -410,8 +410,8 @@ int raft_step(struct raft *raft, const struct raft_event *event, struct raft_upd
 /* True while no other leader can have been elected: the state machine, once it has applied
  * commit_index (raft_status_get), may answer reads from memory. Check AGAIN with a fresh clock
  * after the reply is built and before it leaves (R16). Source: thesis 6.4.1; measured from the
- * sending of heartbeats that a quorum has answered. Void for the rest of a term in which a
- * transfer was started. */
+ * sending of heartbeats that a quorum has answered. Void once a transfer has sent TIMEOUT_NOW;
+ * the term then ends within election_ms_max (R30). */
 bool raft_lease_valid(const struct raft *raft, uint64_t now_ms);
 
 /* The configuration in force, committed or not, and the index of its entry (or of the snapshot that

@@ -144,8 +144,7 @@ struct raft {
     uint64_t heartbeat_at_ms;
     uint32_t transfer_to;
     uint64_t transfer_until_ms;
-    bool timeout_now_sent; /* to transfer_to */
-    bool lease_void;       /* a transfer election may start any time in this term */
+    bool timeout_now_sent; /* so an election may start at any time: the lease is void */
     uint64_t round;        /* newest read round started */
     struct raft_read_queue reads;
 

@@ -40,7 +40,6 @@ void raft_start_round(struct raft *r)
 {
     r->round++;
     raft_heartbeat_all(r);
-    r->heartbeat_at_ms = r->now_ms + r->options.heartbeat_ms;
 }
 
 int raft_on_read(struct raft *r, const struct raft_event *event)

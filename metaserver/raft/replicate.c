@@ -133,7 +133,6 @@ static void flush_transfer(struct raft *r)
     struct raft_message m = {.kind = RAFT_MSG_TIMEOUT_NOW, .to = p->id};
     raft_send(r, &m);
     r->timeout_now_sent = true;
-    r->lease_void = true; /* a late copy of the message can start an election at any time */
 }
 
 void raft_leader_flush(struct raft *r)
@@ -180,6 +179,16 @@ static bool quorum_lost(const struct raft *r)
     return r->now_ms - raft_quorum_value(r, heard_value) > r->options.election_ms_max;
 }
 
+/* R30: TIMEOUT_NOW has voided the lease for this term, so the leader begins another. */
+static void give_up_transfer(struct raft *r)
+{
+    r->transfer_to = 0;
+    if (!r->timeout_now_sent)
+        return;
+    raft_become_follower(r, r->term, 0);
+    raft_campaign(r, true);
+}
+
 void raft_leader_tick(struct raft *r)
 {
     if (quorum_lost(r) || raft_persist_stalled(r)) { /* R20 */
@@ -187,8 +196,8 @@ void raft_leader_tick(struct raft *r)
         return;
     }
     if (r->transfer_to != 0 && r->now_ms >= r->transfer_until_ms)
-        r->transfer_to = 0;
-    if (r->now_ms >= r->heartbeat_at_ms) {
+        give_up_transfer(r);
+    if (r->role == RAFT_LEADER && r->now_ms >= r->heartbeat_at_ms) {
         raft_heartbeat_all(r);
         r->heartbeat_at_ms = r->now_ms + r->options.heartbeat_ms;
     }
@@ -204,6 +213,5 @@ int raft_on_transfer(struct raft *r, const struct raft_event *event)
         return -ERR_BUSY;
     r->transfer_to = event->peer;
     r->transfer_until_ms = r->now_ms + r->options.election_ms_max;
-    r->timeout_now_sent = false;
     return 0;
 }

@@ -108,7 +108,7 @@ void raft_become_leader(struct raft *r)
     move(r, RAFT_LEADER);
     r->leader = r->self;
     r->transfer_to = 0;
-    r->timeout_now_sent = r->lease_void = false;
+    r->timeout_now_sent = false;
     r->sequence = r->round = 0;
     r->noop_index = raft_log_last_index(&r->log) + 1;
     for (unsigned i = 0; i < r->member_count; i++)

@@ -19,7 +19,7 @@ bool raft_lease_valid(const struct raft *raft, uint64_t now_ms)
 {
     const struct raft *r = raft;
     CHECK_OBJ(r, RAFT_MAGIC);
-    if (r->role != RAFT_LEADER || r->lease_void || r->options.lease_ms == 0 ||
+    if (r->role != RAFT_LEADER || r->timeout_now_sent || r->options.lease_ms == 0 ||
         !raft_term_committed(r))
         return false;
     if (raft_is_sole_voter(r))

@@ -83,6 +83,19 @@ check "again: nothing to do" bash -c "timeout 20 '$cairn' meta transfer m$to --c
 check "writing goes on" bash -c "echo x > '$M/a/after' && sync '$M/a/after'"
 refuse "an unknown member cannot lead" 3 'cairn meta ls' "$cairn" meta transfer m9 --cluster "$D"
 down=$(other_than "$to")
+# The transfer must begin before the leader misses its successor. So it may take several tries.
+fails_to_lead() {
+    local term; term=$(status_value meta.term)
+    wait_for 20 caught_up && kill -KILL "$(cat "$D/m$down/pid")"
+    meta transfer "m$down" --timeout 1
+    [ $? = 5 ] && wait_for 5 eval '[ "$(status_value meta.term)" -gt "$term" ]'; local code=$?
+    "$cairn" dev start --dir "$D" "m$down"
+    return $code
+}
+check "R30: when the successor dies, the leader begins a new term" wait_for 60 fails_to_lead
+check "and writing goes on" bash -c "echo x > '$M/a/after' && sync '$M/a/after'"
+check "all have caught up" wait_for 20 caught_up
+to=$(members "v['leader']"); down=$(other_than "$to")
 check "one is stopped" "$cairn" dev kill --dir "$D" "m$down"
 refuse "one that is down cannot lead" 7 'start it first' "$cairn" meta transfer "m$down" --cluster "$D" --timeout 5
 third=$((6 - to - down))

@@ -267,12 +267,52 @@ static void transfer(void)
     CU_ASSERT_EQUAL(answer(2, 3), 0);
     CU_ASSERT_PTR_NOT_NULL(sent(RAFT_MSG_TIMEOUT_NOW, 2));
     CU_ASSERT_FALSE(raft_lease_valid(node, now_ms));
+}
+
+/* Node 3 answers for longer than a transfer may take. */
+static void outlast_transfer(uint64_t match_index)
+{
     for (int i = 0; i < 8; i++) {
         CU_ASSERT_EQUAL(tick(100), 0);
-        CU_ASSERT_EQUAL(answer(2, 3), 0);
+        if (status().role != RAFT_LEADER)
+            return;
+        CU_ASSERT_EQUAL(answer(3, match_index), 0);
     }
-    CU_ASSERT_EQUAL(propose(1), 0); /* given up */
-    CU_ASSERT_FALSE(raft_lease_valid(node, now_ms));
+}
+
+static void transfer_to_a_laggard_is_given_up(void)
+{
+    restart(3, 1, 0, "1");
+    lead();
+    CU_ASSERT_EQUAL(propose(1), 0);
+    CU_ASSERT_EQUAL(transfer_to(2), 0);
+    outlast_transfer(3);
+    CU_ASSERT_EQUAL(propose(1), 0);
+    CU_ASSERT_TRUE(raft_lease_valid(node, now_ms));
+}
+
+/* R30 */
+static void failed_transfer_ends_the_term(void)
+{
+    restart(3, 1, 0, "1");
+    lead();
+    uint64_t term = status().term;
+    CU_ASSERT_EQUAL(transfer_to(2), 0);
+    CU_ASSERT_PTR_NOT_NULL(sent(RAFT_MSG_TIMEOUT_NOW, 2));
+    outlast_transfer(2);
+    const struct raft_message *vote = sent(RAFT_MSG_VOTE, 3);
+    CU_ASSERT_TRUE(vote && vote->transfer && vote->term > term);
+}
+
+/* R30: only a tick ends a transfer. */
+static void reads_put_off_no_tick(void)
+{
+    restart(3, 1, 0, "1");
+    lead();
+    uint64_t wake_at_ms = update.wake_at_ms;
+    now_ms += 10;
+    CU_ASSERT_EQUAL(step((struct raft_event){.kind = RAFT_EV_READ, .read_id = 1}), 0);
+    CU_ASSERT_EQUAL(update.wake_at_ms, wake_at_ms);
 }
 
 #define TESTS(T)                         \
@@ -291,7 +331,10 @@ static void transfer(void)
     T(reads_end_with_leadership)         \
     T(lease_from_send_time)              \
     T(no_lease_before_the_no_op)         \
-    T(transfer)
+    T(transfer)                          \
+    T(transfer_to_a_laggard_is_given_up) \
+    T(failed_transfer_ends_the_term)     \
+    T(reads_put_off_no_tick)
 
 CU_TestInfo tests_leader[] = {
 #define T(name) {#name, name},
