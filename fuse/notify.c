@@ -95,10 +95,10 @@ static void on_readable(void *arg)
 {
     struct notify *n = arg;
     uint64_t id;
-    ssize_t size = recv(n->socket, &id, sizeof id, MSG_DONTWAIT);
-    if (size == sizeof id)
+    ssize_t size;
+    while ((size = recv(n->socket, &id, sizeof id, MSG_DONTWAIT)) == sizeof id)
         finish(n, id);
-    else if (size >= 0 || (errno != EAGAIN && errno != EINTR))
+    if (size >= 0 || (errno != EAGAIN && errno != EINTR))
         on_ended(n);
 }
 

@@ -440,7 +440,8 @@ static void deleg_pump(struct file_deleg *t)
         carry_out(t, duty);
     }
     t->is_busy = false;
-    uint64_t wake_ms = deleg_wake_ms(&t->deleg), now_ms = loop_now_ms();
+    uint64_t wake_ms = deleg_wake_ms(&t->deleg, needs(file_find(c, t->inode))),
+             now_ms = loop_now_ms();
     if (wake_ms != 0)
         loop_timer_start_ms(&t->timer, wake_ms > now_ms ? wake_ms - now_ms : 0);
     if (t->deleg.phase != DELEG_STEADY || t->deleg.hold != DELEG_MODE_NONE)

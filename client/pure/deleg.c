@@ -198,15 +198,15 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
     }
 }
 
-uint64_t deleg_wake_ms(const struct deleg *t)
+uint64_t deleg_wake_ms(const struct deleg *t, uint8_t needs)
 {
     switch (t->phase) {
     case DELEG_LINGERING:
         return linger_end(t);
     case DELEG_PAUSING:
         return pause_end(t);
-    case DELEG_INVALIDATING:
-        return t->since_ms + DELEG_BLOCKED_MS;
+    case DELEG_INVALIDATING: /* L37: only a call that waits can block it */
+        return needs != DELEG_MODE_NONE ? t->since_ms + DELEG_BLOCKED_MS : 0;
     default:
         return 0;
     }

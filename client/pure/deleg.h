@@ -100,8 +100,8 @@ void deleg_written(struct deleg *t);
 /* Returns the next duty, each one once. `needs` is the highest mode that a waiting call needs, or
  * DELEG_MODE_NONE if no call waits. */
 enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms);
-/* Returns when to call deleg_next again if no event comes; 0 = never. */
-uint64_t deleg_wake_ms(const struct deleg *t);
+/* Returns when to call deleg_next again if no event or call comes; 0 = never. */
+uint64_t deleg_wake_ms(const struct deleg *t, uint8_t needs);
 
 /* Computes the ranges to invalidate, besides the attributes: all that may be cached, except the
  * pages that the `waiting` reads have locked. `waiting` is sorted by offset. Returns the number of

@@ -302,7 +302,7 @@ static void pump(int mount)
         else if (duty == DELEG_WRITE_OUT)
             write_out(mount);
     }
-    uint64_t wake_ms = deleg_wake_ms(&c->deleg);
+    uint64_t wake_ms = deleg_wake_ms(&c->deleg, needs(mount));
     if (wake_ms != 0)
         after_us(wake_ms * 1000 > now_us ? wake_ms * 1000 - now_us : 1, mount, on_timer, c,
                  ++c->timer);

@@ -26,7 +26,7 @@ static enum deleg_duty next(uint8_t needs)
         enum deleg_duty duty = deleg_next(&t, needs, now_ms);
         if (duty != DELEG_NOTHING)
             return duty;
-        uint64_t wake_ms = deleg_wake_ms(&t);
+        uint64_t wake_ms = deleg_wake_ms(&t, needs);
         if (wake_ms == 0)
             break;
         now_ms = wake_ms > now_ms ? wake_ms : now_ms;
@@ -59,7 +59,9 @@ static void is_returning(void)
     CU_ASSERT_EQUAL_FATAL(deleg_ranges(&t, NULL, 0, ranges), 1);
     CU_ASSERT_EQUAL(ranges[0].from, 0);
     CU_ASSERT_EQUAL(ranges[0].end, DELEG_PAGE);
+    CU_ASSERT_EQUAL(deleg_wake_ms(&t, DELEG_MODE_NONE), 0); /* L37 */
     CU_ASSERT_FALSE(call(DELEG_READ, 0, 1));
+    CU_ASSERT_EQUAL(deleg_wake_ms(&t, DELEG_MODE_READ), now_ms + DELEG_BLOCKED_MS);
     CU_ASSERT_TRUE(call(DELEG_WRITEBACK, 0, DELEG_PAGE)); /* L5 */
     deleg_invalidated(&t);
     CU_ASSERT_EQUAL(next(DELEG_MODE_READ), DELEG_WRITE_OUT);
