@@ -29,6 +29,7 @@ def read(at, stop, purged):
             continue
         assert os.read(fd, 100), 'empty'
         os.close(fd)
+    assert count > 1, f'one call through {at} took all the time'
     purged.wait()
     for fd in kept:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
