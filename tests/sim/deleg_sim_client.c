@@ -29,7 +29,7 @@ static struct client {
     bool is_opening[THREADS]; /* the leader is asked */
     bool is_stopped;
     struct list inbox;
-    uint64_t timer; /* the newest one */
+    uint64_t timer, call; /* the newest timer and delegation request */
 } clients[MOUNTS];
 
 static void pump(int mount);
@@ -248,7 +248,7 @@ static void claim(struct client *c)
             if (c->is_opening[i]) /* perhaps lost with the last leader */
                 leader_on_open(mount, c->session, c->leased, i);
     }
-    leader_on_claim(mount, c->session, c->leased, c->deleg.mode_requested);
+    leader_on_claim(mount, c->session, c->leased, c->deleg.mode_requested, ++c->call);
 }
 
 static void run_all(struct client *c)
@@ -387,17 +387,18 @@ void client_heard(int mount, struct heard *take_heard)
     deliver(mount, on_heard, take_heard, (uint64_t)mount);
 }
 
-static void on_granted(void *arg, uint64_t hold)
+/* As in the real client, a reply counts only for its own request. */
+static void on_granted(void *arg, uint64_t call_and_hold)
 {
     struct client *c = arg;
-    if (c->deleg.phase == DELEG_REQUESTING && !c->is_void)
-        deleg_granted(&c->deleg, (uint8_t)hold, now_us / 1000);
+    if (c->deleg.phase == DELEG_REQUESTING && !c->is_void && call_and_hold >> 8 == c->call)
+        deleg_granted(&c->deleg, (uint8_t)call_and_hold, now_us / 1000);
     pump((int)(c - clients));
 }
 
-void client_granted(int mount, uint8_t hold)
+void client_granted(int mount, uint8_t hold, uint64_t call)
 {
-    deliver(mount, on_granted, &clients[mount], hold);
+    deliver(mount, on_granted, &clients[mount], call << 8 | hold);
 }
 
 static void on_recalled(void *arg, uint64_t number)

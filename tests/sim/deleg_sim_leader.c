@@ -13,6 +13,11 @@ static struct session {
     uint64_t last_to, last_from; /* one connection: messages arrive in order */
 } sessions[MOUNTS];
 
+struct called_claim {
+    struct claim claim;
+    uint64_t call;
+};
+
 static struct claims *claims;
 static uint64_t last_number, term;
 uint64_t sessions_ended;
@@ -20,7 +25,7 @@ uint64_t sessions_ended;
 /* ---- messages: lost when the leader changes ---- */
 
 struct message {
-    uint64_t term, session, leased, sent_us;
+    uint64_t term, session, leased, sent_us, call;
     int mount, thread;
     uint8_t hold;
     void (*on)(const struct message *m);
@@ -55,7 +60,7 @@ static void to_heard(const struct message *m)
 
 static void to_granted(const struct message *m)
 {
-    client_granted(m->mount, m->hold);
+    client_granted(m->mount, m->hold, m->call);
 }
 
 static void to_recalled(const struct message *m)
@@ -84,8 +89,12 @@ static void go_on(void)
     uint64_t session, inode;
     while ((claim = claims_next_answer(claims))) {
         int mount = mount_of(claim->session);
+        uint64_t call = CONTAINER_OF(claim, struct called_claim, claim)->call;
         if (mount >= 0)
-            post((struct message){.mount = mount, .hold = claim->hold, .on = to_granted}, true);
+            post(
+                (struct message){
+                    .mount = mount, .hold = claim->hold, .call = call, .on = to_granted},
+                true);
     }
     while (claims_next_recall(claims, &session, &inode))
         post((struct message){.mount = mount_of(session), .on = to_recalled}, true);
@@ -181,7 +190,9 @@ static void on_claim(const struct message *m)
 {
     if (!is_in_order(m))
         return; /* the client will hear a new number */
-    struct claim *claim = alloc(sizeof *claim);
+    struct called_claim *called = alloc(sizeof *called);
+    struct claim *claim = &called->claim;
+    called->call = m->call;
     claim->session = m->session;
     claim->inode = INODE;
     claim->hold = m->hold;
@@ -189,12 +200,15 @@ static void on_claim(const struct message *m)
     go_on();
 }
 
-void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold)
+void leader_on_claim(int mount, uint64_t session, uint64_t leased, uint8_t hold, uint64_t call)
 {
-    post(
-        (struct message){
-            .mount = mount, .session = session, .leased = leased, .hold = hold, .on = on_claim},
-        false);
+    post((struct message){.mount = mount,
+                          .session = session,
+                          .leased = leased,
+                          .hold = hold,
+                          .call = call,
+                          .on = on_claim},
+         false);
 }
 
 static void on_open(const struct message *m)
