@@ -430,18 +430,19 @@ static void deleg_pump(struct file_deleg *t)
     if (t->is_busy || c->closing)
         return;
     t->is_busy = true;
+    uint8_t needed = DELEG_MODE_NONE;
     for (enum deleg_duty duty = DELEG_RUN; duty != DELEG_NOTHING;) {
         struct client_file *f = file_find(c, t->inode);
         if (f && f->data)
             gate_check(f->data);
         if (t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended)
             write_out(t);
-        duty = deleg_next(&t->deleg, needs(file_find(c, t->inode)), loop_now_ms());
+        needed = needs(file_find(c, t->inode));
+        duty = deleg_next(&t->deleg, needed, loop_now_ms());
         carry_out(t, duty);
     }
     t->is_busy = false;
-    uint64_t wake_ms = deleg_wake_ms(&t->deleg, needs(file_find(c, t->inode))),
-             now_ms = loop_now_ms();
+    uint64_t wake_ms = deleg_wake_ms(&t->deleg, needed), now_ms = loop_now_ms();
     if (wake_ms != 0)
         loop_timer_start_ms(&t->timer, wake_ms > now_ms ? wake_ms - now_ms : 0);
     if (t->deleg.phase != DELEG_STEADY || t->deleg.hold != DELEG_MODE_NONE)
