@@ -108,14 +108,14 @@ exec 7>&-
 check "and it comes back" wait_for 20 eval 'grep unsynced "$at/shared" && find_them'
 
 # L37: a new leader wants all delegations back, and each needs an invalidation.
-python3 -c "
+check "it uses many files" python3 -c "
 import os
 os.mkdir('$at/many')
 for n in range(${FILES:-30000}):
     os.close(os.open(f'$at/many/{n}', os.O_CREAT | os.O_WRONLY))
     os.close(os.open(f'$at/many/{n}', os.O_RDONLY))"
 sync "$at"
-"$cairn" dev kill --dir "$D" m1 > /dev/null && "$cairn" dev start --dir "$D" m1 > /dev/null
+check "the metaserver restarts" eval '"$cairn" dev kill --dir "$D" m1 && "$cairn" dev start --dir "$D" m1'
 check "after an election, a mount with many files lets others write" sh -c "echo new > '$M/shared'"
 check "and keeps its session" eval 'grep new "$at/shared" && ! grep session.lost "$log"'
 check "it is unmounted" "$cairn" umount "$at"
