@@ -1,9 +1,9 @@
-# Adds each warning flag that the compiler knows to CAIRN_CFLAGS; warnings are errors.
+# Adds each warning flag that the compiler knows to CAIRN_CFLAGS.
+# Warnings are errors only on request, as in check.sh: each new compiler finds new ones.
 AC_DEFUN([CAIRN_WARNINGS], [
   CAIRN_CFLAGS="-std=gnu11 -fno-strict-aliasing -fno-omit-frame-pointer"
   AC_ARG_ENABLE([werror],
-    [AS_HELP_STRING([--disable-werror], [do not turn warnings into errors])],
-    [], [enable_werror=yes])
+    [AS_HELP_STRING([--enable-werror], [turn warnings into errors])])
   save_CFLAGS="$CFLAGS"
   for flag in -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition \
       -Wpointer-arith -Wcast-qual -Wwrite-strings -Wformat=2 -Wundef -Wvla -Wconversion \

@@ -62,9 +62,10 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         struct pending *p = pending_create(cs, NULL);
         p->done = deletes_done;
         p->arg = cs;
-        struct chain_event e = {.kind = CHAIN_EVENT_DELETE,
-                                .request = (uint64_t)(uintptr_t)p,
-                                .u.delete = {row.id, row.copies, row.shard}};
+        struct chain_event e = {
+            .kind = CHAIN_EVENT_DELETE,
+            .request = (uint64_t)(uintptr_t)p,
+            .u.delete = {.id = row.id, .copies = row.copies, .shard = row.shard}};
         d->outstanding++;
         driver_event(cs, &e);
     }

@@ -5,7 +5,12 @@ source=$(cd "$(dirname "$0")/../.." && pwd)
 directory=$1 targets=$2; shift 2
 mkdir -p "$directory"
 cd "$directory"
-[ -e Makefile ] && [ ! "$source/configure" -nt config.status ] || "$source/configure" -q "$@"
+# quickstart.sh uses the directory of the release build, with other arguments. Without arguments the last ones stay.
+if [ $# -gt 0 ] && [ "$(cat arguments 2> /dev/null)" != "$*" ]; then
+    [ ! -e Makefile ] || make -s clean > /dev/null
+    "$source/configure" -q "$@"
+    echo "$*" > arguments
+fi
 # shellcheck disable=SC2086 # several targets
 make -s -j"$(nproc)" $targets > /dev/null
 echo "ok build/${directory##*/}: $targets"

@@ -75,7 +75,7 @@ def main():
     source = into / 'source'
     shutil.copytree(TOP, source, symlinks=True, ignore=lambda at, names: ['build', '.git', 'autom4te.cache'] if at == str(TOP) else [])
     add_level(source)
-    subprocess.run(['./configure', '-q', '--disable-werror', '--disable-dependency-tracking', 'CFLAGS=-O0 -w'], cwd=source, check=True)
+    subprocess.run(['./configure', '-q', '--disable-dependency-tracking', 'CFLAGS=-O0 -w'], cwd=source, check=True)
     build(source, into, 'next', 1, LEVEL)
     build(source, into, 'later', LEVEL, LEVEL + 1)
     shutil.rmtree(source)

@@ -2,8 +2,8 @@
 build() { job "build/$1" builds 3000 "$2" tests/lib/build.sh "${@:3}"; }
 
 # -g1 and -Og compile faster than -g and -O1, and stack traces still name file and line.
-build release "" "$release" all CFLAGS="-O2 -g1"
-build asan "" "$asan" all --enable-sanitize=address,undefined CFLAGS="-Og -g1"
+build release "" "$release" all --enable-werror CFLAGS="-O2 -g1"
+build asan "" "$asan" all --enable-werror --enable-sanitize=address,undefined CFLAGS="-Og -g1"
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
 [ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" tests/lib/debian_once.sh packages "$out/packages"
@@ -11,4 +11,4 @@ build asan-tests build/asan "$asan" check-programs
 [ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" tests/lib/next_release.py "$out/next"
 [ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" tests/lib/last_release.sh "$out/last"
 build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net tests/unit/chunkserver/store/test-chunkserver-store tests/unit/metaserver/test-metaserver-queries" \
-    --enable-sanitize=thread CFLAGS="-Og -g1"
+    --enable-werror --enable-sanitize=thread CFLAGS="-Og -g1"

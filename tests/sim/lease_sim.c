@@ -15,7 +15,8 @@ static uint64_t number_from(const char *name, uint64_t otherwise)
     return text && *text ? strtoull(text, NULL, 10) : otherwise;
 }
 
-static void print(const struct world *w, const char *format, va_list arguments)
+__attribute__((format(printf, 2, 0))) static void print(const struct world *w, const char *format,
+                                                        va_list arguments)
 {
     printf("%8lu ", (unsigned long)w->now_ms);
     (void)vprintf(format, arguments);

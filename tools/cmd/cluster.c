@@ -179,7 +179,6 @@ const struct command command_token = {
     .usage = "",
     .summary = "print a new join line for servers, valid for one day",
     .examples = "sudo cairn token\nsudo cairn token | ssh n4 sudo cairn join -\n",
-    .options = {{NULL}},
 };
 
 /* ---- join ---- */

@@ -43,7 +43,8 @@ static void add(char *text, unsigned width, const char *part)
     size_t size = strlen(text), more = strlen(part), gap = size ? 2 : 0;
     if (size + gap + more > width || size + gap + more >= REPORT_SIZE)
         return;
-    (void)snprintf(text + size, REPORT_SIZE - size, "%s%s", gap ? "  " : "", part);
+    memset(text + size, ' ', gap);
+    memcpy(text + size + gap, part, more + 1);
 }
 
 void report_progress(const struct copy_counts *c, const struct report_rate *rate, uint64_t now_ms,

@@ -67,8 +67,7 @@ static unsigned free_port(unsigned from)
         if (status == 0)
             return port;
     }
-    CHECK(!"a free port");
-    return 0;
+    UNREACHABLE("no port is free");
 }
 
 static void faults_path(unsigned which, char ret_path[96])

@@ -79,7 +79,7 @@ static void view_of_an_earlier_process_is_ignored(void)
                                            .epoch = 1,
                                            .incarnation = 4,
                                            .member_count = 1,
-                                           .members = {{SELF, SLOT_INSYNC}}}};
+                                           .members = {{SELF, SLOT_INSYNC, false}}}};
     step(&event);
     client_write(10, 1, 1, CREATE);
     CU_ASSERT_EQUAL(reply_of(10), -ERR_STALE);
@@ -350,7 +350,7 @@ static void deletes_elsewhere_are_done(void)
                                            .epoch = 1,
                                            .incarnation = 5,
                                            .member_count = 1,
-                                           .members = {{SELF, SLOT_INSYNC}}}};
+                                           .members = {{SELF, SLOT_INSYNC, false}}}};
     view(1, 2, CHAIN_OF(2, 3));
     step(&other);
     head_with_write(10, 1, &forward, &store);

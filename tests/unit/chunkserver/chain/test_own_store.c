@@ -44,13 +44,14 @@ static struct chain_work write_here(uint64_t op)
 
 static void view_other_shard(void)
 {
-    struct chain_event event = {.kind = CHAIN_EVENT_VIEW,
-                                .u.view = {.copies = COPIES,
-                                           .shard = OTHER_SHARD,
-                                           .epoch = 1,
-                                           .incarnation = 5,
-                                           .member_count = 2,
-                                           .members = {{SELF, SLOT_INSYNC}, {4, SLOT_INSYNC}}}};
+    struct chain_event event = {
+        .kind = CHAIN_EVENT_VIEW,
+        .u.view = {.copies = COPIES,
+                   .shard = OTHER_SHARD,
+                   .epoch = 1,
+                   .incarnation = 5,
+                   .member_count = 2,
+                   .members = {{SELF, SLOT_INSYNC, false}, {4, SLOT_INSYNC, false}}}};
     step(&event);
 }
 
