@@ -4,7 +4,7 @@
 #   tests/lib/own_network.sh docs/images/make.sh build/release
 images=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(realpath "${1:?usage: make.sh BUILD-DIRECTORY}")
-. "$images/../../tests/integration/lib.sh"
+. "$images/../../tests/lib/integration.sh"
 begin pictures
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D CAIRN_DEV_WEB=yes
 clients="build-1 render-7 archive"
@@ -36,7 +36,7 @@ again render & again build & again play &
 sleep 100 # for the graphs
 "$cairn" server drain c4 --bwlimit 6M --yes || exit
 
-PYTHONPATH=$here /usr/bin/python3 - "$url" "$images" << 'P' && optipng -quiet -o2 "$images"/*.png
+PYTHONPATH=$top/tests/integration/web /usr/bin/python3 - "$url" "$images" << 'P' && optipng -quiet -o2 "$images"/*.png
 import re, sys, time
 from browser import browser, save_picture, text_of
 with browser() as driver:

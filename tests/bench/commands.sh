@@ -4,7 +4,7 @@
 # The cluster is on a new ext4 with a journal. CPU is that of the whole machine. Jobs run by turns; the median counts. Needs root.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
-. "$bench/../integration/lib.sh"
+. "$bench/../lib/integration.sh"
 begin commands
 tree=${TREE:-/usr/include/linux} size=${SIZE_MIB:-512} second=$work/second D=$work/disk/cluster
 mkdir "$work/disk" "$second" && truncate -s 30G "$work/image" && mkfs.ext4 -q -m 0 -E lazy_itable_init=0,lazy_journal_init=0 "$work/image" &&

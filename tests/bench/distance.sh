@@ -5,7 +5,7 @@
 # new ones. Each job ends with an fsync, so its time is that until the leader knows all. Needs root, and some minutes.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
-. "$bench/../integration/lib.sh"
+. "$bench/../lib/integration.sh"
 begin distance
 tree=${TREE:-/usr/include} files=${FILES:-2000} disk=$work
 truncate -s 20G "$disk/image" && mkfs.ext4 -q -m 0 -E lazy_itable_init=0 "$disk/image" || exit 1
@@ -13,7 +13,7 @@ tar cf "$disk/tree.tar" -C "$tree" . && git clone -q --bare --no-local "$bench/.
 loop=$(losetup -f --show --direct-io=on "$disk/image") && mount "$loop" "$M" && losetup -d "$loop" || exit 1
 work=$M M=$work/far
 mkdir "$M"
-. "$here/rig.sh"
+. "$lib/rig.sh"
 rig_down() { # in place of that of the tests
     rig_stop
     umount -l "$work" && rm -rf "$disk"

@@ -1,4 +1,4 @@
-# Distance between the mount of tests/integration/rig.sh and its cluster. Sourced; $bench is this directory.
+# Distance between the mount of tests/lib/rig.sh and its cluster. Sourced; $bench is this directory.
 # far MS: the card of u1 is on a bridge of its own, with a long wire to the others.
 far() {
     [ -z "${pid[wire]:-}" ] || { kill "${pid[wire]}"; wait "${pid[wire]}"; unset 'pid[wire]'; }

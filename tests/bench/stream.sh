@@ -4,9 +4,9 @@
 # Each host has a network of its own, and all is encrypted. Needs root, and a minute.
 bench=$(cd "$(dirname "$0")" && pwd)
 CAIRN_BUILD=$(cd "${1:-$bench/../../build/release}" && pwd)
-. "$bench/../integration/lib.sh"
+. "$bench/../lib/integration.sh"
 begin stream
-. "$here/rig.sh"
+. "$lib/rig.sh"
 . "$bench/far.sh"
 size=${SIZE_MIB:-512}
 

@@ -1,7 +1,7 @@
 # Machines with Debian 12 and its systemd, each an overlay of $tree with a network of its own. Sourced after `begin` by a script that
 # has set `hosts`, and in the array `number` the last byte of each one's address.
-. "$here/../lib/hosts.sh"
-. "$here/../lib/debian.sh"
+. "$lib/hosts.sh"
+. "$lib/debian.sh"
 declare -A machine first
 groups=$(findmnt -t cgroup2 -n -o TARGET | head -1)
 if [ -z "$groups" ] || ! mkdir "$groups/$(net try)" 2> /dev/null; then

@@ -2,7 +2,7 @@
 # A row is a program of the build, or the name of a script in tests/integration, and its environment.
 while read -r name settings; do
     case $name in
-    t0*) command=(tests/lib/own_network.sh bash "tests/integration/$name.sh") ;;
+    t0*) command=(tests/lib/own_network.sh bash tests/integration/*/"$name.sh") ;;
     *) command=("$release/$name") ;;
     esac
     # shellcheck disable=SC2086 # a word for each setting

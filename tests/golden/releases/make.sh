@@ -2,14 +2,14 @@
 # Makes VERSION.tar.xz: the data directories of a small cluster of this release, a backup, and the list of its files.
 # t0083 starts each of them for ever, so never make one again after its release. The key in it protects nothing.
 # usage: CAIRN_BUILD=... tests/lib/own_network.sh tests/golden/releases/make.sh
-. "$(dirname "$0")/../../integration/lib.sh"
+. "$(dirname "$0")/../../lib/integration.sh"
 begin release
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
 
 few_shards 16 --chunk 3
 cluster_up
-check "everything that a file system can hold" env LEVELS=20 python3 "$here/everything.py" "$M/tree" 30
+check "everything that a file system can hold" env LEVELS=20 python3 "$lib/everything.py" "$M/tree" 30
 mkdir "$M/three"
 echo three > "$M/three/file"
 check "another number of replicas, by a job" "$cairn" replicas set -r --wait 3 "$M/three"
@@ -30,11 +30,11 @@ echo gone > "$M/gone"
 sync "$M/gone"
 rm "$M/gone"
 sync "$M"
-python3 "$here/tree.py" "$M" > "$D/listing"
+python3 "$lib/tree.py" "$M" > "$D/listing"
 "$cairn" umount "$M"
 check "all stops" cluster_down
 tar -C "$D" -cSf "$work/all.tar" key listing m{1,2,3}/data c{1,2,3}/data
 cluster_up
 check "a backup" "$cairn" meta backup "$work/backup"
 tar -C "$work" -rf "$work/all.tar" backup
-[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$here/../golden/releases/$version.tar.xz"
+[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$top/tests/golden/releases/$version.tar.xz"

@@ -1,0 +1,43 @@
+#!/bin/bash
+# The data directories and the backup of each release (tests/golden/releases) start and read right, for ever.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0083-old-directories
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+is_as_listed() { python3 "$lib/tree.py" "$M" | diff -a "$D/listing" -; }
+unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
+
+cluster_up --chunk 3
+for archive in "$top"/tests/golden/releases/*.tar.xz; do
+    release=$(basename "$archive" .tar.xz)
+    unpack "$archive"
+    rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
+    cluster_up
+    check "$release: all files are as they were" is_as_listed
+    check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
+    check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
+    check "$release: all copies get in sync" wait_for 60 all_copies
+    check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
+    check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
+    check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
+    if [ "$release" != 0.2.0 ]; then
+        refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
+        check "$release: its trash has a tree with a quota" sh -c "'$cairn' trash restore '$M/removed' && '$cairn' quota ls | grep /removed"
+        check "$release: and its contents" grep restorable "$M/removed/file"
+    fi
+    check "$release: files can be changed" sh -c "echo more >> '$M/later' && sync '$M/later' && rm -r '$M/tree/holes'"
+    check "$release: it gets its sums" wait_for 30 python3 "$lib/quota.py" sums "$cairn" "$M" "$M"
+    check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1
+    refuse "$release: which holds" 1 'quota exceeded' touch "$M/tree/one-more"
+    check "$release: no file is damaged" "$cairn" damage ls
+    check "$release: the metadata is sound" "$cairn" fsck
+
+    unpack "$archive"
+    rm -r "$D"/m?/data
+    "$cairn" dev start c1 c2 c3 > /dev/null
+    check "$release: its backup is restored" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
+    cluster_up
+    check "$release: with all files" is_as_listed
+    cluster_down
+    rm -r "$D"
+    cluster_up --chunk 3
+done

@@ -1,0 +1,78 @@
+#!/bin/bash
+# P1: all chunkservers lose power, or their disks fail to flush, after a write was acknowledged and before
+# anything was synced, while the mount lives on. A sync that comes later must not say that the write is
+# there when it may not be.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0026-late-sync
+export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0 # leaks cannot be looked for under strace
+disk=$work/disk.img directory=$work/disk
+trap 'finish_code=$?; "$cairn" dev kill --dir "$D" all > /dev/null 2>&1; umount -l "$directory" 2> /dev/null; (exit $finish_code); finish' EXIT
+truncate -s 2G "$disk"; mkdir -p "$directory"
+mkfs.ext4 -q -m 0 "$disk" && mount -o loop "$disk" "$directory" || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
+cluster_up --chunk 2
+cluster_down
+for server in c1 c2; do mv "$D/$server/data" "$directory/$server" && ln -s "$directory/$server" "$D/$server/data"; done
+cluster_up
+
+cat > "$work/writer.py" <<'P'
+import os, sys, time
+mount, work = sys.argv[1:]
+def step(name): open(f'{work}/{name}', 'w').close()
+def wait(name):
+    while not os.path.exists(f'{work}/{name}'): time.sleep(0.05)
+fd = os.open(f'{mount}/file', os.O_CREAT | os.O_RDWR)
+os.pwrite(fd, b'old' * 20000, 0); os.fsync(fd)
+os.pwrite(fd, b'new' * 20000, 0)
+step('written'); wait('back')
+for attempt in 'first', 'second':
+    try: os.fsync(fd); print(attempt, 'ok', flush=True)
+    except OSError as e: print(attempt, e.errno, flush=True)
+os.pwrite(fd, b'end' * 20000, 0); os.fsync(fd); print('end', 'ok', flush=True)
+P
+# The content that is found on the disks after CUT, between a write and its sync, and what the syncs say.
+late_sync() { # CUT
+    rm -f "$work/written" "$work/back"
+    python3 "$work/writer.py" "$M" "$work" > "$work/said" 2>&1 &
+    writer=$!
+    wait_for 20 test -e "$work/written"
+    sleep 1.6 # it has left the mount, and is in the page caches
+    "$1"
+    "$cairn" dev start --dir "$D" c1 c2 > /dev/null
+    check "the servers are back ($1)" wait_for 30 all_copies
+    content=$("$cairn" cat --cluster "$D" cairn:/file | head -c 3)
+    touch "$work/back"
+    check "the writer ends ($1)" wait_for 60 grep -q '^end' "$work/said"
+    kill $writer 2> /dev/null
+    echo "# $1: on the disks $content; the writer: $(tr '\n' ' ' < "$work/said")"
+    check "the first sync says so ($1)" grep -q '^first 5$' "$work/said"
+    check "once ($1)" grep -q '^second ok$' "$work/said"
+    check "what is written then is right ($1)" test "$("$cairn" cat --cluster "$D" cairn:/file | head -c 3)" = end
+}
+
+power_cut() {
+    python3 -c "
+import fcntl, os, struct
+fd = os.open('$directory', os.O_RDONLY)
+fcntl.ioctl(fd, 0x8004587d, struct.pack('I', 2))  # EXT4_IOC_SHUTDOWN, nothing is flushed"
+    "$cairn" dev kill --dir "$D" c1 c2 > /dev/null
+    check "the power is cut" wait_for 10 umount "$directory"
+    mount -o loop "$disk" "$directory"
+}
+for attempt in 1 2 3 4 5; do # others on this machine may have flushed all disks in that moment
+    late_sync power_cut
+    [ "$content" = new ] || break
+done
+check "what was acknowledged last is gone, or this test shows nothing" test "$content" = old
+
+# The pages stay here, since strace only claims that the flushes failed; a real disk may drop them.
+failed_flushes() {
+    local server pid tracers=()
+    for server in c1 c2; do
+        pid=$(pgrep -f "cairn-chunkserver .*$D/$server")
+        strace -qq -f -p "$pid" -e trace=fdatasync,fsync,syncfs -e inject=fdatasync,fsync,syncfs:error=EIO \
+            -o /dev/null & tracers+=($!)
+    done
+    check "both servers end" wait "${tracers[@]}"
+}
+if command -v strace > /dev/null; then late_sync failed_flushes; else skip "failed flushes" "needs strace"; fi
+cluster_down

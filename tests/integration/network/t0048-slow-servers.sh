@@ -1,0 +1,53 @@
+#!/bin/bash
+# B2 to B5, between hosts, with three replicas: a slow disk; a slow witness beside a broken path; two slow servers, of which none is
+# put aside. The release build: fail_at.so is preloaded.
+CAIRN_BUILD=${CAIRN_BUILD:-${CAIRN_RELEASE:-}}
+[ -n "$CAIRN_BUILD" ] || unset CAIRN_BUILD
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0048-slow-servers
+. "$lib/rig.sh"
+export REPLICAS=3
+
+aside() { cat "$work"/m?.log | grep -o 'target\.aside.* name=c[0-9]' | sed 's/.*=//' | sort -u | tr '\n' ' '; }
+# goes_on NAME: the first stall ends, and there is no second one. The leader logs its decision before the others have acted on it.
+goes_on() {
+    check "$1: the work goes on" wait_for 60 has_made $(($(calls) + 300))
+    load_end
+    load "$1, no second stall" 3
+    check "$1, no second stall: the work goes on" wait_for 60 has_made 2000
+    load_end
+}
+
+# Each call on its disk takes 200 ms: seven bytes of struct fail_control (fail_at.h).
+head -c 4096 /dev/zero > "$work/disk"
+preload[c3]="LD_PRELOAD=$build/tests/lib/fail_at.so FAIL_AT_DIR=$work/c3/data FAIL_AT_CONTROL=$work/disk"
+set_disk() { python3 -c 'import struct, sys; open(sys.argv[1], "r+b").write(struct.pack("<III", int(sys.argv[2]), 0, 200))' "$work/disk" "$1"; }
+rig_up
+load "slow disk"
+set_disk 3
+check "slow disk: it is put aside" wait_for 60 told "target.aside.* name=c3:"
+goes_on "slow disk"
+check "slow disk: nobody else is aside" test "$(aside)" = "c3 "
+set_disk 0
+check "slow disk: it is taken back" wait_for 90 told "target.back.* name=c3:"
+unset "preload[c3]"
+
+rig_up
+load "slow witness"
+leads=$(leader)
+cut "$leads" c1; cut c1 "$leads"
+rate c2 1mbit
+check "slow witness: it is put aside itself" wait_for 60 told "target.aside.* name=c2:"
+goes_on "slow witness"
+check "slow witness: nobody else is aside" test "$(aside)" = "c2 "
+
+rig_up
+load "two slow servers" 600
+rate c2 1mbit; rate c4 1mbit
+both() { told "target.slow.* name=c2 " && told "target.slow.* name=c4 "; }
+check "two slow servers: both are named" wait_for 60 both
+check "two slow servers: a larger file is written" dd if=/dev/zero of="$M/large" bs=64K count=4 conv=fsync
+check "two slow servers: none is aside" test "$(aside)" = ""
+check "two slow servers: nobody leaves a shard" bash -c "! grep -h 'member.out_of_sync\|target.offline' '$work'/*.log"
+rate c2; rate c4
+load_end

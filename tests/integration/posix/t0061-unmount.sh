@@ -1,0 +1,48 @@
+#!/bin/bash
+# L29: a job copies files, unmounts and ends, and the mount is killed with it. Each way to unmount has waited for the files, or
+# says that they are lost.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0061-unmount
+cluster_up --meta 1 --chunk 1 --replicas 1
+job=$work/job
+mkdir "$job" "$work/sbin" "$work/results"
+cp "$top/fuse/umount.fuse.cairn" "$work/sbin"
+for n in 1 2 3; do head -c 50000 /dev/urandom > "$work/results/$n"; done
+chunkserver=$(cut -d' ' -f1 "$D/c1/pid")
+trap 'finish_code=$?; kill -CONT "$chunkserver"; umount -l "$job" 2> /dev/null; (exit $finish_code); finish' EXIT
+
+# Runs a command where the helper is installed. Then the unmount is repeated for this namespace.
+packaged() {
+    unshare --mount bash -c 'mount -t overlay -o "lowerdir=$0/sbin:/usr/sbin" overlay /usr/sbin && cd "$0" && "$@"' "$work" "$@" &&
+        umount -l "$job"
+}
+# The mount answers first only when it has its inode numbers: until then a close waits for the chunkserver.
+closes_early() {
+    mkdir "$job/$1.$((++tries))" && kill -STOP "$chunkserver" && { timeout 1 cp "$work"/results/* "$job/$1.$tries" || ! kill -CONT "$chunkserver"; }
+}
+# copy NAME: the files are closed, and their data is in the mount only.
+copy() {
+    "$cairn" mount "$D" "$job" 2> /dev/null && mount_pid=$(pgrep -f "^cairn-mount .*$job\$") && tries=0 && wait_for 30 closes_early "$1"
+}
+waits_or_has_ended() { [ ! -e "/proc/$1" ] || grep -qs 'request_wait_answer\|fuse' $(pgrep -f 'umount|^sync ' | sed 's|.*|/proc/&/wchan|') /dev/null; }
+ends_with_all() {
+    local name=$1; shift
+    copy "$name" || return 1
+    { "$@" && kill -9 "$mount_pid"; true; } &
+    wait_for 20 waits_or_has_ended $!
+    kill -CONT "$chunkserver"
+    wait $!
+    ! mountpoint -q "$job" && diff -r "$work/results" "$M/$name.$tries"
+}
+check "cairn umount waits" ends_with_all tool "$cairn" umount "$job"
+check "umount of a full path waits" ends_with_all full umount "$job"
+check "umount of another path waits in the helper" ends_with_all helper packaged umount job
+
+# The mount is silent while another one wants its directory: its session ends.
+lose() {
+    copy "$1" && kill -STOP "$mount_pid" && kill -CONT "$chunkserver" && ls "$M/$1.$tries" && kill -CONT "$mount_pid"
+}
+check "a mount loses its last changes" lose lost
+says_lost() { ! packaged umount "$job" 2> "$work/said" && grep "are lost" "$work/said" && mountpoint "$job"; }
+check "umount says so, and leaves it mounted" says_lost
+check "the next try unmounts" "$cairn" umount "$job"
