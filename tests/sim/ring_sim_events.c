@@ -11,7 +11,7 @@ static const double load_bound = 1.06, move_bound = 1.25, leave_bound = 1.05, ho
 
 static void named(const char *event, const char *figure, double value, double bound)
 {
-    char name[96];
+    char name[128];
     (void)snprintf(name, sizeof name, "%s: %s", event, figure);
     row(name, value, bound);
 }
