@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the Debian packages that building, running and testing need, only those that are missing.
-#   install-packages.sh build|check|full       full: also what `./check.sh full` runs
+#   install-packages.sh build|check|full       full: also what the longer checks run
 set -eu
 build="gcc make autoconf automake pkg-config libc6-dev libfuse3-dev fuse3 libevent-dev liblmdb-dev libjansson-dev libinih-dev libcunit1-dev libisal-dev libssl-dev zlib1g-dev"
 check="$build acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"

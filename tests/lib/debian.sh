@@ -1,4 +1,4 @@
-# Packages of these sources, and a bare Debian 12 for them, both below $work. Sourced after integration.sh.
+# Packages of these sources, and a bare Debian 12 (DEBIAN_SUITE) for them, both below $work. Sourced after integration.sh.
 # It needs a mirror of Debian (DEBIAN_MIRROR). CAIRN_DEBS names a directory with packages that were built already,
 # DEBIAN_TREE one that debootstrap has filled.
 tree=$work/tree packages=$work/packages

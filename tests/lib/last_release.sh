@@ -12,6 +12,7 @@ if [ "$(git -C "$top" rev-parse --is-shallow-repository)" != false ]; then
 fi
 commit=$(git -C "$top" log -1 --format=%H --diff-filter=A -- "tests/golden/releases/$last.tar.xz")
 [ -n "$commit" ] || { echo "not ok build/last: release $last is not committed"; exit 1; }
+[ "$(cat "$1/commit" 2> /dev/null)" != "$commit" ] || { echo "ok build/last: $last, built before"; exit 0; }
 
 rm -rf "$1"
 mkdir -p "$1/tree"
@@ -20,4 +21,5 @@ cd "$1"
 DEB_CFLAGS_APPEND="-g0 -O0 -w" DEB_BUILD_OPTIONS="parallel=$(nproc) nostrip" sh tree/packaging/build-deb.sh "$PWD/packages" > /dev/null
 (cd packages/source/debian/build && cp --parents "${programs[@]}" "$OLDPWD")
 rm -rf tree packages/source
+echo "$commit" > commit
 echo "ok build/last: $last"

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """Runs the jobs of check.sh side by side, and counts their lines "ok", "not ok" and "ok ... # skipped".
 
-usage: pool.py LOG quick|full|soak [WORD...] < JOBS
+usage: pool.py LOG quick|full|release|soak [WORD...] < JOBS
 
 A job is a line with tabs between: name, lane, limit in seconds, the jobs that it needs, and the words of its command. In each lane jobs
-start in the order of their lines. A WORD chooses a part (the name up to its "/"), or else the jobs that have it in their name.
+start in the order of their lines. A name is PART/TEST or PART/SUBJECT/TEST. A WORD chooses a part or a subject, or else the jobs that
+have it in their name.
 A job that fails without a "not ok" line, runs over its limit, or prints no "ok" line counts as one failure.
+
+PASSED=FILE lists the jobs that have passed; they do not run again. When all have, the file is removed. With MINUTES= no job begins after
+that time.
 """
 import contextlib
 import ctypes
@@ -33,7 +37,8 @@ OVER_LIMIT = 124  # of timeout(1)
 class Job:
     def __init__(self, line):
         self.name, self.lane, self.limit_s, needs, *self.command = line.rstrip('\n').split('\t')
-        self.part = self.name.split('/')[0]
+        self.groups = self.name.split('/')[:2 if self.name.split(' ')[0].count('/') > 1 else 1]
+        self.part = self.groups[0]
         self.needs = needs.split()
         self.is_good = None  # until it has ended
         self.begun_s = self.wall_s = self.cpu_s = 0
@@ -73,11 +78,31 @@ def supervise(job):
     return status if status >= 0 else 128 - status
 
 
+class Record:
+    """The names of the jobs that have passed in earlier runs. Without a path it stays empty."""
+
+    def __init__(self, path):
+        self.path = path and pathlib.Path(path)
+        self.names = set(self.path.read_text().splitlines() if path and self.path.exists() else [])
+
+    def add(self, job):
+        if self.path:
+            self.names.add(job.name)
+            with self.path.open('a') as file:
+                print(job.name, file=file)
+
+    def close(self, jobs):
+        """When all jobs have passed, the next run begins anew."""
+        if self.path and all(job.name in self.names for job in jobs if job.part != 'build'):
+            self.path.unlink()
+
+
 class Pool:
-    def __init__(self, jobs, log):
+    def __init__(self, jobs, log, record):
         self.jobs = {job.name: job for job in jobs}
         self.waiting, self.running = list(jobs), {}
-        self.log, self.begun = log, time.monotonic()
+        self.log, self.record, self.begun = log, record, time.monotonic()
+        self.last_start = self.begun + 60 * float(os.environ.get('MINUTES') or 'inf')
         self.passed, self.failed, self.skipped = [], [], []
 
     def say(self, line):
@@ -108,6 +133,8 @@ class Pool:
         self.running[pid] = job
 
     def start_ready(self):
+        if time.monotonic() > self.last_start:
+            return
         for job in list(self.waiting):
             needs = [self.jobs[name] for name in job.needs if name in self.jobs]
             bad = [need.name for need in needs if need.is_good is False]
@@ -138,6 +165,8 @@ class Pool:
             self.fail(job, f'exit status {status}')
         elif job.is_good and not any(line.startswith('ok ') for line in lines):
             self.fail(job, 'ran no test')
+        if job.is_good and job.part != 'build' and not any(' # skipped' in line for line in lines):
+            self.record.add(job)
         print(f'# took {job.figures()}', file=self.log, flush=True)
         sys.stdout.flush()
 
@@ -148,8 +177,8 @@ class Pool:
             job.wall_s = time.monotonic() - self.begun - job.begun_s
             job.cpu_s = usage.ru_utime + usage.ru_stime
             self.judge(job, os.waitstatus_to_exitcode(status))
-        for job in self.waiting:
-            self.fail(job, 'what it needs has not run')
+        if self.waiting:
+            self.failed.append(f'{len(self.waiting)} jobs have not begun; run the check again')
 
     def stop(self):
         """Each job gets the time to take its cluster down, however often the signal comes."""
@@ -162,7 +191,7 @@ class Pool:
 
     def report(self, may_skip):
         """Returns whether all is well."""
-        jobs = self.jobs.values()
+        jobs = [job for job in self.jobs.values() if job not in self.waiting]
         self.say('== the ten slowest')
         for job in sorted(jobs, key=lambda job: -job.wall_s)[:10]:
             self.say(job.figures())
@@ -183,14 +212,14 @@ class Pool:
         return not self.failed and (may_skip or not self.skipped)
 
 
-def choose(jobs, words):
-    """The jobs that the words name, or all tests, with what they need."""
-    parts = {job.part for job in jobs}
-    names = set() if words else {job.name for job in jobs if job.part != 'build'}
+def choose(jobs, words, passed):
+    """The jobs that the words name, or all tests that have not passed, with what they need."""
+    groups = {group for job in jobs for group in job.groups}
+    names = set() if words else {job.name for job in jobs if job.part != 'build'} - passed
     for word in words:
-        named = {job.name for job in jobs if (job.part == word if word in parts else word in job.name)}
+        named = {job.name for job in jobs if word in (job.groups if word in groups else job.name)}
         if not named:
-            sys.exit(f'no part and no test of this check is called {word}; the parts are {", ".join(sorted(parts))}')
+            sys.exit(f'no part, subject or test of this check is called {word}; try {", ".join(sorted(groups))}')
         names |= named
     for job in reversed(jobs):  # what a job needs stands before it
         if job.name in names:
@@ -202,15 +231,19 @@ def main():
     if len(sys.argv) < 3:
         sys.exit(__doc__)
     path, check, *words = sys.argv[1:]
-    jobs = choose([Job(line) for line in sys.stdin], words)
+    jobs = [Job(line) for line in sys.stdin]
+    record = Record(os.environ.pop('PASSED', None))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with open(path, 'w') as log:
-        pool = Pool(jobs, log)
+        pool = Pool(choose(jobs, words, record.names), log, record)
+        if record.names and not words:
+            pool.say(f'# {len(record.names)} jobs have passed before; to begin anew, remove {record.path}')
         try:
             pool.run()
         except KeyboardInterrupt:
             pool.stop()
             sys.exit(130)
+        record.close(jobs)
         sys.exit(not pool.report(may_skip=check == 'quick'))
 
 

@@ -1,5 +1,5 @@
 # The parsers of bytes from outside, under libFuzzer: seconds of CPU for each target. Sourced by check.sh.
-# `full` always begins with the same seed, `soak` with a new one. They need a build of their own, so CAIRN_BUILD leaves them out.
+# `release` always begins with the same seed, `soak` with a new one. They need a build of their own, so CAIRN_BUILD leaves them out.
 if [ -n "${CAIRN_BUILD:-}" ]; then
     :
 elif [ "$check" = soak ]; then

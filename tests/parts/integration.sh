@@ -1,32 +1,30 @@
-# Real daemons on loopback with a real mount, each script in a network of its own. Sourced by check.sh.
+# Real daemons with real mounts, each script in a network of its own. Sourced by check.sh.
 #
-# These are all that the quick check runs, always under ASan. `full` runs the others on the release build, `soak` under ASan.
+# These are all that the quick check runs, always under ASan. The others run on the release build, and in `soak` under ASan.
 few="t0003 t0042 t0001 t0002 t0004 t0007 t0031 t0034 t0035"
 # These begin first, so that none of them is left alone at the end.
-longest="t0050 t0091 t0043 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
+longest="t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
 
 for script in $(for number in $longest $few t0; do ls tests/integration/*/"$number"*.sh; done | awk '!seen[$0]++'); do
-    name=$(basename "$script" .sh)
+    name=$(basename "$script" .sh) subject=$(subject_of "$script")
     if [[ $few = *${name%%-*}* ]]; then
         directory=$asan needs=build/asan
-    elif [ "$check" = quick ]; then
+    elif [ "$check" = quick ] || [ "$check/$subject" = full/packages ]; then
         continue
     elif [ "$check" = soak ]; then
         directory=$asan needs="build/asan-tests build/release-tests"
     else
         directory=$release needs=build/release-tests
     fi
+    limit=900 settings=() isolate=(tests/lib/own_network.sh)
     case $name in
-    t0043-* | t0050-* | t0091-*) # they download, and have networks for what they install
-        needs="build/release build/packages build/tree"
-        [[ $name != t0091-* ]] || needs+=" build/last"
-        [ "$check" = soak ] || job "integration/$name" waits 900 "$needs" \
-            env "CAIRN_ASAN=$release" "CAIRN_LAST=${CAIRN_LAST:-$out/last}" "CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}" \
-            unshare --mount --propagation slave bash "$script" ;;
-    t0076-*) job "integration/$name" waits 900 "$needs build/next" env "CAIRN_ASAN=$directory" "CAIRN_NEXT=${CAIRN_NEXT:-$out/next}" \
-        tests/lib/own_network.sh bash "$script" ;;
-    t0082-*) job "integration/$name" waits 900 "$needs build/last" env "CAIRN_ASAN=$directory" "CAIRN_LAST=${CAIRN_LAST:-$out/last}" \
-        tests/lib/own_network.sh bash "$script" ;;
-    *) job "integration/$name" waits 900 "$needs" env "CAIRN_ASAN=$directory" tests/lib/own_network.sh bash "$script" ;;
+    t0043-* | t0050-* | t0091-* | t0093-*) # they download, and have networks for what they install
+        [ "$check" != soak ] || continue
+        needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
+        settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}") ;;&
+    t0082-* | t0091-*) needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") ;;
+    t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") ;;
+    t0093-*) needs=build/tree limit=3000 ;;
     esac
+    job "integration/$subject/$name" waits $limit "$needs" env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done

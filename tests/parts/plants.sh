@@ -1,6 +1,8 @@
-# Bugs planted in the release build. In `full` the first test of each must see it, in `soak` all others. Sourced by check.sh.
-# Whole clusters take longest, and begin first.
-while read -r name test; do
-    [[ $name = *:1 ]] && belongs=full || belongs=soak
-    [ "$check" != $belongs ] || job "plants/$name" "$(lane_of "${test%% *}")" 1500 build/release-tests tests/plants/run "$release" "$name"
-done < <(tests/plants/run --list | sort -s -k2.1,2.7)
+# Bugs planted in the release build. In `release` the first test of each must see it, in `soak` all others.
+# `full` takes those whose source or test has changed, and a tenth of the rest. Whole clusters take longest, and begin first.
+# Sourced by check.sh.
+while read -r name program _; do
+    [[ $name = *:1 ]] && is_first=true || is_first=false
+    if [ "$check" = soak ]; then ! $is_first; else $is_first; fi || continue
+    job "plants/$(subject_of "$program")/$name" "$(lane_of "$program")" 1500 build/release-tests tests/plants/run "$release" "$name"
+done < <(tests/plants/run --list $since | sort -s -k2.1,2.7)

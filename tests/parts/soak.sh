@@ -2,11 +2,11 @@
 # A row is a program of the build, or the name of a script in tests/integration, and its environment.
 while read -r name settings; do
     case $name in
-    t0*) command=(tests/lib/own_network.sh bash tests/integration/*/"$name.sh") ;;
-    *) command=("$release/$name") ;;
+    t0*) path=$(echo tests/integration/*/"$name.sh") command=(tests/lib/own_network.sh bash "$path") ;;
+    *) path=$name command=("$release/$name") ;;
     esac
     # shellcheck disable=SC2086 # a word for each setting
-    job "long/${name##*/} $settings" "$(lane_of "$name")" 36000 build/release-tests env "CAIRN_ASAN=$release" $settings "${command[@]}"
+    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 build/release-tests env "CAIRN_ASAN=$release" $settings "${command[@]}"
 done << 'TABLE'
 t0001-files                  SIZE_MIB=4096
 t0002-leader                 KILLS=10
@@ -48,7 +48,7 @@ tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-leases         SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-pause          SEEDS=20000
-tests/sim/sim-behind            SEEDS=5000
+tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1
 tests/unit/chunkserver/store/test-chunkserver-store EVERY=1

@@ -1,5 +1,5 @@
-# Unit tests of every room under ASan and UBSan. `full` adds the rooms with threads under TSan. Sourced by check.sh.
-unit() { job "unit/${1##*/}$2" "$3" 900 build/asan-tests "${@:4}" "$asan/$1"; }
+# Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
+unit() { job "unit/$(subject_of "$1")/${1##*/}$2" "$3" 900 build/asan-tests "${@:4}" "$asan/$1"; }
 # The programs that mostly wait for servers begin first, each as so many processes.
 declare -A processes=([test-chunkserver]=4 [test-metaserver]=7)
 programs=$(grep -r --include=local.mk '^check_PROGRAMS' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)
@@ -11,8 +11,8 @@ done
 for program in $programs; do
     [ -n "${processes[${program##*/}]:-}" ] || unit "$program" "" "$(lane_of "$program")" "${waiting[@]}"
 done
-if [ "$check" = full ] && [ -z "${CAIRN_BUILD:-}" ]; then
-    tsan() { job "unit/${1##*/} under TSan" waits 900 build/tsan tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"; }
+if [ "$check" != quick ] && [ -z "${CAIRN_BUILD:-}" ]; then
+    tsan() { job "unit/$(subject_of "$1")/${1##*/} under TSan" waits 900 build/tsan tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"; }
     tsan common/net/test-common-net
     tsan chunkserver/store/test-chunkserver-store threads
     tsan metaserver/test-metaserver-queries
