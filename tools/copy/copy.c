@@ -161,7 +161,7 @@ static int compare_sizes(const void *a, const void *b)
 
 /* The smallest first and one at a time: what fits arrives. After the first that does not, there is
  * no use in trying larger ones. */
-static void try_full_again(struct bulk_copy *c)
+void copy_full_again(struct bulk_copy *c)
 {
     struct job **jobs = calloc(c->full_count + 1, sizeof *jobs);
     unsigned count = 0, i = 0;
@@ -238,9 +238,8 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
             c->source_failed = true;
     }
     jobs_wait(c);
-    try_full_again(c);
+    copy_full_again(c);
     int status = remove_all(c);
-    try_full_again(c); /* what took the place of something removed */
     if (!c->source_failed)
         tell_missing(c, tops);
     int worse = settle_end(c);

@@ -142,6 +142,8 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count);
 /* No more is begun, what is under way ends soon. The first reason counts. */
 void copy_stop(struct bulk_copy *c, int status);
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status);
+/* Tries the files once more for which there was no space, and waits for them. */
+void copy_full_again(struct bulk_copy *c);
 /* Removes what did not become a copy for this reason. */
 void copy_discard(struct dir *d, const char *temporary, int status);
 /* What should be known, and is no failure. */
@@ -240,7 +242,7 @@ void links_release(struct bulk_copy *c);
 /* A name that the source does not have; goes at the end. `then` takes its place, or is NULL. */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
                   struct job *take_then);
-/* What was collected goes, unless it is more than it may be: -ERR_REFUSED. */
+/* What was collected goes, unless a copy has failed, or it is more than it may be: -ERR_REFUSED. */
 int remove_all(struct bulk_copy *c);
 /* One name that is no directory. */
 void remove_name(struct bulk_copy *c, struct job *take_job);

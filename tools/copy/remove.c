@@ -84,6 +84,16 @@ static uint64_t count_victims(struct bulk_copy *c, uint64_t *ret_tops)
     return c->counts.removed;
 }
 
+/* A file that has not arrived may have been renamed at the source. Then its old name, which can be
+ * anywhere, is its only copy at the target. */
+static int keep_all(void)
+{
+    (void)fprintf(stderr,
+                  "cairn: old names stay, because not all new ones could be copied\n"
+                  "  if the target is full, remove some first; to see them: --dry-run -v\n");
+    return -ERR_CANCELLED;
+}
+
 static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
 {
     uint64_t all = c->target_count + count - tops;
@@ -94,6 +104,8 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
                               "read\n");
         return -ERR_CANCELLED;
     }
+    if (c->counts.failed > 0)
+        return keep_all();
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
     (void)fprintf(stderr,
@@ -104,18 +116,16 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
     return -ERR_REFUSED;
 }
 
-int remove_all(struct bulk_copy *c)
+/* Removes the names whose place another one takes, or the rest. With a `status` they stay. */
+static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
 {
-    uint64_t tops, count;
-    if (list_empty(&c->victims))
-        return 0;
-    count = count_victims(c, &tops);
-    int status = judge(c, count, tops);
-    if (!c->options.dry_run)
-        c->counts.removed = 0;
-    while (!list_empty(&c->victims)) {
-        struct job *j = CONTAINER_OF(c->victims.next, struct job, node);
-        list_remove(&j->node);
+    struct list *next;
+    for (struct list *node = c->victims.next; node != &c->victims; node = next) {
+        struct job *j = CONTAINER_OF(node, struct job, node);
+        next = node->next;
+        if ((j->then != NULL) != are_replaced)
+            continue;
+        list_remove(node);
         if (status == 0 && !c->options.dry_run) {
             job_add(c, j);
             continue;
@@ -127,5 +137,21 @@ int remove_all(struct bulk_copy *c)
         job_end(c, j, 0);
     }
     jobs_wait(c);
+    copy_full_again(c);
+}
+
+int remove_all(struct bulk_copy *c)
+{
+    uint64_t tops, count;
+    if (list_empty(&c->victims))
+        return 0;
+    count = count_victims(c, &tops);
+    int status = judge(c, count, tops);
+    if (!c->options.dry_run)
+        c->counts.removed = 0;
+    remove_some(c, true, status);
+    if (status == 0 && c->counts.failed > 0 && !list_empty(&c->victims))
+        status = keep_all();
+    remove_some(c, false, status);
     return status == -ERR_REFUSED ? status : 0;
 }
