@@ -125,20 +125,43 @@ static bool names_machine(const struct check *c, struct slice address)
     return false;
 }
 
+/* Its drain has said that the machine is safe to power off, which may happen at any moment. */
+static bool is_drained(const struct shard_table *table, struct slice address)
+{
+    bool any = false;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        if (!is_at(t, address) || t->state == TARGET_OUT)
+            continue;
+        if (t->admin != TARGET_DRAINING || shard_table_holds(table, &t->id, 1))
+            return false;
+        any = true;
+    }
+    return any;
+}
+
+/* Why the majority cannot count on this metaserver; NULL if it can. */
+static const char *absence(const struct check *c, const struct rec_meta_status *m)
+{
+    if (maintenance_covers(c->table, m->address))
+        return "in maintenance";
+    if (!m->up || m->joining || m->match_index + LAG_MAX <= c->request->commit_index)
+        return "away or catching up";
+    return is_drained(c->table, m->address) ? "on a drained server" : NULL;
+}
+
 static int check_metas(const struct check *c, struct err_text *why)
 {
     const struct maintenance_request *r = c->request;
     const struct rec_meta_status *missing = NULL;
     unsigned voters = 0, named = 0, going = 0, staying = 0;
     for (const struct rec_meta_status *m = r->metas; m < r->metas + r->meta_count; m++) {
-        bool works = m->up && !m->joining && m->match_index + LAG_MAX > r->commit_index;
         if (!m->voter)
             continue;
         voters++;
         if (names_machine(c, m->address)) {
             named++;
             going += m->up;
-        } else if (works && !maintenance_covers(c->table, m->address)) {
+        } else if (!absence(c, m)) {
             staying++;
         } else {
             missing = m;
@@ -151,9 +174,8 @@ static int check_metas(const struct check *c, struct err_text *why)
                        "%u of %u metaservers would stay, which is no majority; name fewer servers, "
                        "or add metaservers",
                        voters - named, voters);
-    return err_set(
-        ERR_LOCKED, why, "the metaservers would have no majority, because m%u is %s", missing->node,
-        maintenance_covers(c->table, missing->address) ? "in maintenance" : "away or catching up");
+    return err_set(ERR_LOCKED, why, "the metaservers would have no majority, because m%u is %s",
+                   missing->node, absence(c, missing));
 }
 
 int maintenance_check(const struct maintenance_request *request, struct err_text *why)

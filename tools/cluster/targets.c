@@ -172,29 +172,53 @@ unsigned targets_in_use(const struct msg_status_r *before, const struct target_s
     return in_use;
 }
 
-static struct slice host_of(struct slice address)
+struct slice machine_of(struct slice address)
 {
     while (address.size > 0 && address.data[--address.size] != ':')
         continue;
-    return address;
+    return slice_equal(address, slice_str("127.0.0.1")) ? slice_of(NULL, 0) : address;
+}
+
+static bool is_at(struct slice address, struct slice machine)
+{
+    return machine.size > 0 && slice_equal(machine_of(address), machine);
+}
+
+static bool works(const struct rec_meta_status *m)
+{
+    return m->voter && m->up && !m->joining;
+}
+
+uint32_t metaserver_at(const struct msg_status_r *s, struct slice address)
+{
+    struct rec_meta_status m;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        if (works(&m) && is_at(m.address, machine_of(address)))
+            return m.node;
+    return 0;
+}
+
+/* A machine without a disk in use may have been called safe to power off, and then removed. */
+static bool has_disk_in_use(const struct msg_status_r *s, struct slice machine)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (is_at(t.address, machine) && t.state != TARGET_OUT &&
+            (t.slots > 0 || t.admin != TARGET_DRAINING))
+            return true;
+    return false;
 }
 
 uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address)
 {
     struct rec_meta_status m;
-    struct slice host = host_of(address);
-    uint32_t there = 0, voters = 0, staying = 0;
-    if (host.size == 0 || slice_equal(host, slice_str("127.0.0.1")))
-        return 0;
+    unsigned voters = 0, staying = 0;
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
-        bool works = m.voter && m.up && !m.joining;
         voters += m.voter;
-        if (works && slice_equal(host_of(m.address), host))
-            there = m.node;
-        else
-            staying += works;
+        staying += works(&m) && !m.in_maintenance && !is_at(m.address, machine_of(address)) &&
+                   has_disk_in_use(s, machine_of(m.address));
     }
-    return 2 * staying > voters ? 0 : there;
+    return 2 * staying > voters ? 0 : metaserver_at(s, address);
 }
 
 static bool has_namesake(const struct msg_status_r *s, const struct target_set *set,

@@ -40,8 +40,13 @@ struct target_words {
 unsigned targets_in_use(const struct msg_status_r *before, const struct target_set *set,
                         const struct target_words *words, const struct msg_status_r *now,
                         bool *ret_is_whole);
-/* The metaserver that runs on the machine with this address, if the majority needs it; else 0.
- * 127.0.0.1 is no machine: the servers of cairn dev are stopped one by one. */
+/* An address without its port. Empty for 127.0.0.1, which is no machine: the servers of cairn dev
+ * are stopped one by one. */
+struct slice machine_of(struct slice address);
+/* The metaserver that is up and votes on the machine with this address; 0 = none. */
+uint32_t metaserver_at(const struct msg_status_r *s, struct slice address);
+/* The same, if the majority needs it. Those do not count for the majority that are down, or whose
+ * machine may be switched off at any moment: it is in maintenance, or has no disk in use. */
 uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address);
 /* For what only those need that will not return. A disk that was replaced leaves a target of the
  * same name as its successor: of such namesakes those that are up are taken out of the set.

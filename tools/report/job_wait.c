@@ -206,13 +206,15 @@ static int say_in_use(const struct job_wait *w, unsigned in_use, bool is_whole)
         text_plural(in_use, "disk", "disks"), noun(w), w->set->text);
 }
 
-static uint32_t needed_metaserver(const struct job_wait *w, const struct msg_status_r *now)
+/* The first metaserver that `find` has on a machine of the drained servers; 0 = none. */
+static uint32_t drained_metaserver(const struct job_wait *w, const struct msg_status_r *now,
+                                   uint32_t (*find)(const struct msg_status_r *, struct slice))
 {
     struct rec_target_status t;
     uint32_t node = 0;
     for (unsigned i = 0; node == 0 && i < w->set->count; i++)
         if (target_find(now, w->set->refs[i].target, &t))
-            node = metaserver_needed_at(now, t.address);
+            node = find(now, t.address);
     return node;
 }
 
@@ -220,9 +222,11 @@ static int say_needed(const struct job_wait *w, uint32_t node)
 {
     return complain_text(
         EXIT_PARTIAL,
-        "%s is NOT safe to power off: its machine runs m%u, and the metaservers "
-        "would have no majority\n  start or add another one first; see: cairn meta ls",
-        w->set->text, node);
+        "%s is NOT safe to power off: m%u runs there, and the metaservers could lose their "
+        "majority\n"
+        "  those that are down, or on a machine in maintenance or without data, do not count\n"
+        "  first start or add another one, and: cairn meta remove m%u",
+        w->set->text, node, node);
 }
 
 /* What was drained holds nothing; whether that is all there is now, `now` says. */
@@ -235,7 +239,8 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     struct health_report report;
     bool is_whole;
     unsigned in_use = targets_in_use(w->status, w->set, &w->words, now, &is_whole);
-    uint32_t needed = is_whole ? needed_metaserver(w, now) : 0;
+    uint32_t needed = is_whole ? drained_metaserver(w, now, metaserver_needed_at) : 0;
+    uint32_t node = is_whole ? drained_metaserver(w, now, metaserver_at) : 0;
     health_judge(now, &report);
     uint64_t lost = report.figures.lost_chunks;
     health_release(&report);
@@ -259,6 +264,10 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
         return say_in_use(w, in_use, is_whole);
     if (needed)
         return say_needed(w, needed);
+    if (node)
+        (void)printf("note: the metaserver m%u runs there; if the machine goes for good, add "
+                     "another one, and: cairn meta remove m%u\n",
+                     node, node);
     (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
     return EXIT_GOOD;
 }
@@ -320,8 +329,8 @@ static int say_forgotten(const struct job_wait *w, const char *name)
                              name, w->path);
     return complain_text(EXIT_ERROR,
                          "%s is not in the list of jobs any more\n"
-                         "  try: cairn %s ls     (state 'drained' means: %s is safe to %s)",
-                         name, noun(w), w->set->text, w->words.is_exact ? "take out" : "power off");
+                         "  for the verdict, try: cairn %s drain %s --wait",
+                         name, noun(w), w->set->text);
 }
 
 int job_wait(const struct job_wait *w)

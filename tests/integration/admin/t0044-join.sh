@@ -121,6 +121,12 @@ on n5 nft delete table inet wall
 check "n5 joins" run n5 join "$line"
 check "five servers" holds 'len(s["servers"]) == 5'
 
+keepers=$(for host in n2 n3 n4; do [ ! -e "$work/$host/etc/cairn/metaserver.conf" ] || echo $host; done)
+# shellcheck disable=SC2086 # two names
+refuse "two machines with metaservers are not safe to power off together" 6 'NOT safe to power off: m[23] runs there' \
+    $(at n1) "$cairn" server drain $keepers --yes --wait
+for host in $keepers; do check "$host is filled again" run n1 server activate "$host"; done
+
 check "a client gets a line of its own" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
 refuse "which makes no server" 2 "for a client: give a mount point" $(at web1) "$cairn" join "$(cat "$work/client")"

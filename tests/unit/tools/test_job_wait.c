@@ -277,7 +277,7 @@ static void a_disk_is_followed_as_one(void)
         false);
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn target drain c3 --wait"));
     (void)run_with((struct leader){.script = gone, .count = 1, .is_exact = true}, false);
-    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn target ls"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(fake_err, "cairn target drain"));
     CU_ASSERT_PTR_NULL(strstr(fake_err, "power off"));
     (void)run_with((struct leader){.script = done, .count = 1, .is_exact = true}, false);
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "next: cairn target remove c3\n"));

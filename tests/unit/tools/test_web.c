@@ -53,22 +53,52 @@ static void power_off_is_safe_only_when_true(void)
     CU_ASSERT_FALSE(says_safe());
 }
 
+static struct rec_meta_status metas[3];
+static struct rec_target_status servers[3];
+
+/* Three machines with a metaserver and a disk each. The third is drained. */
+static void three_machines(void)
+{
+    static const char *const addresses[] = {"10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"};
+    for (unsigned i = 0; i < 3; i++) {
+        struct slice address = slice_str(addresses[i]);
+        metas[i] = (struct rec_meta_status){.node = i + 1, .address = address, .up = 1, .voter = 1};
+        servers[i] = (struct rec_target_status){.address = address, .state = TARGET_UP};
+    }
+    servers[2].admin = TARGET_DRAINING;
+}
+
+static uint32_t needed_at(const char *address)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s = {.metas = {.count = 3, .items = metas},
+                             .targets = {.count = 3, .items = servers}};
+    encode_status_r(&bytes, &s);
+    CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &s), 0);
+    uint32_t node = metaserver_needed_at(&s, slice_str(address));
+    bytes_release(&bytes);
+    return node;
+}
+
+/* The verdict counts all that is down, or may be switched off. */
 static void a_needed_metaserver_forbids_it(void)
 {
-    struct rec_meta_status metas[] = {
-        {.node = 1, .address = slice_str("10.0.0.1:7001"), .up = 1, .voter = 1},
-        {.node = 2, .address = slice_str("10.0.0.2:7001"), .up = 1, .voter = 1},
-        {.node = 3, .address = slice_str("10.0.0.3:7001"), .up = 1, .voter = 1}};
-    for (uint8_t is_up = 0; is_up <= 1; is_up++) {
-        struct bytes list = {0};
-        metas[1].up = is_up;
-        for (unsigned i = 0; i < 3; i++)
-            put_rec_meta_status(&list, &metas[i]);
-        struct msg_status_r s = {.metas = {.count = 3, .raw = bytes_slice(&list)}};
-        CU_ASSERT_EQUAL(metaserver_needed_at(&s, slice_str("10.0.0.3:7101")), is_up ? 0 : 3);
-        CU_ASSERT_EQUAL(metaserver_needed_at(&s, slice_str("10.0.0.33:7101")), 0);
-        bytes_release(&list);
-    }
+    three_machines();
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 0);
+    metas[1].up = 0;
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 3);
+    CU_ASSERT_EQUAL(needed_at("10.0.0.33:7101"), 0);
+    three_machines();
+    metas[1].in_maintenance = 1;
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 3);
+    three_machines();
+    servers[1].admin = TARGET_DRAINING;
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 3);
+    CU_ASSERT_EQUAL(needed_at("10.0.0.2:7101"), 2);
+    servers[1].slots = 1; /* its own verdict comes later */
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 0);
+    servers[1].address = slice_str("10.0.0.4:7101"); /* the second was removed, and still runs */
+    CU_ASSERT_EQUAL(needed_at("10.0.0.3:7101"), 3);
 }
 
 static void old_figures_are_not_current(void)

@@ -197,13 +197,28 @@ static void a_majority_stays(void)
     finish();
 }
 
-#define TESTS(T)           \
-    T(a_copy_stays)        \
-    T(a_majority_stays)    \
-    T(is_waited_for)       \
-    T(last_copy_is_copied) \
-    T(failed_disk)         \
-    T(no_storm)            \
+/* The operator may switch a drained machine off at any moment. */
+static void a_drained_machine_does_not_count(void)
+{
+    start_machines(3);
+    leader_set_admin(&l, 1, TARGET_DRAINING);
+    CU_ASSERT_EQUAL(may_go(2, 0), 0);
+    l.drains[l.drain_count++] = (struct drain_view){.target = 1, .job = 1};
+    for (unsigned i = 0; i < 1000 && shard_table_holds(&l.f.table, &(uint32_t){1}, 1); i++)
+        leader_step(&l, NULL, 3, SHARDS);
+    CU_ASSERT_EQUAL(may_go(2, 0), -ERR_LOCKED);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "m1 is on a drained server"));
+    finish();
+}
+
+#define TESTS(T)                        \
+    T(a_copy_stays)                     \
+    T(a_majority_stays)                 \
+    T(a_drained_machine_does_not_count) \
+    T(is_waited_for)                    \
+    T(last_copy_is_copied)              \
+    T(failed_disk)                      \
+    T(no_storm)                         \
     T(receives_nothing)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
