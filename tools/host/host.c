@@ -220,6 +220,13 @@ unsigned host_meta_number(void)
     return read_meta(&joins);
 }
 
+bool host_has_meta(unsigned number)
+{
+    char path[HOST_PATH_MAX];
+    (void)snprintf(path, sizeof path, DATA "/m%u", number);
+    return access(path, F_OK) == 0;
+}
+
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why)
 {
     char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], shards[32] = "";

@@ -44,6 +44,8 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
 int host_write_chunk(const struct host *h, struct err_text *why);
 /* Of this machine's metaserver, by its configuration; 0 = there is none. */
 unsigned host_meta_number(void);
+/* Whether the directory of the metaserver with this number is here. */
+bool host_has_meta(unsigned number);
 /* Whether there is a metaserver's configuration. */
 bool host_has_cluster(void);
 /* Whether there is a chunkserver's data already. */

@@ -69,7 +69,8 @@ static int check_member(const struct key *key, uint32_t node, const char *addres
 }
 
 /* The address of a metaserver cannot be changed. When this machine has another one now, the dead
- * member that it was is removed, and it becomes a new one. */
+ * member that it was is removed, and it becomes a new one. The number in the configuration is no
+ * proof: after a restore, another machine may have got it. The directory is. */
 static int leave_old_address(const struct host *h, const char *address)
 {
     struct members all;
@@ -84,10 +85,10 @@ static int leave_old_address(const struct host *h, const char *address)
         return EXIT_GOOD; /* meta_enlist waits for a leader */
     }
     for (unsigned i = 0; i < all.count; i++)
-        is_dead |= all.items[i].node == own && !all.items[i].is_up &&
+        is_dead |= all.items[i].node == own && !all.items[i].is_up && all.items[i].status != 0 &&
                    strcmp(all.items[i].address, address) != 0;
     members_release(&all);
-    return is_dead ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S) : EXIT_GOOD;
+    return is_dead && host_has_meta(own) ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S) : EXIT_GOOD;
 }
 
 int enter_metadata(const struct host *h, const struct key *key)

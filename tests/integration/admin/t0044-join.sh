@@ -150,6 +150,10 @@ die n1
 check "the first server dies: reading goes on" same
 check "its tools find the others" on n1 "$cairn" status
 check "and writing" on web1 timeout 60 bash -c 'echo more > /var/lib/mnt/more && sync /var/lib/mnt/more'
+printf '[node]\nid = 1\n' > "$work/n5/etc/cairn/metaserver.conf" # as a restore leaves it: the number is another machine's now
+check "a server with the dead one's number in its configuration joins" run n5 join "$line"
+check "and removes no metaserver" test "$(votes)" = 3
+rm "$work/n5/etc/cairn/metaserver.conf"
 on n1 rm -r /etc/cairn
 check "a new line from another server" run n3 token
 line_of "$work/n3.out" > "$work/line"
