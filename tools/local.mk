@@ -88,6 +88,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health_lines.c \
     %D%/report/health_note.c \
+    %D%/report/health_metas.c \
     %D%/report/health_quotas.c \
     %D%/report/job_list.c \
     %D%/report/job_text.c %D%/report/job_text.h \

@@ -42,17 +42,6 @@ add(struct health_report *r, enum health health, const char *format, ...)
     va_end(args);
 }
 
-static void __attribute__((format(printf, 4, 5)))
-add_meta(struct health_report *r, unsigned node, enum health health, const char *format, ...)
-{
-    char name[TEXT_SIZE];
-    va_list args;
-    (void)snprintf(name, sizeof name, "m%u", node);
-    va_start(args, format);
-    add_at(r, r->cluster_lines++, name, health, format, args);
-    va_end(args);
-}
-
 /* Of one chunkserver or disk. There may be many, so warnings come last. */
 static void __attribute__((format(printf, 4, 5)))
 add_single(struct health_report *r, const char *name, enum health health, const char *format, ...)
@@ -62,64 +51,6 @@ add_single(struct health_report *r, const char *name, enum health health, const 
     add_at(r, health == HEALTH_ERR ? r->cluster_lines++ : r->line_count, name, health, format,
            args);
     va_end(args);
-}
-
-static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
-{
-    add_meta(r, node, HEALTH_ERR,
-             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until one succeeds: free some space or "
-             "replace the disk, then: cairn meta checkpoint --node m%u",
-             node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
-}
-
-/* One that is low hands over; the cluster refuses when the leader is, or too many are. */
-static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
-                        struct health_report *r)
-{
-    static const char *const refused[] = {"the others serve meanwhile", "new files are refused",
-                                          "only deleting works", "nothing can be changed"};
-    static const char *const states[] = {"", "low", "nearly full", "full"};
-    enum health health = s->space_level > SPACE_LOW ? HEALTH_ERR : HEALTH_WARN;
-    const char *effect = s->space_level <= SPACE_NONE ? refused[s->space_level] : "?";
-    char left[TEXT_SIZE];
-    int size = m->space_place.size > 80 ? 80 : (int)m->space_place.size;
-    if (m->space_level == SPACE_OK || m->space_level >= SPACE_UNHEARD)
-        return;
-    if (size == 0)
-        add_meta(
-            r, m->node, health,
-            "META_FULL  m%u: database_max is nearly reached: %s left, %s; set a larger one and "
-            "restart",
-            m->node, text_bytes(m->space_free, left), effect);
-    else
-        add_meta(r, m->node, health,
-                 "META_DISK_%s  disk %s: %s left on m%u, %s; free some space in %.*s",
-                 m->space_level == SPACE_LOW ? "LOW" : "FULL", states[m->space_level],
-                 text_bytes(m->space_free, left), m->node, effect, size,
-                 (const char *)m->space_place.data);
-}
-
-void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report)
-{
-    add_meta(report, node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not answer; %s", node,
-             (int)address.size, (const char *)address.data, text_start_metaserver(address));
-}
-
-static void judge_metas(const struct msg_status_r *s, struct health_report *r)
-{
-    struct slice cursor = s->metas.raw;
-    struct rec_meta_status m;
-    while (rec_meta_status_next(&cursor, &m)) {
-        r->metas += m.voter;
-        r->metas_up += m.voter && m.up;
-        if (!m.up && m.in_maintenance)
-            add_meta(r, m.node, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
-        else if (!m.up)
-            health_judge_meta_down(m.node, m.address, r);
-        judge_space(s, &m, r);
-    }
-    if (s->checkpoint_error.size)
-        add_failed_checkpoint(r, s->leader, s->checkpoint_error);
 }
 
 /* It holds nothing: it was switched off, as was said that it may be. */
@@ -405,25 +336,6 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
     }
 }
 
-/* A log that nobody shortens fills the disk, and a start after a crash of the machine takes as long
- * as replaying all of it. An idle metaserver writes no checkpoint. */
-void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
-                         struct health_report *report)
-{
-    uint64_t late_ms = 2 * said->checkpoint_every_ms + 60000;
-    bool is_idle = said->applied_index == said->checkpoint_index;
-    if (said->checkpoint_error.size) {
-        if (!is_judged_leader)
-            add_failed_checkpoint(report, said->node, said->checkpoint_error);
-    } else if (!is_idle && said->checkpoint_age_ms != UINT64_MAX &&
-               said->checkpoint_age_ms > late_ms)
-        add_meta(report, said->node, HEALTH_WARN,
-                 "CHECKPOINT_OLD  m%u: the last is %llu %s old, its log grows; try: cairn meta "
-                 "checkpoint --node m%u",
-                 said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
-                 text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
-}
-
 /* While nothing is copied (D26) nobody shall rely on it that the next failure will wait. */
 static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
                               struct health_report *r)
@@ -535,7 +447,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
 {
     struct health_report *r = ret_report;
     memset(r, 0, sizeof *r);
-    judge_metas(s, r);
+    health_judge_metas(s, r);
     judge_new_leader(s, r);
     count_servers(s, r);
     bool is_on_purpose = sum_targets(s, r);

@@ -29,7 +29,8 @@ struct health_report {
 /* What an operator asked for is no alarm: a target in maintenance, one that was drained.
  * The caller releases the report. */
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
-/* The part of health_judge about quotas. */
+/* The parts of health_judge about metaservers, and about quotas. */
+void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *report);
 /* Adds jobs that cannot go on. */
 void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,

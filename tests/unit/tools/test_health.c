@@ -310,6 +310,24 @@ static void few_shards_are_told(void)
     expect_one(HEALTH_OK, "FEW_SHARDS  128 shards are too few for 40 disks");
 }
 
+static void one_voter_on_three_machines_is_an_alarm(void)
+{
+    healthy();
+    metas[1].voter = metas[2].voter = 0;
+    targets[2] = targets[1];
+    targets[2].name = slice_str("c3");
+    target_count = 3;
+    CU_ASSERT_EQUAL(judge().line_count, 0); /* cairn dev */
+    targets[0].address = slice_str("10.0.0.1:7101");
+    targets[1].address = slice_str("10.0.0.2:7101");
+    targets[2].address = slice_str("10.0.0.2:7102");
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    targets[2].address = slice_str("10.0.0.3:7101");
+    expect_one(HEALTH_WARN, "FEW_METASERVERS  only 1 metaserver votes");
+    metas[1].voter = metas[2].voter = 1;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+}
+
 /* What an operator asked for is no alarm: it is told, and the state stays OK. Somebody else who is
  * away at the same time is one. */
 static void orders_are_no_alarm(void)
@@ -463,23 +481,24 @@ static void old_backups_warn(void)
     expect_one(HEALTH_WARN, "BACKUP_OLD  the metadata was not saved for 3 days");
 }
 
-#define TESTS(T)                   \
-    T(all_well_is_ok)              \
-    T(disks_are_no_servers)        \
-    T(the_worst_is_not_hidden)     \
-    T(dead_servers_warn)           \
-    T(storm_is_told)               \
-    T(last_copies_are_named)       \
-    T(new_leader_does_not_know)    \
-    T(lost_copies_and_checkpoints) \
-    T(orders_are_no_alarm)         \
-    T(a_disk_at_its_reserve_warns) \
-    T(few_shards_are_told)         \
-    T(blocked_jobs_warn)           \
-    T(checks_of_files_are_judged)  \
-    T(old_backups_warn)            \
-    T(worst_counts)                \
-    T(checkpoints_of_members)      \
+#define TESTS(T)                               \
+    T(all_well_is_ok)                          \
+    T(disks_are_no_servers)                    \
+    T(the_worst_is_not_hidden)                 \
+    T(dead_servers_warn)                       \
+    T(storm_is_told)                           \
+    T(last_copies_are_named)                   \
+    T(new_leader_does_not_know)                \
+    T(lost_copies_and_checkpoints)             \
+    T(one_voter_on_three_machines_is_an_alarm) \
+    T(orders_are_no_alarm)                     \
+    T(a_disk_at_its_reserve_warns)             \
+    T(few_shards_are_told)                     \
+    T(blocked_jobs_warn)                       \
+    T(checks_of_files_are_judged)              \
+    T(old_backups_warn)                        \
+    T(worst_counts)                            \
+    T(checkpoints_of_members)                  \
     T(room_on_metaservers)
 CU_TestInfo tests_health[] = {
 #define T(name) {#name, name},
