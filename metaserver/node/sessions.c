@@ -314,7 +314,8 @@ static void expire(struct metaserver *m, struct session_state *s)
     struct bytes body = {0};
     struct msg_session_expire command = {.session = s->id};
     s->expiring = true;
-    log_info("session.expired", "session=%llu", (unsigned long long)s->id);
+    log_info("session.expired", "session=%llu silent_ms=%llu", (unsigned long long)s->id,
+             (unsigned long long)(loop_now_ms() - s->heard_ms));
     encode_session_expire(&body, &command);
     meta_propose_command(m, MSG_session_expire, bytes_slice(&body), on_expired, as_arg(s->id));
     bytes_release(&body);
