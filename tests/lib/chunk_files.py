@@ -103,8 +103,9 @@ class Chunk:
             f.write(self.bytes)
 
 
-def compare(cluster, inodes, copies):
-    """The disks shall hold so many whole and equal copies of each chunk of these files, and nothing else: (chunks, what is wrong)."""
+def compare(cluster, inodes, copies=None):
+    """The disks shall hold so many whole and equal copies of each chunk of these files, and nothing else: (chunks, what is wrong).
+    Without `copies`: as many as its shard has."""
     wrong, chunks = [], 0
     for (directory, name), places in everything(cluster).items():
         found = [Chunk(path) for _, path in places]
@@ -113,7 +114,7 @@ def compare(cluster, inodes, copies):
             wrong.append(f'{directory}/{name} on {servers}: no file has it')
             continue
         chunks += 1
-        if len(found) != copies:
+        if len(found) != (copies or int(directory[0])):
             wrong.append(f'{directory}/{name}: {len(found)} copies on {servers}')
         for c in found:
             if c.faults():

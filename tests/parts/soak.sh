@@ -19,7 +19,10 @@ t0014-meta-snapshot          NAMES=3000000
 t0016-first-start            EVERY=1
 t0018-meta-killed-anywhere   EVERY=1
 t0019-meta-io-errors         ALL=1
-t0024-chaos                  RUNS=10 LENGTH=180
+t0094-storm                  LENGTH=1800 REPLICAS=2
+t0094-storm                  LENGTH=1800 REPLICAS=3
+t0094-storm                  LENGTH=600 SHARDS=16384
+t0024-one-fault              LENGTH=900
 t0030-balance                FILES=8000
 t0033-space                  STEPS=1000
 t0037-copy-killed            ROUNDS=70

@@ -1,0 +1,89 @@
+"""An event is one fault or one action: a row of a table, played with a seed of its own."""
+import collections, random, threading, time
+
+import journal
+from cluster import wait_for
+
+PATIENCE_S = 180  # for what must succeed in the end
+HOLDS_S, GENTLE_HOLDS_S = (1, 4, 8, 15, 25, 40), (0.1, 1, 2.5, 4, 8)  # around the lease, an election, a session's end and down_out
+
+# play(event) must undo what it does. `weight`: how often it is drawn. `is_gentle`: alone, it makes no call fail.
+Row = collections.namedtuple('Row', 'play weight is_gentle', defaults=[1, False])
+
+
+class Busy(Exception):
+    """Another event has what this one needs."""
+
+
+class Stage:
+    """What all events share."""
+
+    def __init__(self, site, replicas, is_gentle):
+        self.site, self.replicas, self.is_gentle = site, replicas, is_gentle
+        self.over = threading.Event()
+        self.lock, self.claims = threading.Lock(), {}
+        self.played = []
+        self.rotted = {}  # chunk -> server
+
+    def has_played(self, *names):
+        return any(event.name in names for event in self.played)
+
+    def play(self, row, seed):
+        event = Event(self, row.play.__name__, seed)
+        try:
+            row.play(event)
+        except Busy:
+            pass
+        finally:
+            event.ended = time.time()
+            event.release(*list(self.claims))
+        if event.text:
+            journal.note('ends', event)
+
+
+class Event:
+    def __init__(self, stage, name, seed):
+        self.stage, self.site, self.name, self.seed = stage, stage.site, name, seed
+        self.chance = random.Random(seed)
+        self.hold_s = self.chance.choice(GENTLE_HOLDS_S if stage.is_gentle else HOLDS_S)
+        self.begun, self.ended, self.text = time.time(), None, ''
+        self.isolated = []  # clients that may lose their session by it
+
+    def __str__(self):
+        return f'{self.name}/{self.seed} {self.text}'
+
+    def overlaps(self, since, until):
+        return self.begun <= until and (self.ended or until) >= since
+
+    def claim(self, *things, within_s=0):
+        """All or none, until the event ends. A thing is a word, or a host with a program, a disk, 'link' or 'admin'."""
+        def take():
+            with self.stage.lock:
+                is_free = all(self.stage.claims.get(thing, self) is self for thing in things)
+                self.stage.claims.update(dict.fromkeys(things if is_free else (), self))
+                return is_free
+
+        if not wait_for(within_s, take, 0.05):
+            raise Busy
+
+    def release(self, *things):
+        with self.stage.lock:
+            for thing in things:
+                if self.stage.claims.get(thing) is self:
+                    del self.stage.claims[thing]
+
+    def begin(self, *words, isolates=()):
+        """Call it after the claims, and before the first harm."""
+        self.begun, self.text = time.time(), ' '.join(map(str, words))
+        self.isolated = [host for host in isolates if host in self.site.clients]
+        self.stage.played.append(self)
+        journal.note('BEGINS', self)
+
+    def hold(self):
+        self.stage.over.wait(self.hold_s)
+
+    def insist(self, *words, host=None, good=(0,)):
+        """As an operator who runs a command again until it works."""
+        host = host or self.site.admin
+        if not wait_for(PATIENCE_S, lambda: host.cairn(*words).returncode in good, 2):
+            journal.finding('it never succeeds: cairn', *words, since=self.begun)
