@@ -242,16 +242,25 @@ void leader_found(struct rpc_leader *leader, struct leader_server *server)
         leader->options.changed(leader->options.arg, server->address);
 }
 
+/* B15: only the silence of the server that is asked now counts. So no call stays at another one. */
+static void leave_others(struct rpc_leader *leader, const struct leader_server *asked)
+{
+    for (unsigned i = 0; i < leader->server_count; i++)
+        if (leader->servers[i] != asked)
+            leader_drop_tries(leader, leader->servers[i]);
+}
+
 /* Sends what may be sent: everything to the leader, or one call to the next candidate. That one may
  * wait there for other clients, and these for our keep-alive: this goes in any case. */
 static void on_advance(void *arg)
 {
     struct rpc_leader *leader = arg;
-    if (leader->is_pausing || leader->waiting_count == 0)
+    if (leader->is_pausing || leader->call_count == 0)
         return;
     if (leader->next >= leader->server_count)
         leader->next = 0;
     struct leader_server *to = leader->found ? leader->found : leader->servers[leader->next];
+    leave_others(leader, to);
     bool is_asked = false;
     if (!leader->found)
         LIST_EACH(node, &leader->calls)

@@ -309,6 +309,15 @@ void route_watch(struct route *route)
     loop_timer_start_ms(&route->look, LOOK_MS);
 }
 
+void rpc_peer_watch_again(struct rpc_peer *peer)
+{
+    CHECK_OBJ(peer, RPC_PEER_MAGIC);
+    if (!peer->route.is_told)
+        return;
+    peer->route.since_ms = 0;
+    route_watch(&peer->route);
+}
+
 void route_init(struct route *route, struct rpc_peer *peer)
 {
     route->peer = peer;

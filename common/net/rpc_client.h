@@ -104,6 +104,9 @@ void rpc_peer_reset(struct rpc_peer *peer, const char *why);
 /* It had to go round to reach us: perhaps we do not reach it either, and need not wait to find out.
  */
 void rpc_peer_doubt(struct rpc_peer *peer);
+/* RPC_ROUTE_SILENT comes once for each silence. After this it comes once more, if the server stays
+ * silent for another second. For a caller that has left the server, and returns to it. */
+void rpc_peer_watch_again(struct rpc_peer *peer);
 /* 64 KiB there and back over a connection of its own, directly ("") or relayed by the server at
  * `via`. How long it takes, up to a second, tells whether the route or the server is slow. `whom`:
  * address, identity, role and node count. The caller destroys the peer. */

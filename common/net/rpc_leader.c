@@ -146,7 +146,8 @@ void leader_send_try(struct leader_call *call, struct leader_server *server)
     CHECK(call->try_id == 0);
     struct rpc_call_options options = {.code = call->code, .body = bytes_slice(&call->body)};
     call->server = server;
-    rpc_peer_hurry(server->peer); /* the pauses between rounds are ours */
+    rpc_peer_hurry(server->peer);       /* the pauses between rounds are ours */
+    rpc_peer_watch_again(server->peer); /* B16 */
     call->try_id = rpc_call(server->peer, &options, on_try_reply, call);
     call->leader->waiting_count--;
 }

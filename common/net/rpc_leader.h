@@ -9,7 +9,8 @@
  * for it; when it is found all waiting calls leave at once, in the order they were made.
  *
  * A leader that is silent (route.h) is left, so that a paused one does not use up the whole
- * deadline. Where only the route to it is broken, another metaserver relays the connection. */
+ * deadline. Where only the route to it is broken, another metaserver relays the connection. When a
+ * server is left, for whatever reason, all calls that may be repeated leave it. */
 #ifndef CAIRN_NET_RPC_LEADER_H
 #define CAIRN_NET_RPC_LEADER_H
 

@@ -271,6 +271,43 @@ static void a_silent_leader_is_left(void)
     rpc_leader_destroy(leader);
 }
 
+/* B15: a leader that no longer hears refuses one call, and then never answers the others. */
+static void all_calls_leave_a_former_leader(void)
+{
+    start_node(0, NODE_LEADER);
+    start_node(1, NODE_LEADER);
+    struct rpc_leader *leader = make_leader(2);
+    struct outcome o = {0};
+    ask(leader, MSG_session_open, 5000, &o);
+    CU_ASSERT(wait_for(&o.good, 1));
+    nodes[0].kind = NODE_SILENT;
+    ask(leader, MSG_session_alive, 5000, &o);
+    ask(leader, MSG_session_open, 5000, &o);
+    CU_ASSERT_FATAL(wait_for(&nodes[0].held_count, 2));
+    rpc_reply_error(nodes[0].held[--nodes[0].held_count], -ERR_NOT_LEADER, NULL, NULL);
+    CU_ASSERT(wait_for(&o.count, 3));
+    CU_ASSERT_EQUAL(o.good, 3);
+    rpc_leader_destroy(leader);
+}
+
+/* B16: the others still name the silent leader, and elect another one only later. */
+static void a_silent_leader_is_left_again(void)
+{
+    start_node(0, NODE_LEADER);
+    start_node(1, NODE_HINTS);
+    struct rpc_leader *leader = make_leader(2);
+    struct outcome o = {0};
+    ask(leader, MSG_session_open, 5000, &o);
+    CU_ASSERT(wait_for(&o.good, 1));
+    rpc_server_quiesce(nodes[0].server);
+    ask(leader, MSG_session_open, 8000, &o);
+    CU_ASSERT(wait_for(&nodes[1].served, 1));
+    nodes[1].kind = NODE_LEADER;
+    CU_ASSERT(wait_for(&o.count, 2));
+    CU_ASSERT_EQUAL(o.good, 2);
+    rpc_leader_destroy(leader);
+}
+
 /* A slow answer from a leader that answers pings is waited for, not repeated elsewhere. */
 static void a_slow_leader_is_waited_for(void)
 {
@@ -366,17 +403,19 @@ static void the_list_is_learnt(void)
     (void)unlink(file);
 }
 
-#define TESTS(T)                      \
-    T(hints_are_followed)             \
-    T(a_keep_alive_waits_for_no_call) \
-    T(hints_outside_the_list)         \
-    T(the_rest_is_asked_in_turn)      \
-    T(an_election_is_waited_for)      \
-    T(a_dying_leader_is_replaced)     \
-    T(a_silent_leader_is_left)        \
-    T(a_slow_leader_is_waited_for)    \
-    T(a_timeout_lists_the_problems)   \
-    T(addresses_can_be_replaced)      \
+#define TESTS(T)                       \
+    T(hints_are_followed)              \
+    T(a_keep_alive_waits_for_no_call)  \
+    T(hints_outside_the_list)          \
+    T(the_rest_is_asked_in_turn)       \
+    T(an_election_is_waited_for)       \
+    T(a_dying_leader_is_replaced)      \
+    T(a_silent_leader_is_left)         \
+    T(all_calls_leave_a_former_leader) \
+    T(a_silent_leader_is_left_again)   \
+    T(a_slow_leader_is_waited_for)     \
+    T(a_timeout_lists_the_problems)    \
+    T(addresses_can_be_replaced)       \
     T(the_list_is_learnt)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
