@@ -137,6 +137,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     list_init(&c->opens_waiting);
     list_init(&c->changes);
     list_init(&c->lock_calls);
+    list_init(&c->lost_lockers);
     read_times_init(c);
     delegs_init(c);
     credits_init(c);

@@ -54,6 +54,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/xattr.c \
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
     %D%/pure/busiest.c %D%/pure/busiest.h \
+    %D%/pure/byte_set.c %D%/pure/byte_set.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
     %D%/pure/op.c %D%/pure/op.h \
     %D%/pure/participant.c %D%/pure/participant.h

@@ -38,6 +38,12 @@ bool caller_is_dying(pid_t pid)
     return has_kill(pid, "SigPnd:\t") || has_kill(pid, "ShdPnd:\t");
 }
 
+pid_t caller_process(pid_t pid)
+{
+    char space[LINE_SIZE];
+    return (pid_t)strtol(status_of(pid, "Tgid:\t", space), NULL, 10);
+}
+
 bool caller_is_named(pid_t pid, const char *name)
 {
     char space[LINE_SIZE];

@@ -9,6 +9,8 @@
 /* SIGKILL is pending. The kernel turns each signal that ends a process without a core into that.
  * False for a thread that is not to be seen from here (pid 0). */
 bool caller_is_dying(pid_t pid);
+/* The process that the thread belongs to; 0 if there is no such thread. */
+pid_t caller_process(pid_t pid);
 /* Its program has this name. */
 bool caller_is_named(pid_t pid, const char *name);
 

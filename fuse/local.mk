@@ -6,6 +6,8 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/convert.c %D%/convert.h \
     %D%/directory.c %D%/directory.h \
     %D%/estale.c %D%/estale.h \
+    %D%/fence.c %D%/fence.h \
+    %D%/holder.c %D%/holder.h \
     %D%/mount.c %D%/mount.h \
     %D%/moved.c %D%/moved.h \
     %D%/notifier.c %D%/notifier.h \

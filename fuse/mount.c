@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "fuse/fence.h"
 #include "fuse/moved.h"
 #include "fuse/notify.h"
 #include "fuse/ops.h"
@@ -97,6 +99,8 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
     struct client_call call;
     if (!m->init_done)
         m->init_done = raw_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
+    if (fence_takes_reply(m->fence, iov))
+        return 0;
     if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
         client_count_call(m->client, &call);
     return writev(fd, iov, count);
@@ -119,6 +123,39 @@ void mount_stop(struct mount *m)
     m->on_end(m->arg);
 }
 
+void mount_process(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
+{
+    struct fuse_buf buffer = {.mem = (void *)(uintptr_t)request, .size = size};
+    m->request = request;
+    m->request_size = size;
+    m->request_block = block;
+    m->is_block_taken = false;
+    fuse_session_process_buf(m->session, &buffer);
+    m->request = NULL;
+    m->request_size = 0;
+    if (timing_is_running(&m->calls, request, size))
+        fence_keep(m->fence, m->is_block_taken ? block : NULL, request, size);
+    if (m->is_block_taken && block == m->block) {
+        buf_unref(m->block);
+        m->block = NULL;
+    }
+}
+
+/* The bytes of a WRITE may be in the kernel's pages already (refusal.h). */
+void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
+{
+    struct fuse_in_header in;
+    memcpy(&in, request, sizeof in);
+    int error = in.opcode == FUSE_READ ? ENOLCK : EIO; /* L41 */
+    struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = in.unique};
+    m->is_refusing = in.opcode == FUSE_WRITE;
+    if (m->is_refusing)
+        mount_process(m, block, request, size);
+    else
+        (void)write_reply(fuse_session_fd(m->session), &(struct iovec){&out, sizeof out}, 1, m);
+    m->is_refusing = false;
+}
+
 /* False when there is nothing more to read now. */
 static bool handle_one(struct mount *m)
 {
@@ -134,13 +171,9 @@ static bool handle_one(struct mount *m)
         return false;
     }
     size = (ssize_t)raw_translate(at, (size_t)size, m->hears_kill_sgid);
-    struct fuse_buf buffer = {.mem = at, .size = (size_t)size};
-    m->request = at;
-    m->request_size = (size_t)size;
     timing_begin(&m->calls, at, (size_t)size);
-    fuse_session_process_buf(m->session, &buffer);
-    m->request = NULL;
-    m->request_size = 0;
+    if (fence_lets_pass(m->fence, at, (size_t)size))
+        mount_process(m, m->block, at, (size_t)size);
     if (m->init_done && !m->ready) {
         m->ready = true;
         if (m->on_ready)
@@ -311,6 +344,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
     list_init(&m->drops);
+    m->fence = fence_create(m);
     m->mount_point = options->mount_point;
     (void)device_at(m->mount_point, m->device);
     int fd = fuse_session_fd(m->session);
@@ -336,6 +370,7 @@ void mount_destroy(struct mount *m)
     ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
+    fence_destroy(m->fence);
     LIST_EACH(node, &m->files)
     free(CONTAINER_OF(node, struct open_file, node)); /* the client has ended its handles */
     buf_unref(m->block);

@@ -25,6 +25,7 @@ enum {
     MOUNT_REQUESTS_PER_WAKE = 32, /* then the loop flushes what they asked for */
 };
 
+struct fence;
 struct notify;
 
 struct mount {
@@ -38,6 +39,10 @@ struct mount {
     struct buf *block;      /* requests are read into it; a WRITE takes it over */
     const uint8_t *request; /* the one being handled, and its size */
     size_t request_size;
+    struct buf *request_block; /* which contains it */
+    bool is_block_taken;       /* it has a reference to that */
+    bool is_refusing;          /* it is a WRITE that must fail */
+    struct fence *fence;
     bool init_done, ready, ended;
     bool has_failed;          /* it has ended because it had no notifier */
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
@@ -82,6 +87,12 @@ bool mount_is_in_place(const struct mount *m);
 /* Call it after on_end, when the client is closed and all requests have their replies. Detaches the
  * mount if it is still in place. */
 void mount_destroy(struct mount *m);
+
+/* For fence.c, never from inside another request. */
+/* Carries out a request that lies in `block`. A WRITE may take a reference to that. */
+void mount_process(struct mount *m, struct buf *block, const uint8_t *request, size_t size);
+/* Fails such a request, because its process has lost a lock. */
+void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size);
 
 /* ops_*.c */
 extern const struct fuse_lowlevel_ops mount_ops;

@@ -45,6 +45,9 @@ static struct open_file *file_make(struct request *r, const struct client_opened
 {
     struct open_file *file = xcalloc(1, sizeof *file);
     file->handle = opened->handle;
+    client_handle_set_user(file->handle, file);
+    if (r->req)
+        file->opener = (struct holder_thread){fuse_req_ctx(r->req)->pid, holder_now_ms()};
     file->mode = opened->attr.mode;
     file->is_direct = r->is_direct;
     list_append(&r->m->files, &file->node);
@@ -163,6 +166,10 @@ void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 
 static void on_read(void *arg, int status, const struct slice *pieces, unsigned count, size_t size)
 {
+    const struct request *r = arg;
+    if (r->req && !r->m->ended && client_handle_is_lost(r->file->handle))
+        status =
+            -ERR_NO_LOCKS; /* L41. Also after a success: the bytes may be from after the loss */
     fuse_req_t req = request_end(arg);
     if (!req)
         return;
@@ -186,11 +193,12 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
 {
     if (notes_read(request_mount(req), fi))
         client_note_read(request_mount(req)->client, inode);
-    struct client_handle *handle = open_file_of(fi)->handle;
+    struct request *r = request_new(req);
+    r->file = open_file_of(fi);
     if (fi->lock_owner != 0) /* the kernel sets it only for a direct read */
-        client_read_direct(handle, (uint64_t)offset, size, on_read, request_new(req));
+        client_read_direct(r->file->handle, (uint64_t)offset, size, on_read, r);
     else
-        client_read(handle, (uint64_t)offset, size, on_read, request_new(req));
+        client_read(r->file->handle, (uint64_t)offset, size, on_read, r);
 }
 
 /* ---- write ---- */
@@ -233,7 +241,7 @@ static void fail_write(struct request *r, int status)
     struct mount *m = r->m;
     uint64_t inode = r->inode;
     struct deleg_range written = {r->offset, r->offset + r->size};
-    if (r->is_direct || r->is_writeback || m->ended)
+    if (r->is_direct || r->is_writeback || m->ended || status == -ERR_ASK_AGAIN)
         request_end_status(r, status);
     else
         refusal_start(m, request_end(r), inode, written, status);
@@ -292,10 +300,9 @@ static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr
 static struct buf *take_data(struct mount *m, const char *data, size_t size, size_t *ret_at)
 {
     if (size >= TAKE_BLOCK_BYTES) {
-        struct buf *block = m->block;
-        m->block = NULL;
-        *ret_at = (size_t)((const uint8_t *)data - block->data);
-        return block;
+        m->is_block_taken = true;
+        *ret_at = (size_t)((const uint8_t *)data - m->request_block->data);
+        return buf_ref(m->request_block);
     }
     struct buf *block = buf_create(size);
     memcpy(block->data, data, size);
@@ -316,13 +323,17 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     r->file = open_file_of(fi);
     r->offset = (uint64_t)offset;
     r->size = size;
-    r->block = take_data(m, data, size, &r->at);
     r->inode = inode;
     r->is_writeback = fi->writepage;
     r->appends = (fi->flags & O_APPEND) != 0 && !r->is_writeback;
     r->is_direct = r->append.is_direct = r->file->is_direct && !r->is_writeback;
     r->syncs = r->is_direct && (fi->flags & O_DSYNC) != 0; /* else the kernel asks for it */
     r->syncs_times = (fi->flags & O_SYNC) == O_SYNC;
+    if (m->is_refusing) {
+        fail_write(r, -ERR_IO);
+        return;
+    }
+    r->block = take_data(m, data, size, &r->at);
     struct wire_attr attr = {.inode = inode, .mode = r->file->mode};
     if (kills_setid) /* they may have been set since the open */
         client_newest_attr(m->client, &attr);

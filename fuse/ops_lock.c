@@ -7,6 +7,7 @@
 #include <sys/file.h>
 
 #include "common/base/xalloc.h"
+#include "fuse/raw.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
@@ -82,13 +83,15 @@ static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
 void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int operation)
 {
     (void)inode;
+    const struct mount *m = request_mount(req);
     int type = operation & ~LOCK_NB;
     struct client_lock lock = {.kind = LOCK_FLOCK,
                                .type = type == LOCK_EX   ? LOCK_EXCLUSIVE
                                        : type == LOCK_SH ? LOCK_SHARED
                                                          : LOCK_NONE,
                                .owner = fi->lock_owner,
-                               .last = LOCK_END};
+                               .last = LOCK_END,
+                               .pid = raw_lock_process(m->request, m->request_size)};
     set_lock(req, fi, &lock, (operation & LOCK_NB) == 0);
 }
 

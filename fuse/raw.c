@@ -8,6 +8,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "client/api/trash_ioctl.h"
+
 #include "common/base/banned.h"
 
 enum {                                /* in flags2 */
@@ -127,22 +129,58 @@ void raw_store_nothing(int fd, uint64_t inode, uint64_t offset)
     notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, 1});
 }
 
+/* A field of the request's arguments; 0 when it is another request. */
+static uint32_t field(const uint8_t *request, size_t size, uint32_t opcode, size_t want,
+                      size_t offset)
+{
+    uint32_t value = 0;
+    const uint8_t *in = arguments(request, size, opcode, want);
+    if (in)
+        memcpy(&value, in + offset, sizeof value);
+    return value;
+}
+
+static uint32_t write_flags(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_WRITE, sizeof(struct fuse_write_in),
+                 offsetof(struct fuse_write_in, write_flags));
+}
+
 bool raw_write_kills_setid(const uint8_t *request, size_t size)
 {
-    const void *in = arguments(request, size, FUSE_WRITE, sizeof(struct fuse_write_in));
-    struct fuse_write_in write;
-    if (!in)
-        return false;
-    memcpy(&write, in, sizeof write);
-    return (write.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
+    return (write_flags(request, size) & FUSE_WRITE_KILL_SUIDGID) != 0;
 }
 
 bool raw_setattr_kills_setid(const uint8_t *request, size_t size)
 {
-    const void *in = arguments(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in));
-    struct fuse_setattr_in setattr;
-    if (!in)
-        return false;
-    memcpy(&setattr, in, sizeof setattr);
-    return (setattr.valid & FATTR_KILL_SUIDGID) != 0;
+    return (field(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in),
+                  offsetof(struct fuse_setattr_in, valid)) &
+            FATTR_KILL_SUIDGID) != 0;
+}
+
+uint32_t raw_open_flags(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_OPEN, sizeof(struct fuse_open_in),
+                 offsetof(struct fuse_open_in, flags)) |
+           field(request, size, FUSE_READ, sizeof(struct fuse_read_in),
+                 offsetof(struct fuse_read_in, flags));
+}
+
+bool raw_is_write_back(const uint8_t *request, size_t size)
+{
+    return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
+}
+
+bool raw_is_trash_ioctl(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_IOCTL, sizeof(struct fuse_ioctl_in),
+                 offsetof(struct fuse_ioctl_in, cmd)) == TRASH_IOCTL;
+}
+
+uint32_t raw_lock_process(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_SETLK, sizeof(struct fuse_lk_in),
+                 offsetof(struct fuse_lk_in, lk.pid)) |
+           field(request, size, FUSE_SETLKW, sizeof(struct fuse_lk_in),
+                 offsetof(struct fuse_lk_in, lk.pid));
 }

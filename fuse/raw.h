@@ -32,6 +32,14 @@ size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr);
 bool raw_write_kills_setid(const uint8_t *request, size_t size);
 bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
 
+/* The flags of open(2) in an OPEN or a READ; else 0. */
+uint32_t raw_open_flags(const uint8_t *request, size_t size);
+/* True for a WRITE of a page that is dirty through a mapping. */
+bool raw_is_write_back(const uint8_t *request, size_t size);
+bool raw_is_trash_ioctl(const uint8_t *request, size_t size);
+/* The process in a SETLK or SETLKW, which libfuse does not pass on for flock; else 0. */
+uint32_t raw_lock_process(const uint8_t *request, size_t size);
+
 /* Another descriptor of the same connection as the device `fd`, or -errno. It does not block. Its
  * close fails only the requests that were read from it; the last close ends the connection. */
 int raw_clone_device(int fd);

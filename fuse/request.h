@@ -8,13 +8,15 @@
 #ifndef CAIRN_FUSE_REQUEST_H
 #define CAIRN_FUSE_REQUEST_H
 
+#include "fuse/holder.h"
 #include "fuse/mount.h"
 
 enum { REQUEST_INTERRUPT_MS = 2000 };
 
 struct open_file {
-    struct list node; /* in the mount's files */
-    struct client_handle *handle;
+    struct list node;             /* in the mount's files */
+    struct client_handle *handle; /* its user is this struct */
+    struct holder_thread opener;
     uint32_t mode;  /* at open: set-id bits that a write has to clear */
     bool is_direct; /* the kernel reads and writes past its pages */
 };

@@ -37,6 +37,15 @@ void timing_begin(struct map *calls, const uint8_t *request, size_t size)
     free(map_put(calls, header.unique, call));
 }
 
+bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size)
+{
+    struct fuse_in_header header;
+    if (size < sizeof header)
+        return false;
+    memcpy(&header, request, sizeof header);
+    return is_call(header.opcode) && map_get(calls, header.unique);
+}
+
 bool timing_end(struct map *calls, const struct iovec *message, int count,
                 struct client_call *ret_call)
 {

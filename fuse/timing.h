@@ -10,6 +10,8 @@
 
 /* `calls` has an entry for each request that awaits its reply. The kernel bounds their number. */
 void timing_begin(struct map *calls, const uint8_t *request, size_t size);
+/* True if the request awaits its reply. */
+bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size);
 /* True if `message` is the reply to a call. Any thread may pass a notification: it is none. */
 bool timing_end(struct map *calls, const struct iovec *message, int count,
                 struct client_call *ret_call);

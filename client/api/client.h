@@ -289,6 +289,11 @@ void client_release(struct client_handle *h);
 bool client_is_open(struct client *c, uint64_t inode); /* true if the file has a handle */
 uint64_t client_handle_inode(const struct client_handle *h);
 uint32_t client_handle_flags(const struct client_handle *h); /* enum open_flags */
+/* A pointer of the caller's; NULL until it is set. */
+void client_handle_set_user(struct client_handle *h, void *user);
+void *client_handle_user(const struct client_handle *h);
+/* The next handle of the same file, in a circle that comes back to `h`. */
+const struct client_handle *client_handle_next(const struct client_handle *h);
 /* True if the handle's file has unflushed or uncommitted data. */
 bool client_handle_dirty(const struct client_handle *h);
 
@@ -369,8 +374,13 @@ void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what
                  client_seek_fn *done, void *arg);
 
 /* ---- locks (docs/internals/coherence.md, "Locks") ----
- * A lock is valid across all mounts, until it is unlocked or the session ends. If the session ends,
- * each handle of the file fails with -ERR_IO, so that no program continues without its lock. */
+ * A lock is valid across all mounts, until it is unlocked or the session ends. Then it is *lost*,
+ * until its owner gives it up: by unlocking all of it, or by taking all of it again through another
+ * handle. Meanwhile its handle fails with -ERR_IO, as do the owner's other locks in the file. The
+ * unlock that gives it up reports -ERR_IO, too.
+ *
+ * A read, write or change that waits in the client while any lock is lost may come from that lock's
+ * owner. It has no effect, and ends with -ERR_ASK_AGAIN (L39). */
 struct client_lock {
     enum lock_kind kind;
     enum lock_type type;  /* LOCK_NONE unlocks */
@@ -395,6 +405,21 @@ void client_lock_find(struct client_handle *h, const struct client_lock *lock, c
  * in the background. client_release also releases the locks that were taken through the handle. */
 void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
                    client_done_fn *done, void *arg);
+
+struct client_lost_lock {
+    const struct client_handle *handle; /* through which it was taken */
+    enum lock_kind kind;
+    uint32_t pid;      /* of the last client_lock */
+    uint64_t taken_ms; /* when that began, by CLOCK_BOOTTIME */
+};
+/* Returns the number of lost locks in this file; inode 0 = in all files. `ret_locks` gets an array
+ * that the caller frees, or NULL. */
+unsigned client_lost_locks(const struct client *c, uint64_t inode,
+                           struct client_lost_lock **ret_locks);
+/* Returns a number that rises whenever locks are lost. */
+uint64_t client_lock_losses(const struct client *c);
+/* True if a lost lock was taken through the handle. */
+bool client_handle_is_lost(const struct client_handle *h);
 
 /* ---- replicas (docs/internals/replicas.md) ---- */
 /* `attr` is NULL unless `status` is 0. `detail` is a message for the user, or "". */

@@ -37,6 +37,17 @@ static bool is_void(const struct meta_call *call)
            call->asked_in != call->c->session.id;
 }
 
+/* L39: a program's change that is about to be sent in a session for the first time. The program may
+ * have lost a lock since it asked. */
+static bool must_ask_again(const struct meta_call *call)
+{
+    bool is_own = call->code == MSG_meta_many || call->code == MSG_meta_commit ||
+                  call->code == MSG_meta_lock || call->code == MSG_meta_credit ||
+                  call->code == MSG_meta_numbers;
+    return call->kind == META_CHANGE && !is_own && call->session != call->c->session.id &&
+           call->lock_losses != call->c->lock_losses;
+}
+
 static struct op_event event_of(const struct meta_call *call, enum op_event_kind kind)
 {
     return (struct op_event){
@@ -178,6 +189,9 @@ static void finish(struct meta_call *call, struct rpc_reply *reply)
 static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *reply)
 {
     unsigned todo = op_step(&call->op, ev);
+    if ((todo & OP_SEND) && must_ask_again(call))
+        todo =
+            op_step(&call->op, &(struct op_event){.kind = OP_EV_CANCEL, .status = -ERR_ASK_AGAIN});
     if (todo & OP_WAIT)
         loop_timer_start_at_ms(&call->timer, call->op.wake_at_ms);
     if (todo & OP_SEND) {

@@ -26,6 +26,7 @@ struct meta_call {
     struct loop_timer timer;
     uint64_t session, sequence; /* of the last send */
     uint64_t asked_in;          /* the session when it was started; 0 = there was none */
+    uint64_t lock_losses;       /* of the client, when the operation began; the caller sets it */
     uint64_t rpc_id;            /* 0 = none under way */
     uint64_t leader_changes;    /* of the session struct, when it was sent */
     bool leader_known;          /* when it was sent */

@@ -18,6 +18,7 @@ struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void
     CHECK_OBJ(c, CLIENT_MAGIC);
     struct meta_op *op = xcalloc(1, sizeof *op + name.size + new_name.size);
     op->c = c;
+    op->call.lock_losses = c->lock_losses;
     op->finish = finish;
     op->arg = arg;
     if (name.size != 0)

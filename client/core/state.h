@@ -216,6 +216,8 @@ struct client {
     struct list changes;       /* ops/replicas.c */
     struct list lock_calls;    /* ops/lock.c */
     uint64_t lock_waits;       /* so far */
+    struct list lost_lockers;  /* ops/lock.c */
+    uint64_t lock_losses;      /* so far; a call that has seen fewer does not go on (L39) */
     int64_t clock_ns;          /* the leader's clock less our monotonic one */
     int64_t newest_ns;         /* no time that is given out is before it */
     struct attr_cache cache;
@@ -292,7 +294,8 @@ struct client_handle {
     uint64_t errors_told; /* file->error_count this handle knows */
     unsigned uses;        /* flushes under way: a killed process releases before they end */
     bool released;        /* only waits for them */
-    bool is_lost;         /* the file's locks were lost without an unlock */
+    unsigned lost_locks;  /* that were taken through it, and are not given up yet */
+    void *user;           /* client_handle_user */
 };
 
 /* ---- core/state.c ---- */

@@ -250,6 +250,7 @@ struct data_call {
     struct buf *buf;
     uint32_t uid, gid;
     uint64_t errors_told; /* of the handle that writes */
+    uint64_t lock_losses; /* of the client; gate_submit sets it */
     enum flush_kind flush;
     bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
     uint64_t pay_until_ms;        /* not 0: it has waited to pay, and does so until then at most */
@@ -316,7 +317,8 @@ struct resize {
     void *arg;
 
     uint64_t deadline_ms;
-    uint64_t abandons; /* of fd, at the start */
+    uint64_t abandons;      /* of fd, at the start */
+    uint64_t sessions_lost; /* of the client, at the start */
     bool abandoned, at_leader;
     struct list changes; /* chunk operations under way */
     unsigned change_count;

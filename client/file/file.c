@@ -266,7 +266,7 @@ void file_handle_free(struct client_handle *h)
 
 int file_handle_check(const struct client_handle *h, uint32_t flags)
 {
-    return h->is_lost ? -ERR_IO : (h->flags & flags) == 0 ? -ERR_BAD_HANDLE : 0;
+    return h->lost_locks > 0 ? -ERR_IO : (h->flags & flags) == 0 ? -ERR_BAD_HANDLE : 0;
 }
 
 bool file_may_write(const struct client_file *f)
@@ -313,6 +313,27 @@ uint64_t client_handle_inode(const struct client_handle *h)
 uint32_t client_handle_flags(const struct client_handle *h)
 {
     return h->flags;
+}
+
+void client_handle_set_user(struct client_handle *h, void *user)
+{
+    h->user = user;
+}
+
+void *client_handle_user(const struct client_handle *h)
+{
+    return h->user;
+}
+
+const struct client_handle *client_handle_next(const struct client_handle *h)
+{
+    struct list *next = h->node.next == &h->file->handles ? h->file->handles.next : h->node.next;
+    return CONTAINER_OF(next, struct client_handle, node);
+}
+
+bool client_handle_is_lost(const struct client_handle *h)
+{
+    return h->lost_locks > 0;
 }
 
 bool client_handle_dirty(const struct client_handle *h)

@@ -43,9 +43,20 @@ static bool pay_for_resize(const struct data_call *call)
     return credit_pay_growth(call, r->growth);
 }
 
+/* L39: the program may have lost a lock while its call waited. */
+static bool must_ask_again(const struct data_call *call)
+{
+    return (call->kind == CALL_READ || call->kind == CALL_WRITE || call->kind == CALL_RESIZE) &&
+           call->lock_losses != call->f->c->lock_losses;
+}
+
 static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
+    if (must_ask_again(call)) {
+        gate_refuse(call, -ERR_ASK_AGAIN);
+        return;
+    }
     delegs_ran(call);
     if (call->has_waited) /* for others: its own time begins now */
         call->deadline_ms = client_deadline(call->f->c);
@@ -92,6 +103,7 @@ void gate_submit(struct data_call *call)
     struct file_data *fd = file_data_get(call->f);
     struct client *c = call->f->c;
     uint64_t inode = call->f->inode;
+    call->lock_losses = c->lock_losses;
     bool is_next = !gate_must_wait(fd, call->kind) || overtakes(fd, call);
     if (is_next && delegs_may_run(call)) {
         file_hold(call->f);

@@ -70,6 +70,12 @@ static void finish(struct resize *r, int status, const struct wire_attr *attr)
     file_drop(f);
 }
 
+/* L40: the delegation has ended with its session, and other mounts may have written since. */
+static bool has_lost_deleg(const struct resize *r)
+{
+    return client_is_mount(r->f->c) && r->sessions_lost != r->f->c->counters.sessions_lost;
+}
+
 /* ---- the leader's part ---- */
 
 static bool is_abandoned(struct resize *r)
@@ -132,8 +138,8 @@ static void on_committed(void *arg, int status)
 static void tell_leader(struct resize *r)
 {
     struct client_file *f = r->f;
-    if (r->status != 0) {
-        finish(r, r->status, NULL);
+    if (r->status != 0 || has_lost_deleg(r)) {
+        finish(r, r->status != 0 ? r->status : -ERR_ASK_AGAIN, NULL);
     } else if (r->kind == RESIZE_TRUNCATE) {
         r->at_leader = true;
         r->attr = f->attr;
@@ -329,7 +335,7 @@ static void on_version_known(struct chunk_io *io, int status)
     uint32_t end = (uint32_t)(r->size % CHUNK_SIZE + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     bool has_bytes = io->chunk_length > end;
     buf_unref(io->data);
-    if (status != 0 || io->version.epoch == 0) {
+    if (status != 0 || io->version.epoch == 0 || has_lost_deleg(r)) {
         on_trimmed(io, status);
         return;
     }
@@ -423,6 +429,8 @@ static void on_map_again(void *arg, int status)
 
 static void zero_more(struct resize *r)
 {
+    if (r->status == 0 && has_lost_deleg(r))
+        r->status = -ERR_ASK_AGAIN;
     while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX) {
         uint32_t generation, index = r->next_chunk++;
         if (file_chunk(r->f, index, &generation))
@@ -507,6 +515,7 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     r->deadline_ms = deadline_ms;
     r->f = file_hold(r->fd->f);
     r->abandons = r->fd->abandons;
+    r->sessions_lost = r->f->c->counters.sessions_lost;
     list_append(&r->fd->resizes, &r->node);
     read_ahead_drop(r->fd, 0, UINT64_MAX);
     flush_start(r->fd, FLUSH_CLOSE, deadline_ms, on_flushed, r);

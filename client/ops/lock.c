@@ -6,8 +6,10 @@
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
+#include "client/core/clock.h"
 #include "client/file/file.h"
 #include "client/ops/ops.h"
+#include "client/pure/byte_set.h"
 
 #include "common/base/banned.h"
 
@@ -22,14 +24,19 @@ struct locker {
     struct list node; /* f->lockers */
     enum lock_kind kind;
     uint64_t owner;
-    const struct client_handle *handle; /* by which it did so last */
-    uint64_t index;                     /* of the log, where it did */
+    struct client_handle *handle; /* by which it did so last */
+    uint64_t index;               /* of the log, where it did */
+    uint32_t pid;                 /* who did */
+    uint64_t taken_ms;            /* when, by client_lease_ms */
+    struct byte_set bytes;        /* that it has locked; never empty */
+    struct list lost_node;        /* in c->lost_lockers while its locks are lost */
 };
 
 struct lock_call {
     struct list node;        /* c->lock_calls */
     struct client_handle *h; /* a reference */
     struct client_lock lock;
+    uint64_t began_ms; /* by client_lease_ms */
     bool waits, is_interrupted;
     bool is_behind;           /* something is being unlocked in this file */
     struct meta_op *question; /* the leader will say when it is free */
@@ -81,9 +88,22 @@ static struct locker *find_locker(const struct client_file *f, enum lock_kind ki
     return NULL;
 }
 
+static struct byte_range range_of(const struct client_lock *lock)
+{
+    return (struct byte_range){lock->first, lock->last};
+}
+
+static bool is_lost(const struct locker *l)
+{
+    return l && !list_empty(&l->lost_node);
+}
+
 static void drop_locker(struct locker *take_l)
 {
+    take_l->handle->lost_locks -= is_lost(take_l);
+    list_remove(&take_l->lost_node);
     list_remove(&take_l->node);
+    byte_set_release(&take_l->bytes);
     free(take_l);
 }
 
@@ -93,28 +113,73 @@ static void note(const struct lock_call *call, uint64_t index)
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
     if (call->lock.type == LOCK_NONE) {
-        if (l && index > l->index && call->lock.first == 0 && call->lock.last == LOCK_END)
+        if (l && index > l->index)
+            byte_set_remove(&l->bytes, range_of(&call->lock));
+        if (l && l->bytes.count == 0)
             drop_locker(l);
         return;
+    }
+    if (is_lost(l)) { /* it has taken all of it again */
+        drop_locker(l);
+        l = NULL;
     }
     if (!l) {
         l = xcalloc(1, sizeof *l);
         l->kind = call->lock.kind;
         l->owner = call->lock.owner;
+        list_init(&l->lost_node);
         list_append(&f->lockers, &l->node);
     }
+    byte_set_add(&l->bytes, range_of(&call->lock));
     l->handle = call->h;
+    l->pid = call->lock.pid;
+    l->taken_ms = call->began_ms;
     l->index = index > l->index ? index : l->index;
+}
+
+/* ---- lost locks ---- */
+
+static void lose(struct client *c, struct locker *l)
+{
+    if (is_lost(l))
+        return;
+    list_append(&c->lost_lockers, &l->lost_node);
+    l->handle->lost_locks++;
+    c->lock_losses++;
 }
 
 void locks_lost(struct client_file *f)
 {
-    if (list_empty(&f->lockers))
-        return;
-    while (!list_empty(&f->lockers))
-        drop_locker(CONTAINER_OF(f->lockers.next, struct locker, node));
-    LIST_EACH(node, &f->handles)
-    CONTAINER_OF(node, struct client_handle, node)->is_lost = true;
+    LIST_EACH(node, &f->lockers)
+    lose(f->c, CONTAINER_OF(node, struct locker, node));
+}
+
+/* True if the call would add to a lock that its owner wrongly believes to have. */
+static bool builds_on_lost(const struct lock_call *call)
+{
+    const struct locker *l = find_locker(call->h->file, call->lock.kind, call->lock.owner);
+    return call->lock.type != LOCK_NONE && is_lost(l) &&
+           (l->handle == call->h || !byte_set_is_within(&l->bytes, range_of(&call->lock)));
+}
+
+unsigned client_lost_locks(const struct client *c, uint64_t inode,
+                           struct client_lost_lock **ret_locks)
+{
+    unsigned count = 0;
+    *ret_locks = NULL;
+    for (struct list *node = c->lost_lockers.next; node != &c->lost_lockers; node = node->next) {
+        const struct locker *l = CONTAINER_OF(node, struct locker, lost_node);
+        if (inode != 0 && l->handle->file->inode != inode)
+            continue;
+        *ret_locks = xrealloc(*ret_locks, (count + 1) * sizeof **ret_locks);
+        (*ret_locks)[count++] = (struct client_lost_lock){l->handle, l->kind, l->pid, l->taken_ms};
+    }
+    return count;
+}
+
+uint64_t client_lock_losses(const struct client *c)
+{
+    return c->lock_losses;
 }
 
 /* ---- unlocking behind the caller's back ---- */
@@ -295,19 +360,42 @@ static void on_refused(struct lock_call *call)
         wait(call);
 }
 
-/* The outcome of a lock change is unknown. So no owner of a lock in the file can continue. */
+/* The outcome of a lock change is unknown, or it must not stand. It is taken back, perhaps with a
+ * part of what the owner had before. */
 static void give_up(const struct lock_call *call)
 {
     struct client_file *f = call->h->file;
-    if (call->lock.type != LOCK_NONE && find_locker(f, call->lock.kind, call->lock.owner))
-        locks_lost(f);
+    struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
+    if (call->lock.type == LOCK_NONE)
+        note(call, UINT64_MAX);
+    else if (l)
+        lose(f->c, l);
     unlock(f, &call->lock, NULL, NULL, NULL);
+}
+
+/* Ends the call if it unlocks a lost lock. A part is unlocked without an error: SQLite would not
+ * unlock the rest after one. The leader may still have the lock, if only the outcome of a change
+ * was unknown. */
+static bool unlocks_lost(struct lock_call *call)
+{
+    struct client_file *f = call->h->file;
+    struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
+    if (call->lock.type != LOCK_NONE || call->found || !is_lost(l) || f->c->closing)
+        return false;
+    byte_set_remove(&l->bytes, range_of(&call->lock));
+    bool is_all = l->bytes.count == 0;
+    if (is_all)
+        unlock_all(f, l, NULL, NULL, NULL);
+    end(call, is_all ? -ERR_IO : 0);
+    return true;
 }
 
 static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct lock_call *call = op->arg;
     struct msg_done_r done = {0};
+    if (unlocks_lost(call))
+        return;
     if (status == 0)
         status = decode_done_r(reply->body, &done);
     if (status == -ERR_LOCKED) {
@@ -315,6 +403,11 @@ static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
         return;
     }
     bool is_final = reply && reply->is_remote && err_retry(status) == RETRY_NEVER;
+    bool has_ended = op->call.session != op->c->session.id; /* the reply came late */
+    if (status == 0 && call->lock.type != LOCK_NONE && (has_ended || builds_on_lost(call))) {
+        status = -ERR_IO;
+        is_final = false;
+    }
     if (status == 0)
         note(call, done.index);
     else if (!is_final && !op->c->closing)
@@ -331,7 +424,9 @@ static void start(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     call->is_behind = f->unlocks > 0 && call->lock.type != LOCK_NONE;
-    if (call->h->is_lost) {
+    if (unlocks_lost(call))
+        return;
+    if (builds_on_lost(call)) {
         end(call, -ERR_IO);
         return;
     }
@@ -353,6 +448,7 @@ static void begin(struct lock_call as)
     struct client *c = as.h->file->c;
     struct lock_call *call = xmalloc(sizeof *call);
     *call = as;
+    call->began_ms = client_lease_ms();
     loop_timer_init(&call->pause, c->loop, on_pause, call);
     list_append(&c->lock_calls, &call->node);
     file_handle_hold(call->h);

@@ -29,6 +29,7 @@ struct opening {
     bool truncate;   /* still to do: an open is not logged, so the size is set behind it */
     bool is_counted; /* no set of open files was made while it was in flight */
     uint64_t deadline_ms;
+    uint64_t lock_losses; /* of the client, at the start */
     struct client_opened opened;
     client_open_fn *done;
     void *arg;
@@ -43,6 +44,7 @@ static struct opening *opening_new(struct client *c, const struct client_caller 
     o->flags = flags;
     o->may_write = (flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
     o->deadline_ms = client_deadline(c);
+    o->lock_losses = c->lock_losses;
     o->done = done;
     o->arg = arg;
     o->is_counted = true;
@@ -69,6 +71,8 @@ static void opening_end(struct opening *o, int status)
                                         .arg = o});
         return;
     }
+    if (status == 0 && o->truncate && o->lock_losses != o->c->lock_losses)
+        status = -ERR_ASK_AGAIN; /* L39 */
     if (status == 0 && o->truncate) {
         o->truncate = false;
         file_data_truncate(o->file, &o->who, 0, true, o->deadline_ms, on_truncated, o);

@@ -19,8 +19,8 @@ void meta_guess_list(struct client *c, uint64_t dir);
 
 /* ---- lock.c ---- */
 
-/* The session has ended, and with it all locks. A program that has this file open must not continue
- * as if it had one. */
+/* The session has ended, and with it all locks of the file. They count as lost until their owners
+ * give them up (client/api/client.h). */
 void locks_lost(struct client_file *f);
 /* The handle goes, and what was locked by it. */
 void locks_release(const struct client_handle *h);

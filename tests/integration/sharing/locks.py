@@ -204,9 +204,10 @@ def gone(mounts, pid, number):
     os.kill(int(pid), signal.SIGCONT)
     expect("a write without the lock", said(os.pwrite, two, b"x", 0), "EIO")
     # The kernel drops what it knows of the files a moment later; what comes before counts as the old session's.
-    becomes("a read without the lock", "EIO", os.pread, two, 1, 0)
-    becomes("other files go on", 1, os.write, idle, b"x")
+    becomes("a read without the lock", "ENOLCK", os.pread, two, 1, 0)
+    expect("a write to another file", said(os.write, idle, b"x"), "EIO")
     os.close(two)
+    becomes("other files go on when it is closed", 1, os.write, idle, b"x")
     again = os.open(f"{mounts[1]}/gone{number}", os.O_RDWR)
     expect("opened anew, the file is as any other", lock("flock", again, fcntl.F_WRLCK), "EAGAIN")
     lock("flock", one, fcntl.F_UNLCK)

@@ -316,7 +316,8 @@ static void on_read(struct fake_target *t, struct rpc_request *req)
     }
     if (t->corrupt && size > 0)
         payload->data[size / 2] ^= 0x10;
-    encode_chunk_read_r(&body, &(struct msg_chunk_read_r){.version_seq = 1,
+    encode_chunk_read_r(&body, &(struct msg_chunk_read_r){.version_epoch = 1,
+                                                          .version_seq = 1,
                                                           .chunk_length = c->length,
                                                           .crcs = bytes_slice(&crcs)});
     struct net_slice slice = {.buf = payload, .size = size};

@@ -45,6 +45,42 @@ static void pages_of_a_lost_session_stay_out(void)
     client_release(df.handle);
 }
 
+/* L39: a write that waits for the delegation of the next session. */
+static void a_write_outlives_no_lock(void)
+{
+    write_one();
+    session_lost(df.client, df.client->session.id);
+    data_begin();
+    client_write(df.handle, 0, data_pattern(4096, 2), 0, 4096, data_on_done, NULL);
+    df.client->lock_losses++;
+    CU_ASSERT_EQUAL(data_wait(), -ERR_ASK_AGAIN);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 1));
+    client_release(df.handle);
+}
+
+/* L40: the session is replaced between two steps of a truncate, and of a hole. */
+static void a_resize_outlives_no_delegation(void)
+{
+    const struct client_caller who = {0};
+    write_one();
+    CU_ASSERT_EQUAL(data_write(0, 16384, 1), 0);
+    CU_ASSERT_EQUAL(data_truncate(12288), 0);
+    unsigned changes = df.cluster->changes;
+    CU_ASSERT(changes > 0);
+    data_begin();
+    client_truncate(df.handle, &who, 4096, data_on_attr, NULL);
+    df.client->counters.sessions_lost++;
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    data_begin();
+    client_fallocate(df.handle, &who, CLIENT_PUNCH_HOLE, 0, 4096, data_on_done, NULL);
+    df.client->counters.sessions_lost++;
+    CU_ASSERT_EQUAL(data_wait(), -ERR_ASK_AGAIN);
+    CU_ASSERT_EQUAL(df.cluster->changes, changes);
+    client_release(df.handle);
+}
+
 /* The kernel may not have heard of another mount's truncate. */
 static void pages_end_with_the_file(void)
 {
@@ -286,6 +322,8 @@ static void a_vote_waits_for_no_write(void)
     T(a_read_older_than_a_inval_tells_no_end)  \
     T(a_read_older_than_a_lookup_tells_no_end) \
     T(pages_of_a_lost_session_stay_out)        \
+    T(a_write_outlives_no_lock)                \
+    T(a_resize_outlives_no_delegation)         \
     T(pages_end_with_the_file)                 \
     T(a_recall_before_the_chunks_counts)       \
     T(opens_again_without_asking)              \

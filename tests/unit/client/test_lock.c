@@ -1,5 +1,7 @@
 /* L12: locks as a client takes them: waiting, giving up, what is unlocked without being asked for,
  * and what is lost with the session. */
+#include <stdlib.h>
+
 #include "tests/unit/client/fixture.h"
 #include "client/file/file.h"
 
@@ -124,6 +126,7 @@ static void lost_with_the_session(void)
     struct client_handle *locked = open_file("f"), *other = open_file("g");
     CU_ASSERT_EQUAL(take(locked, LOCK_FCNTL, LOCK_SHARED), 0);
     fake_meta_expire(fx.meta);
+    CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "later"), -ERR_ASK_AGAIN); /* L39 */
     CU_ASSERT_EQUAL(fx_mkdir(ROOT_INODE, "later"), 0);
     CU_ASSERT_EQUAL(file_handle_check(locked, OPEN_READ), -ERR_IO);
     CU_ASSERT_EQUAL(take(locked, LOCK_FCNTL, LOCK_SHARED), -ERR_IO);
@@ -133,6 +136,54 @@ static void lost_with_the_session(void)
     client_release(fx.opened.handle);
     client_release(locked);
     client_release(other);
+}
+
+static int take_bytes(struct client_handle *h, enum lock_type type, uint64_t first, uint64_t last)
+{
+    struct client_lock lock = {
+        .kind = LOCK_FCNTL, .type = type, .owner = 7, .first = first, .last = last};
+    client_lock(h, &lock, false, fx_on_done, &fx);
+    return fx_wait();
+}
+
+static unsigned lost_count(void)
+{
+    struct client_lost_lock *lost;
+    unsigned count = client_lost_locks(fx.client, 0, &lost);
+    free(lost);
+    return count;
+}
+
+/* L38: a lock is lost until its last byte is given up. Then its handle works again. */
+static void lost_until_given_up(void)
+{
+    struct client_handle *h = open_file("f"), *unlocked = open_file("g");
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_SHARED, 10, 19), 0);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_EXCLUSIVE, 20, 29), 0);
+    CU_ASSERT_EQUAL(take_bytes(unlocked, LOCK_SHARED, 10, 19), 0);
+    CU_ASSERT_EQUAL(take_bytes(unlocked, LOCK_NONE, 10, 19), 0);
+    session_lost(fx.client, fx.client->session.id);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_NONE, 11, 28), 0);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_NONE, 0, 10), 0);
+    CU_ASSERT_EQUAL(lost_count(), 1);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_NONE, 29, 29), -ERR_IO);
+    CU_ASSERT_EQUAL(lost_count(), 0);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_SHARED, 10, 19), 0);
+    CU_ASSERT_EQUAL(file_handle_check(h, OPEN_READ), 0);
+    client_release(h);
+    client_release(unlocked);
+}
+
+/* L39: the next session would grant it, but the owner no longer has what it builds on. */
+static void a_lock_builds_on_no_lost_one(void)
+{
+    struct client_handle *h = open_file("f");
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_SHARED, 10, 19), 0);
+    fake_meta_expire(fx.meta);
+    CU_ASSERT_EQUAL(take_bytes(h, LOCK_EXCLUSIVE, 10, 19), -ERR_IO);
+    CU_ASSERT_EQUAL(lost_count(), 1);
+    client_release(h);
+    CU_ASSERT_EQUAL(lost_count(), 0);
 }
 
 /* Nobody knows whether it was done: it is taken back as soon as somebody answers. */
@@ -167,14 +218,16 @@ static void ends_while_somebody_waits(void)
     CU_ASSERT_EQUAL(status, -ERR_CANCELLED);
 }
 
-#define TESTS(T)                  \
-    T(waits_until_it_is_free)     \
-    T(interrupted)                \
-    T(closing_unlocks)            \
-    T(releasing_unlocks_first)    \
-    T(flock_gives_up_the_old_one) \
-    T(lost_with_the_session)      \
-    T(unknown_fate)               \
+#define TESTS(T)                    \
+    T(waits_until_it_is_free)       \
+    T(interrupted)                  \
+    T(closing_unlocks)              \
+    T(releasing_unlocks_first)      \
+    T(flock_gives_up_the_old_one)   \
+    T(lost_with_the_session)        \
+    T(lost_until_given_up)          \
+    T(a_lock_builds_on_no_lost_one) \
+    T(unknown_fate)                 \
     T(ends_while_somebody_waits)
 CU_TestInfo tests_lock[] = {
 #define T(name) {#name, name},

@@ -1,0 +1,12 @@
+#!/bin/bash
+# L38, L39, L41: a process that has lost a lock with its mount's session changes nothing until it gives the lock up.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0105-lost-locks
+cluster_up --meta 1 --chunk 1
+second=$work/second
+mkdir "$second"
+check "a second mount" "$cairn" mount "$D" "$second"
+lost_locks() { timeout 200 python3 "$here/lost_locks.py" "$second" "$M" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
+for case in ${CASES:-holders sqlite}; do check "$case" lost_locks "$case"; done
+umount -l "$second"
+check "cluster stops" cluster_down
