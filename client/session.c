@@ -293,7 +293,6 @@ static void send_alive(struct client *c)
 
 void session_leader_changed(struct client *c, bool is_up)
 {
-    c->session.leader_changes++;
     /* Messages on the earlier connection may be lost, so the client reports everything again. */
     if (is_up)
         session_want_reclaim(c);

@@ -134,7 +134,7 @@ static void on_rpc(void *arg, struct rpc_reply *reply)
     /* What a plain request says about sessions is its caller's business. */
     ev.is_remote =
         reply->is_remote && !(call->kind == META_PLAIN && reply->status == -ERR_NO_SESSION);
-    ev.sent_once = call->leader_known && call->leader_changes == c->session.leader_changes;
+    ev.sent_once = !reply->is_repeated;
     step(call, &ev, reply);
 }
 
@@ -145,8 +145,6 @@ static void send(struct meta_call *call)
     c->counters.metadata_calls++;
     if (call->op.sends > 1)
         c->counters.metadata_repeats++;
-    call->leader_changes = c->session.leader_changes;
-    call->leader_known = rpc_leader_address(c->leader) != NULL;
     struct rpc_call_options options = {
         .code = call->code,
         .body = bytes_slice(&call->body),

@@ -28,8 +28,6 @@ struct meta_call {
     uint64_t asked_in;          /* the session when it was started; 0 = there was none */
     uint64_t lock_losses;       /* of the client, when the operation began; the caller sets it */
     uint64_t rpc_id;            /* 0 = none under way */
-    uint64_t leader_changes;    /* of the session struct, when it was sent */
-    bool leader_known;          /* when it was sent */
     bool started;
     uint64_t began_us;
     /* The call waits until this many queued changes have a reply. UINT64_MAX = some of them are

@@ -57,11 +57,10 @@ struct client_session {
     uint64_t term_seen, index_seen; /* the log entry in the last keep-alive's reply */
     int over;                       /* not 0: why no other session follows; see client_on_over */
     uint8_t rights;                 /* enum client_rights */
-    uint64_t root;   /* the metaservers' number for this client's ROOT_INODE; 0 = the same */
-    bool is_leaving; /* we are closing it: its end is no loss */
-    uint64_t leader_changes; /* leader connections found or lost so far */
-    uint64_t reclaims;       /* complete sets of open files sent so far */
-    size_t files_max;        /* that may be open: a set is one message */
+    uint64_t root;     /* the metaservers' number for this client's ROOT_INODE; 0 = the same */
+    bool is_leaving;   /* we are closing it: its end is no loss */
+    uint64_t reclaims; /* complete sets of open files sent so far */
+    size_t files_max;  /* that may be open: a set is one message */
     bool reclaim_wanted, alive_sent;
     uint64_t alive_sent_ms; /* by client_lease_ms */
     uint64_t leased;        /* the lease number; 0 = no metadata is leased */

@@ -27,6 +27,7 @@ struct rpc_reply {
                             (is_remote), or -ERR_TIMEOUT, -ERR_CLOSED, -ERR_UNREACHABLE, -ERR_LIMIT,
                             -ERR_CANCELLED, -ERR_PROTOCOL made here */
     bool is_remote;      /* the server itself answered this */
+    bool is_repeated;    /* rpc_leader has sent the request more than once */
     uint16_t code;       /* message code of the reply */
     struct slice body;   /* valid only during the callback */
     struct buf *payload; /* bytes 0 .. payload_size-1; NULL when there is none. To keep it, use the

@@ -129,6 +129,7 @@ static void on_try_reply(void *arg, struct rpc_reply *reply)
     } else if (verdict == VERDICT_FINAL) {
         if (reply->is_remote)
             leader_found(leader, server);
+        reply->is_repeated = call->tries > 1;
         finish(call, reply);
     } else {
         if (verdict == VERDICT_UNKNOWN && !msg_may_repeat(call->code))
@@ -146,6 +147,7 @@ void leader_send_try(struct leader_call *call, struct leader_server *server)
     CHECK(call->try_id == 0);
     struct rpc_call_options options = {.code = call->code, .body = bytes_slice(&call->body)};
     call->server = server;
+    call->tries++;
     rpc_peer_hurry(server->peer);       /* the pauses between rounds are ours */
     rpc_peer_watch_again(server->peer); /* B16 */
     call->try_id = rpc_call(server->peer, &options, on_try_reply, call);
@@ -228,6 +230,7 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
     call->id = ++leader->call_last;
     call->try_id = 0;
     call->server = NULL;
+    call->tries = 0;
     call->deadline_ms = options->deadline_ms;
     call->code = options->code;
     call->fn = fn;

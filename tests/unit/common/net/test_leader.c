@@ -170,6 +170,30 @@ static void a_keep_alive_waits_for_no_call(void)
     rpc_leader_destroy(leader);
 }
 
+static void count_repeated(void *arg, struct rpc_reply *reply)
+{
+    struct outcome *o = arg;
+    o->count++;
+    o->good += reply->is_repeated;
+}
+
+/* R23: of the calls that are made while no leader is known, only the one that looks for it is sent
+ * twice. */
+static void repeats_are_told(void)
+{
+    start_node(0, NODE_NO_HINT);
+    start_node(1, NODE_LEADER);
+    struct rpc_leader *leader = make_leader(2);
+    struct outcome o = {0};
+    struct rpc_call_options options = {.code = MSG_session_open,
+                                       .deadline_ms = loop_now_ms() + 3000};
+    for (int i = 0; i < 3; i++)
+        (void)rpc_leader_call(leader, &options, count_repeated, &o);
+    CU_ASSERT(wait_for(&o.count, 3));
+    CU_ASSERT_EQUAL(o.good, 1);
+    rpc_leader_destroy(leader);
+}
+
 /* A hint may name a server that is not in the list. */
 static void hints_outside_the_list(void)
 {
@@ -406,6 +430,7 @@ static void the_list_is_learnt(void)
 #define TESTS(T)                       \
     T(hints_are_followed)              \
     T(a_keep_alive_waits_for_no_call)  \
+    T(repeats_are_told)                \
     T(hints_outside_the_list)          \
     T(the_rest_is_asked_in_turn)       \
     T(an_election_is_waited_for)       \
