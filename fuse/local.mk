@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/refusal.c %D%/refusal.h \
     %D%/remount.c %D%/remount.h \
     %D%/request.c %D%/request.h \
+    %D%/size_watch.c %D%/size_watch.h \
     %D%/timing.c %D%/timing.h \
     %D%/title.c %D%/title.h \
     %D%/unmount.c %D%/unmount.h \

@@ -20,6 +20,7 @@
 #include "fuse/raw.h"
 #include "fuse/refusal.h"
 #include "fuse/remount.h"
+#include "fuse/size_watch.h"
 #include "fuse/timing.h"
 
 #include "common/base/banned.h"
@@ -372,7 +373,11 @@ void mount_destroy(struct mount *m)
     fuse_session_destroy(m->session);
     fence_destroy(m->fence);
     LIST_EACH(node, &m->files)
-    free(CONTAINER_OF(node, struct open_file, node)); /* the client has ended its handles */
+    {
+        struct open_file *file = CONTAINER_OF(node, struct open_file, node);
+        size_watch_destroy(file->watch);
+        free(file); /* the client has ended its handle */
+    }
     buf_unref(m->block);
     free(m->groups);
     map_release(&m->acls);

@@ -16,6 +16,7 @@
 #include "fuse/raw.h"
 #include "fuse/refusal.h"
 #include "fuse/remount.h"
+#include "fuse/size_watch.h"
 
 #include "common/base/banned.h"
 
@@ -27,6 +28,7 @@ enum { TAKE_BLOCK_BYTES = 64 << 10 };
 
 static void file_free(struct open_file *file)
 {
+    size_watch_destroy(file->watch);
     client_release(file->handle);
     list_remove(&file->node);
     free(file);
@@ -50,6 +52,8 @@ static struct open_file *file_make(struct request *r, const struct client_opened
         file->opener = (struct holder_thread){fuse_req_ctx(r->req)->pid, holder_now_ms()};
     file->mode = opened->attr.mode;
     file->is_direct = r->is_direct;
+    if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
+        file->watch = size_watch_create(r->m, opened->attr.inode);
     list_append(&r->m->files, &file->node);
     return file;
 }
@@ -236,13 +240,35 @@ static void on_synced(void *arg, int status)
         request_end_status(arg, status);
 }
 
+static void answer_failed(void *arg)
+{
+    const struct request *r = arg;
+    request_end_status(arg, r->status);
+}
+
+static void on_size_of_failed(void *arg, int status)
+{
+    if (status == 0)
+        request_tell_size(arg, answer_failed);
+    else
+        answer_failed(arg);
+}
+
+/* L27: after an asynchronous direct write has failed, the kernel truncates the file to its cached
+ * size. So it gets the true size first, unless the write has failed for lack of time. */
 static void fail_write(struct request *r, int status)
 {
     struct mount *m = r->m;
     uint64_t inode = r->inode;
     struct deleg_range written = {r->offset, r->offset + r->size};
-    if (r->is_direct || r->is_writeback || m->ended || status == -ERR_ASK_AGAIN)
-        request_end_status(r, status);
+    bool is_past_pages = r->is_direct || r->is_writeback;
+    r->status = status;
+    if (m->ended || status == -ERR_ASK_AGAIN)
+        answer_failed(r);
+    else if (r->is_direct && !m->is_refusing && err_retry(status) == RETRY_NEVER)
+        client_await_size(m->client, inode, on_size_of_failed, r);
+    else if (is_past_pages)
+        answer_failed(r);
     else
         refusal_start(m, request_end(r), inode, written, status);
 }
@@ -284,16 +310,56 @@ static void write_now(struct request *r)
         client_write(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
 }
 
+/* False if the write has ended. An interrupted request may outlive its handle. */
+static bool may_go_on(struct request *r, int status)
+{
+    if (status == 0 && (!r->req || r->m->ended))
+        status = -ERR_CANCELLED;
+    if (status == 0 && r->lock_losses != client_lock_losses(r->m->client))
+        status = -ERR_ASK_AGAIN; /* L39 */
+    if (status == 0)
+        return true;
+    buf_unref(r->block);
+    fail_write(r, status);
+    return false;
+}
+
+static void on_capability_dropped(void *arg, int status)
+{
+    if (may_go_on(arg, status))
+        write_now(arg);
+}
+
+/* L43: only before a write through its pages does the kernel remove a program's capabilities. */
+static void drop_capability(void *arg)
+{
+    struct request *r = arg;
+    struct wire_attr attr = {.inode = r->inode};
+    if (!may_go_on(r, 0))
+        return;
+    if (r->is_direct)
+        client_newest_attr(r->m->client, &attr);
+    if (!(attr.extras & ATTR_HAS_CAPABILITY)) {
+        write_now(r);
+        return;
+    }
+    struct client_caller who = request_caller(r->req);
+    client_set_xattr(r->m->client, &who, r->inode, slice_str(XATTR_CAPABILITY), slice_of(NULL, 0),
+                     XATTR_REMOVE, on_capability_dropped, r);
+}
+
+/* L43: a direct write leaves the kernel's cached mode as it is, and exec would go by that. */
 static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
-    if (status != 0 || !r->req) { /* an interrupted request may outlive its handle */
-        buf_unref(r->block);
-        fail_write(r, status);
+    if (!may_go_on(r, status))
         return;
-    }
+    bool has_changed = attr->mode != r->file->mode;
     r->file->mode = attr->mode;
-    write_now(r);
+    if (r->is_direct && has_changed)
+        notify_inval(r->m->notify, r->inode, NULL, 0, drop_capability, r);
+    else
+        drop_capability(r);
 }
 
 /* The block the request came in, or a copy of a short one. */
@@ -324,6 +390,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     r->offset = (uint64_t)offset;
     r->size = size;
     r->inode = inode;
+    r->lock_losses = client_lock_losses(m->client);
     r->is_writeback = fi->writepage;
     r->appends = (fi->flags & O_APPEND) != 0 && !r->is_writeback;
     r->is_direct = r->append.is_direct = r->file->is_direct && !r->is_writeback;
@@ -340,9 +407,10 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     if (kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
         struct client_caller who = request_caller_with_groups(req);
         struct client_setattr set = {.valid = SETATTR_KILL_SUID};
+        r->file->mode = attr.mode;
         client_setattr(m->client, &who, inode, r->file->handle, &set, on_setid_cleared, r);
     } else {
-        write_now(r);
+        drop_capability(r);
     }
 }
 

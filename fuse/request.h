@@ -17,8 +17,9 @@ struct open_file {
     struct list node;             /* in the mount's files */
     struct client_handle *handle; /* its user is this struct */
     struct holder_thread opener;
-    uint32_t mode;  /* at open: set-id bits that a write has to clear */
-    bool is_direct; /* the kernel reads and writes past its pages */
+    uint32_t mode;            /* at open: set-id bits that a write has to clear */
+    bool is_direct;           /* the kernel reads and writes past its pages */
+    struct size_watch *watch; /* if it is direct and readable; else NULL */
 };
 
 struct request {
@@ -35,6 +36,7 @@ struct request {
     struct client_handle *flushed;
     int status; /* of the flush */
     uint64_t lock_owner;
+    uint64_t lock_losses; /* of a write: client_lock_losses at its arrival */
     struct directory *directory;
     bool plus;
     bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;

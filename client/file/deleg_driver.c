@@ -593,7 +593,7 @@ void delegs_removed(struct client *c, uint64_t inode, bool is_said)
     deleg_pump(t);
 }
 
-bool delegs_has(const struct client *c, uint64_t inode)
+bool client_has_deleg(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
     return t && t->deleg.hold != DELEG_MODE_NONE;

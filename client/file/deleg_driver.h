@@ -41,8 +41,6 @@ void delegs_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said);
-/* True if this mount has a delegation of the file, in any mode. */
-bool delegs_has(const struct client *c, uint64_t inode);
 /* True if the mount has or requests READ. An open for writing must wait. */
 bool delegs_bar_writers(const struct client *c, uint64_t inode);
 /* True if the leader may have revoked the delegation while the kernel still has pages. An open must

@@ -83,7 +83,7 @@ static void on_opened(void *arg, int status, const struct client_opened *opened)
 static void hold(struct client *c, struct note *n)
 {
     if (n->tries == TRIES_MAX || c->ahead.held.count == HELD_MAX || file_find(c, n->inode) ||
-        map_get(&c->ahead.held, n->inode) || (n->tries == 0 && delegs_has(c, n->inode)))
+        map_get(&c->ahead.held, n->inode) || (n->tries == 0 && client_has_deleg(c, n->inode)))
         return;
     struct held *h = xmalloc(sizeof *h);
     *h = (struct held){.c = c, .inode = n->inode, .is_busy = true};

@@ -3,12 +3,14 @@
 usage: share.py MOUNT OTHER CASE    without a case: lists them. No step waits for time to pass.
 """
 import ctypes
+import errno
 import fcntl
 import itertools
 import mmap
 import multiprocessing
 import os
 import random
+import struct
 import sys
 import tempfile
 import threading
@@ -269,6 +271,61 @@ def failed_direct_write(here, there):
     equal(os.pread(writer, 100, 8192), b"kept")
 
 
+def submitted(file, writes, space, offset):
+    """One read or write by io_submit. Returns its size, or the negated errno."""
+    setup, submit, events = {"x86_64": (206, 209, 208), "aarch64": (0, 2, 4)}[os.uname().machine]
+    call, ring, one = ctypes.CDLL(None).syscall, ctypes.c_ulong(), ctypes.c_long(1)
+    address, event = ctypes.addressof(ctypes.c_char.from_buffer(space)), ctypes.create_string_buffer(32)
+    order = ctypes.create_string_buffer(struct.pack("16xHhIQQq16x", writes, 0, file, address, len(space), offset))
+    if call(setup, one, ctypes.byref(ring)) or call(submit, ring, one, ctypes.byref(ctypes.pointer(order))) != 1:
+        sys.exit("io_submit fails")
+    call(events, ring, one, one, event, None)
+    return struct.unpack("16xq8x", event.raw)[0]
+
+
+def grown_for_an_asynchronous_read(here, there):
+    """L42: the kernel asks nothing before such a read. The second time this mount has the delegation."""
+    space = mmap.mmap(-1, 4096)
+    writer, reader = opened(here), opened(there, os.O_RDWR | os.O_DIRECT)
+    for page in 1, 2:
+        os.pwrite(writer, b"%d" % page * 4096, page * 4096)
+        if page == 1:
+            os.fsync(writer)
+        else:
+            os.pwrite(reader, space, 0)
+        end = time.monotonic() + 10
+        while submitted(reader, False, space, page * 4096) == 0:
+            if time.monotonic() > end:
+                sys.exit(f"page {page} stays behind the end")
+            time.sleep(0.02)
+        equal(space[:], b"%d" % page * 4096)
+
+
+def refused_asynchronous_write(here, there):
+    """L27: the kernel then truncates the file to the size that it knows."""
+    writer, other = opened(here), opened(there, os.O_WRONLY | os.O_DIRECT)
+    os.write(writer, b"synced")
+    os.fsync(writer)
+    equal(str(submitted(other, True, mmap.mmap(-1, 4096), 1 << 60)), str(-errno.EFBIG))
+    equal(os.pread(writer, 100, 0), b"synced")
+
+
+def privileges_after_a_direct_write(here, _):
+    """L43: they are gone when the write returns, also for the kernel."""
+    for flag in os.O_APPEND, os.O_DIRECT:
+        file = opened(here, os.O_WRONLY | os.O_CREAT | flag)
+        os.setxattr(file, "security.capability", struct.pack("5I", 0x2000001, 1, 0, 0, 0))
+        os.fchmod(file, 0o4777)
+        os.seteuid(4321)
+        os.fstat(file)
+        os.write(file, mmap.mmap(-1, 4096))
+        os.seteuid(0)
+        answer = ctypes.create_string_buffer(256)  # of statx, for the mode alone: fstat would ask for the new size
+        ctypes.CDLL(None).statx(file, b"", 0x1000, 2, answer)
+        equal(oct(struct.unpack_from("H", answer, 28)[0]), oct(0o100777))
+        equal(str(os.listxattr(file)), "[]")
+
+
 def direct_beside_pages(here, _):
     reader, direct, block = opened(here), opened(here, os.O_WRONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
     for number in range(10):
@@ -400,7 +457,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, mapped, mapped_and_read_beside, last_byte_mapped,
                                           grown_under_a_lock, grown_before_fstat, failed_direct_write, direct_beside_pages,
-                                          synced_by_the_other, write_at_the_end,
+                                          grown_for_an_asynchronous_read, refused_asynchronous_write,
+                                          privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
                                           one_page, followers, many_files, busy_readers, scattered)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:

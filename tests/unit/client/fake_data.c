@@ -247,7 +247,7 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean)
     (void)c, (void)inode, (void)is_unclean;
 }
 
-bool delegs_has(const struct client *c, uint64_t inode)
+bool client_has_deleg(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return true;
