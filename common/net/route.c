@@ -270,6 +270,9 @@ static void on_look(void *arg)
         return;
     }
     loop_timer_start_ms(&route->look, LOOK_MS);
+    if (now_ms >= route->looked_ms + LOOK_MS + ASK_MS) /* B17: this process has stood still */
+        route->since_ms = now_ms;
+    route->looked_ms = now_ms;
     if (peer->state == PEER_UP)
         (void)look_at_socket(route, now_ms);
     uint64_t silent_ms = now_ms - last_sign_ms(route);
@@ -304,7 +307,7 @@ void route_watch(struct route *route)
 {
     if (route->since_ms != 0)
         return;
-    route->since_ms = loop_now_ms();
+    route->since_ms = route->looked_ms = loop_now_ms();
     route->is_asked = route->is_told = false;
     loop_timer_start_ms(&route->look, LOOK_MS);
 }

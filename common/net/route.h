@@ -25,6 +25,7 @@ struct route {
     struct rpc_peer *peer;
     struct loop_timer look;   /* runs while a call is pending, or the route is relayed */
     uint64_t since_ms;        /* since when calls are pending */
+    uint64_t looked_ms;       /* when `look` last ran meanwhile */
     uint64_t tried_ms;        /* start of this attempt to connect */
     uint64_t taken;           /* bytes that the peer's kernel has acknowledged */
     uint64_t taken_ms;        /* when `taken` last grew */

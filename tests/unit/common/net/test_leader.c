@@ -350,6 +350,25 @@ static void a_slow_leader_is_waited_for(void)
     rpc_leader_destroy(leader);
 }
 
+/* B17: the caller itself stands still for longer than a server may be silent. */
+static void an_own_pause_is_no_silence(void)
+{
+    start_node(0, NODE_LEADER);
+    start_node(1, NODE_LEADER);
+    struct rpc_leader *leader = make_leader(2);
+    struct outcome o = {0};
+    ask(leader, MSG_session_open, 5000, &o);
+    CU_ASSERT(wait_for(&o.good, 1));
+    nodes[0].kind = NODE_WAITS;
+    ask(leader, MSG_session_open, 20000, &o);
+    CU_ASSERT(wait_for(&nodes[0].held_count, 1));
+    run_for_ms(300); /* the kernel's acknowledgement is no news any more */
+    (void)usleep(1300000);
+    run_for_ms(100);
+    CU_ASSERT_EQUAL(changes, 1);
+    rpc_leader_destroy(leader);
+}
+
 /* Nobody answers: the time-out lists each address with its problem, close to the deadline. */
 static void a_timeout_lists_the_problems(void)
 {
@@ -439,6 +458,7 @@ static void the_list_is_learnt(void)
     T(all_calls_leave_a_former_leader) \
     T(a_silent_leader_is_left_again)   \
     T(a_slow_leader_is_waited_for)     \
+    T(an_own_pause_is_no_silence)      \
     T(a_timeout_lists_the_problems)    \
     T(addresses_can_be_replaced)       \
     T(the_list_is_learnt)
