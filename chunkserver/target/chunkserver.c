@@ -186,6 +186,7 @@ static void on_tick(void *arg)
     housekeeping_tick(cs);
     kept_table_tick(cs);
     stray_tick(cs);
+    losses_tick(cs);
     dead_chunks_tick(cs);
     scrub_tick(cs);
     copy_tasks_tick(cs);
@@ -242,6 +243,8 @@ static struct chunkserver *allocate(struct loop *loop, const struct chunkserver_
     map_init(&cs->driver.checked, random_u64());
     map_init(&cs->peers.by_target, random_u64());
     map_init(&cs->stray.shards, random_u64());
+    map_init(&cs->losses.holders, random_u64());
+    list_init(&cs->losses.walks);
     map_init(&cs->dead_chunks.doubts, random_u64());
     shard_table_init(&cs->table, 0);
     return cs;
@@ -319,6 +322,7 @@ static int release(struct chunkserver *cs, bool abandon)
     if (cs->pool)
         work_pool_destroy(cs->pool);
     stray_release(cs);
+    losses_release(cs);
     dead_chunks_release(cs);
     free(cs->scrub);
     copy_tasks_release(cs);

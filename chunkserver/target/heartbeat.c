@@ -338,6 +338,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .relays = slice_str(relays),
                               .flushed_index = store_flushed_index(cs->store),
                               .lacks_space = h->lacks_space,
+                              .stray_worth = (uint8_t)held.worth,
                               .rotted = cs->rot.found > cs->rot.told,
                               .lacking = {.count = cs->lacking.count, .items = cs->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);

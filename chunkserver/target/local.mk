@@ -11,6 +11,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/heartbeat.c \
     %D%/housekeeping.c \
     %D%/kept_table.c \
+    %D%/losses.c \
     %D%/peers.c \
     %D%/private.h \
     %D%/repair.c \
@@ -20,6 +21,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/store_actions.c \
     %D%/strangers.c \
     %D%/stray.c \
+    %D%/stray_offer.c \
     %D%/survey.c \
     %D%/table.c \
     %D%/write_crcs.c

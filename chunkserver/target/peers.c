@@ -419,6 +419,20 @@ bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
     return true;
 }
 
+bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
+                 rpc_reply_fn *fn, void *arg)
+{
+    const struct target *t = shard_table_target(&cs->table, target);
+    struct peer *peer = t && t->state == TARGET_UP ? peer_get(cs, target) : NULL;
+    if (!peer)
+        return false;
+    bytes_clear(&cs->body);
+    encode_stray_offer(&cs->body, m);
+    struct rpc_call_options options = {.code = MSG_stray_offer, .body = bytes_slice(&cs->body)};
+    (void)rpc_call(peer->rpc, &options, fn, arg);
+    return true;
+}
+
 bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,
                        rpc_reply_fn *fn, void *arg)

@@ -200,6 +200,25 @@ struct rot {
     uint64_t found, told;
 };
 
+static inline uint64_t shard_key(uint8_t copies, uint32_t shard)
+{
+    return (uint64_t)copies << 32 | shard;
+}
+
+struct stray_shard {
+    uint8_t copies;
+    uint32_t shard;
+    uint64_t due_ms;   /* not removed before, unless space is short */
+    uint64_t retry_ms; /* not tried again before */
+    uint64_t removed;
+    /* stray_offer.c */
+    enum stray_worth worth;
+    struct offer *offer; /* under way */
+    uint64_t offer_epoch, offer_due_ms;
+    uint64_t spare_ms; /* when all members of offer_epoch needed nothing of it; 0 = they did not */
+    uint32_t rounds, pause_ms;
+};
+
 /* What the disk holds of shards that have left (stray.c). */
 struct stray {
     struct map shards; /* copies, shard -> struct stray_shard */
@@ -208,6 +227,9 @@ struct stray {
     uint64_t heard_table;
     bool may_delete; /* a leader has said that it holds no deletes; also for trash/ */
     uint64_t batch_due_ms;
+    size_t offer_cursor; /* in `shards` */
+    unsigned offer_count;
+    bool is_offering;
     /* the batch on its worker */
     struct work work;
     bool running, table_waits;
@@ -215,6 +237,21 @@ struct stray {
     uint8_t copies;
     uint32_t shard, count, count_max;
     struct store_position position;
+};
+
+/* Who has offered strays of a shard, the last one first; 0 = nobody. More are forgotten. */
+enum { HOLDERS_MAX = 8 };
+struct holders {
+    uint32_t targets[HOLDERS_MAX];
+};
+
+/* losses.c */
+struct losses {
+    struct map holders; /* copies, shard -> struct holders */
+    struct list walks;
+    unsigned walk_count;
+    struct store_shard at;                    /* of the pass over the shards that have changed, */
+    uint64_t walked_version, walking_version; /* between these two tables */
 };
 
 /* The leader is asked which of our chunks are dead (dead_chunks.c). */
@@ -314,6 +351,7 @@ struct chunkserver {
     struct rot rot;
     struct scrub *scrub;
     struct stray stray;
+    struct losses losses;
     struct dead_chunks dead_chunks;
     struct housekeeping housekeeping;
     unsigned repair_count;
@@ -388,6 +426,9 @@ bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
 bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,
                        rpc_reply_fn *fn, void *arg);
+/* Without a time limit: the member repairs before it answers. False: it is not up. */
+bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
+                 rpc_reply_fn *fn, void *arg);
 /* Addresses may have changed. */
 void peers_table_changed(struct chunkserver *cs);
 void peers_release(struct chunkserver *cs);
@@ -427,7 +468,9 @@ void copy_tasks_release(struct chunkserver *cs);
  * so that the sum over all targets counts each chunk once. */
 struct held {
     struct store_size ours, stray;
+    enum stray_worth worth;
 };
+bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard);
 struct held stray_held(const struct chunkserver *cs);
 /* The leader has answered a heartbeat; his term is durable here. */
 void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m);
@@ -439,6 +482,17 @@ void stray_tick(struct chunkserver *cs);
 bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m);
 void stray_stop(struct chunkserver *cs);    /* before the workers are waited for */
 void stray_release(struct chunkserver *cs); /* after */
+
+/* ---- stray_offer.c ---- */
+
+void stray_offer_tick(struct chunkserver *cs);
+
+/* ---- losses.c ---- */
+
+struct holders losses_holders(const struct chunkserver *cs, uint8_t copies, uint32_t shard);
+void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request);
+void losses_tick(struct chunkserver *cs);
+void losses_release(struct chunkserver *cs); /* after the workers have ended */
 
 /* ---- table.c ---- */
 
@@ -510,6 +564,8 @@ int scrub_answer(struct chunkserver *cs, struct slice body, struct bytes *out);
 
 /* False: it is no request of a tool, and still the caller's. */
 bool survey_dispatch(struct chunkserver *cs, struct rpc_request *q);
+/* Answers a repair_read from a stray, which the core does not know. */
+void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m);
 
 /* ---- housekeeping.c ---- */
 

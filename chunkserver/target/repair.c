@@ -1,6 +1,7 @@
-/* Bad blocks of ours: found by a check, fetched from another member, put in place. Where nobody has
- * them, they are lost, and remembered as that; but torn ones of the authority after an unclean stop
- * are taken as they are. A chunk of which nothing can be used is one whose blocks are all bad. */
+/* Bad blocks of ours: found by a check, fetched from another member or from a stray, put in place.
+ * Where nobody has them, they are lost, and remembered as that; but torn ones of the authority
+ * after an unclean stop are taken as they are. A chunk of which nothing can be used is one whose
+ * blocks are all bad. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,7 +29,7 @@ struct repair {
     struct chunk_id id;
     struct wire_shardref shard;
     struct chunk_version version; /* RESOLVE: what the chunk becomes */
-    uint32_t targets[CHAIN_VIEW_MAX + 1];
+    uint32_t targets[CHAIN_VIEW_MAX + 1 + HOLDERS_MAX];
     unsigned target_count, target_next;
     uint32_t at, end; /* bytes that are still to be looked at */
     bool found;       /* `block` is bad */
@@ -36,6 +37,7 @@ struct repair {
     struct buf *data; /* of the peer */
     uint32_t crc;
     struct chunk_version peer_version;
+    bool is_stray; /* the peer is no member */
     uint32_t repaired, accepted, lost;
     bool unheard;       /* a member that may have the block gave no answer */
     bool has_witnesses; /* they have just answered, and are waited for */
@@ -184,6 +186,8 @@ static int scan(struct repair *r)
     status = scan_blocks(r, r->end < length ? r->end : length);
     if (status == 0 && !r->found && r->kind == REPAIR_RESOLVE)
         status = finish_resolve(r);
+    else if (status == 0 && !r->found && r->repaired > 0)
+        status = store_sync(r->cs->store, &r->id); /* the copy that gave them may go now */
     return status;
 }
 
@@ -216,7 +220,8 @@ static bool has_what_was_lost(const struct repair *r, const struct own *own)
 /* The peer's bytes are ours when the CRC we kept says so. Without it they are when they belong to
  * the same version, or to the one in which a lost block was lost: another may hold what has been
  * written over since (D2). And for the authority after an unclean stop, whose own block is torn
- * between two contents, when the peer is not behind. */
+ * between two contents, when the peer is not behind. But a stray that is ahead has writes that the
+ * shard never acknowledged. */
 static bool peer_is_right(const struct repair *r, const struct own *own)
 {
     if (!r->data)
@@ -230,7 +235,7 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
         return true;
     if (own->lost)
         return has_what_was_lost(r, own);
-    return r->kind == REPAIR_RESOLVE && order >= 0;
+    return r->kind == REPAIR_RESOLVE && order >= 0 && !r->is_stray;
 }
 
 /* All were asked. The authority cannot wait for ever for who gave no answer; but a block stays lost
@@ -334,7 +339,8 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
 {
     bool answered =
         reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
-    r->unheard = r->unheard || !answered;
+    bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
+    r->unheard = r->unheard || (!answered && !refuses);
     if (!answered || reply->status == -ERR_LOST_CHUNK)
         drop_target(r);
 }
@@ -370,11 +376,14 @@ static void on_blocks(void *arg, struct rpc_reply *reply)
     submit(r, put_run, put_done);
 }
 
-/* Asks the next member that may have the block; without one, decides with what is there. */
+/* Asks the next target that may have the block; without one, decides with what is there. */
 static void ask(struct repair *r)
 {
     while (r->target_next < r->target_count) {
         uint32_t target = r->targets[r->target_next++];
+        const struct shard *s = shard_table_shard(&r->cs->table, r->shard.copies, r->shard.shard);
+        enum slot_state state;
+        r->is_stray = !s || !shard_has_member(s, r->shard.copies, target, &state);
         if (peers_repair_read(r->cs, target, &r->id, &r->shard, r->block * BLOCK_SIZE, BLOCK_SIZE,
                               on_blocks, r))
             return;
@@ -423,6 +432,12 @@ static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kin
     struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
     for (unsigned i = 0; i < chain.member_count; i++) /* also who is being filled may have it */
         targets_add(r, chain.member[i]);
+    struct holders holders = losses_holders(cs, shard->copies, shard->shard);
+    for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* D31; one that is down offers again later */
+        const struct target *holder = shard_table_target(&cs->table, holders.targets[i]);
+        if (holder && holder->state == TARGET_UP)
+            targets_add(r, holder->id);
+    }
     return r;
 }
 

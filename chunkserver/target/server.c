@@ -436,6 +436,10 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         repair_suspect(cs, q);
         return;
     }
+    if (q->code == MSG_stray_offer) {
+        losses_on_offer(cs, q);
+        return;
+    }
     int status = event_decode(q, &m, &e);
     if (status == 0)
         status = limits_check(cs, &e);
@@ -446,6 +450,9 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)
         write_start(p, &m.write);
+    else if (e.kind == CHAIN_EVENT_REPAIR_READ &&
+             stray_is(cs, m.repair_read.shard.copies, m.repair_read.shard.shard))
+        survey_read_stray(p, &m.repair_read);
     else
         submit(p, &e);
 }

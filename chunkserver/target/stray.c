@@ -7,6 +7,7 @@
  *     (D4), has said so in a table as new as its own, and holds no deletes;
  *   - the table on this disk says so too, and a restore would not look for the shard here;
  *   - all copies of the shard are in sync and up, and no slot of it moves; or its table is gone;
+ *   - each of these copies has just said that it has lost no chunk which is here (D31);
  *   - it has been gone for a while, unless space is short.
  * When the shard comes back, the new table waits until the removal has stopped: what a resync finds
  * here must not vanish afterwards. */
@@ -22,24 +23,13 @@ enum {
     BATCH_EVERY_MS = 100,
     HURRIED_BATCH_CHUNKS = 256,
     GRACE_DEFAULT_MS = 60000,
-    RETRY_MS = 10000, /* after an error of the disk */
+    RETRY_MS = 10000,     /* after an error of the disk */
+    SPARE_FOR_MS = 10000, /* then the members are asked again before a batch */
+    ASKED_AHEAD_MAX = 16, /* shards, so that no batch waits for their answer */
 };
-
-struct stray_shard {
-    uint8_t copies;
-    uint32_t shard;
-    uint64_t due_ms;   /* not removed before, unless space is short */
-    uint64_t retry_ms; /* not tried again before */
-    uint64_t removed;
-};
-
-static uint64_t key_of(uint8_t copies, uint32_t shard)
-{
-    return (uint64_t)copies << 32 | shard;
-}
 
 /* Only what the table says is known: a shard that was never formed there may be one of ours. */
-static bool is_stray(const struct chunkserver *cs, unsigned copies, uint32_t shard)
+bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard)
 {
     const struct shard *s = shard_table_shard(&cs->table, copies, shard);
     enum slot_state state;
@@ -54,15 +44,25 @@ static bool is_head(const struct chunkserver *cs, const struct store_shard *at)
     return chain.insync_count > 0 && chain.member[0] == cs->target;
 }
 
+static enum stray_worth worth_of(const struct chunkserver *cs, const struct store_shard *at)
+{
+    const struct stray_shard *ls = map_get(&cs->stray.shards, shard_key(at->copies, at->shard));
+    if (shard_table_is_gone(&cs->table, at->copies))
+        return STRAYS_SPARE;
+    return ls ? ls->worth : STRAYS_UNASKED;
+}
+
 struct held stray_held(const struct chunkserver *cs)
 {
     struct held held = {0};
     struct store_shard at = {.copies = 0};
     while (store_next_shard(cs->store, &at)) {
-        struct store_size *of = is_stray(cs, at.copies, at.shard) ? &held.stray : &held.ours;
+        struct store_size *of = stray_is(cs, at.copies, at.shard) ? &held.stray : &held.ours;
         of->chunks += at.size.chunks;
         of->bytes += at.size.bytes;
         of->lost += at.size.lost > 0 && is_head(cs, &at) ? at.size.lost : 0;
+        enum stray_worth worth = of == &held.stray ? worth_of(cs, &at) : STRAYS_SPARE;
+        held.worth = worth > held.worth ? worth : held.worth;
     }
     return held;
 }
@@ -94,7 +94,8 @@ static bool may_remove(const struct chunkserver *cs, const struct stray_shard *l
 {
     const struct shard *s = shard_table_shard(&cs->table, ls->copies, ls->shard);
     bool is_kept = cs->kept_table.version >= (s ? s->changed_version : cs->table.version);
-    return is_kept && is_stray(cs, ls->copies, ls->shard) &&
+    bool is_spare = !s || (ls->spare_ms != 0 && ls->offer_epoch == s->epoch && !ls->offer);
+    return is_kept && is_spare && stray_is(cs, ls->copies, ls->shard) &&
            (!s || table_shard_is_whole(cs, s, ls->copies)); /* NULL: its table is gone */
 }
 
@@ -134,7 +135,7 @@ static void batch_done(struct work *work)
     if (cs->closing)
         return;
     store_status_note(cs, work->status);
-    struct stray_shard *ls = map_get(&l->shards, key_of(l->copies, l->shard));
+    struct stray_shard *ls = map_get(&l->shards, shard_key(l->copies, l->shard));
     if (ls) {
         ls->removed += l->count;
         if (work->status != 0)
@@ -192,38 +193,46 @@ static void look(struct chunkserver *cs)
     struct store_shard at = {.copies = 0};
     uint64_t now_ms = loop_now_ms();
     while (store_next_shard(cs->store, &at)) {
-        uint64_t key = key_of(at.copies, at.shard);
-        if (!is_stray(cs, at.copies, at.shard) || map_get(&l->shards, key))
+        uint64_t key = shard_key(at.copies, at.shard);
+        if (!stray_is(cs, at.copies, at.shard) || map_get(&l->shards, key))
             continue;
         struct stray_shard *ls = xcalloc(1, sizeof *ls);
-        *ls = (struct stray_shard){
-            .copies = at.copies, .shard = at.shard, .due_ms = now_ms + grace_ms(cs)};
+        *ls = (struct stray_shard){.copies = at.copies,
+                                   .shard = at.shard,
+                                   .due_ms = now_ms + grace_ms(cs),
+                                   .worth = STRAYS_UNASKED};
         (void)map_put(&l->shards, key, ls);
     }
     size_t cursor = 0;
     for (struct map_entry *e; (e = map_next(&l->shards, &cursor));) {
         struct stray_shard *ls = e->value;
         bool is_empty = store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0;
-        if (!is_empty && is_stray(cs, ls->copies, ls->shard))
+        if (!is_empty && stray_is(cs, ls->copies, ls->shard))
             continue;
         if (is_empty && ls->removed > 0)
             log_info("shard.removed", "shard=%u-%x chunks=%llu", ls->copies, ls->shard,
                      (unsigned long long)ls->removed);
-        (void)map_remove(&l->shards, key_of(ls->copies, ls->shard));
+        (void)map_remove(&l->shards, shard_key(ls->copies, ls->shard));
         free(ls);
     }
 }
 
-static const struct stray_shard *next_due(const struct chunkserver *cs)
+static const struct stray_shard *next_due(struct chunkserver *cs)
 {
     bool hurry = is_hurried(cs);
     uint64_t now_ms = loop_now_ms();
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cs->stray.shards, &cursor));) {
-        const struct stray_shard *ls = e->value;
-        if ((hurry || now_ms >= ls->due_ms) && now_ms >= ls->retry_ms && may_remove(cs, ls) &&
-            store_shard_size(cs->store, ls->copies, ls->shard).chunks > 0)
+    unsigned asked = 0;
+    for (struct map_entry *e;
+         asked < ASKED_AHEAD_MAX && (e = map_next(&cs->stray.shards, &cursor));) {
+        struct stray_shard *ls = e->value;
+        if ((!hurry && now_ms < ls->due_ms) || now_ms < ls->retry_ms || !may_remove(cs, ls) ||
+            store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0)
+            continue;
+        if (now_ms < ls->spare_ms + SPARE_FOR_MS || shard_table_is_gone(&cs->table, ls->copies))
             return ls;
+        ls->offer_due_ms = 0;
+        asked++;
     }
     return NULL;
 }
@@ -237,6 +246,8 @@ void stray_tick(struct chunkserver *cs)
         l->look_due_ms = loop_now_ms() + LOOK_EVERY_MS;
         look(cs);
     }
+    if (table_is_current(cs))
+        stray_offer_tick(cs);
     bool waits = loop_now_ms() < l->batch_due_ms && !is_hurried(cs);
     if (l->shards.count == 0 || waits || !l->may_delete || !table_is_current(cs))
         return;

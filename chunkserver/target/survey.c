@@ -1,4 +1,5 @@
-/* What the tools of an operator ask a target: its chunks, the state of one copy, its scrub. */
+/* What the tools of an operator ask a target: its chunks, the state of one copy, its scrub. And
+ * what a member asks of a stray. */
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
@@ -19,8 +20,10 @@ struct survey {
     struct msg_chunk_list list;
     struct msg_chunk_check check;
     struct msg_chunk_check_r checked;
+    struct msg_repair_read read;
     uint16_t code;
     struct bytes answer;
+    struct net_slice payload;
 };
 
 static void survey_done(struct work *work)
@@ -31,11 +34,13 @@ static void survey_done(struct work *work)
         if (work->status != 0)
             rpc_reply_error(p->rpc, work->status, NULL, NULL);
         else
-            rpc_reply(p->rpc, v->code, bytes_slice(&v->answer), NULL, 0);
+            rpc_reply(p->rpc, v->code, bytes_slice(&v->answer), &v->payload,
+                      v->payload.size ? 1 : 0);
         p->rpc = NULL;
     }
     pending_drop(p);
     bytes_release(&v->answer);
+    buf_unref(v->payload.buf);
     free(v);
 }
 
@@ -154,6 +159,44 @@ static int check_start(struct chunkserver *cs, struct rpc_request *q)
     if (status == 0)
         pending_look(cs, &m.id, &m.shard, on_looked, pending_create(cs, q));
     return status;
+}
+
+/* ---- blocks of a stray ---- */
+
+/* The version of a suspect proves nothing, so it is not told: only the CRCs can prove its blocks.
+ */
+static void stray_run(struct work *work)
+{
+    struct survey *v = CONTAINER_OF(work, struct survey, work);
+    const struct msg_repair_read *m = &v->read;
+    uint32_t crcs[READ_SIZE_MAX / BLOCK_SIZE];
+    struct store_fault fault = {0};
+    struct store_read read = {0};
+    struct store_entry e = {0};
+    v->payload.buf = buf_create(m->length);
+    work->status = store_stat(v->store, &m->id, &e);
+    if (work->status == 0)
+        work->status = store_read(v->store, &m->id, m->offset, m->length, STORE_READ_VERIFY,
+                                  v->payload.buf->data, crcs, &read, &fault);
+    if (fault.header)
+        work->status = -ERR_LOST_CHUNK;
+    if (e.flags & STORE_ENTRY_SUSPECT)
+        read.version = (struct chunk_version){0};
+    v->payload.size = read.size;
+    v->code = MSG_chunk_read_r;
+    encode_chunk_read_r(
+        &v->answer,
+        &(struct msg_chunk_read_r){.version_epoch = read.version.epoch,
+                                   .version_seq = read.version.seq,
+                                   .chunk_length = read.length,
+                                   .crcs = slice_of(crcs, read.size / BLOCK_SIZE * sizeof *crcs)});
+}
+
+void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m)
+{
+    struct survey *v = xcalloc(1, sizeof *v);
+    v->read = *m;
+    survey_submit(v, take_pending, stray_run);
 }
 
 /* ---- dispatch ---- */

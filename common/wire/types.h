@@ -308,6 +308,9 @@ enum target_state { TARGET_UP = 1, TARGET_DOWN, TARGET_OUT, TARGET_FAILED };
 /* As the leader has found it, compared with others. ASIDE: it was slow, and is no longer asked for
  * what others can do. */
 enum target_pace { PACE_UNKNOWN, PACE_QUICK, PACE_SLOW, PACE_ASIDE };
+/* What the members of a shard have said of its strays. SPARE: they have lost none of these chunks.
+ * NEEDED: they have, or they do not answer. */
+enum stray_worth { STRAYS_SPARE, STRAYS_UNASKED, STRAYS_NEEDED };
 /* LEAVING: in sync and written like the others, but it reads no more; its successor is in sync. */
 enum slot_state { SLOT_OFFLINE = 0, SLOT_SYNCING = 1, SLOT_INSYNC = 2, SLOT_LEAVING = 3 };
 /* LEFT: a leaving target about itself, that it has stopped reading. SILENT: it acknowledges

@@ -73,7 +73,8 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
 /* The figures of the status are by the tables that the targets had when they told them. Right after
  * the last shard has moved, nobody counts as its head: a chunk of it that is lost would be missing
  * in what the tool says at the end of the drain. So it ends when each target that is up has told
- * its figures by the table without the drained ones. */
+ * its figures by the table without the drained ones. If there are losses, these must also have
+ * heard whether their strays are needed. */
 static bool all_know(struct metaserver *m, const struct job *empty)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -85,6 +86,12 @@ static bool all_know(struct metaserver *m, const struct job *empty)
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP && (!h || h->table_version < j->empty_version))
+            return false;
+    }
+    for (unsigned i = 0; i < empty->target_count && targets_have_losses(m); i++) {
+        const struct target *drained = shard_table_target(t, empty->targets[i]);
+        if (drained && drained->state == TARGET_UP &&
+            targets_heard(m, drained->id)->stray_worth == STRAYS_UNASKED)
             return false;
     }
     return true;
@@ -381,6 +388,13 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
             status = err_set(ERR_REFUSED, &why, "job %u drains it and %s", j->number,
                              j->state == JOB_PAUSED ? "is paused: resume it"
                                                     : "ends by itself: wait for that");
+        const struct target *t = shard_table_target(fs_shard_table(m->fs), ref.target);
+        if (status == 0 && t && t->state != TARGET_OUT && !ask.data_loss &&
+            targets_have_losses(m) && targets_may_have_lost(m, t))
+            status = err_set(ERR_REFUSED, &why,
+                             "%s may have bytes that the cluster has lost: keep it running until "
+                             "cairn damage ls lists no file, or forget it with --data-loss",
+                             t->name);
     }
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);

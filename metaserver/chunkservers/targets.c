@@ -34,6 +34,24 @@ const struct target_heard *targets_heard(const struct metaserver *m, uint32_t ta
     return map_get(&m->heard, target);
 }
 
+bool targets_have_losses(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        const struct target_heard *h = targets_heard(m, table->targets[i].id);
+        if (table->targets[i].state == TARGET_UP && h && h->figures.lost_chunks > 0)
+            return true;
+    }
+    return false;
+}
+
+bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
+{
+    const struct target_heard *h = targets_heard(m, t->id);
+    return !h || !h->is_told || h->stray_worth != STRAYS_SPARE ||
+           (t->state != TARGET_UP && h->figures.chunks > 0);
+}
+
 static struct target_heard *heard_of(struct metaserver *m, uint32_t target)
 {
     struct target_heard *h = map_get(&m->heard, target);
@@ -178,6 +196,7 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->table_version = ask->table_version;
     h->index_seen = ask->index_seen;
     h->failed = ask->failed != 0;
+    h->stray_worth = ask->stray_worth < STRAYS_NEEDED ? ask->stray_worth : STRAYS_NEEDED;
 }
 
 /* No new lease while the command that ends the old one is on its way through the log. */

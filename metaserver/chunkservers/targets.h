@@ -42,12 +42,18 @@ struct target_heard {
     bool has_waited; /* none of its slots has SLOT_EARLY */
     bool is_told;    /* this process sent a heartbeat: the figures are its own */
     bool failed;
+    enum stray_worth stray_worth; /* of the last heartbeat */
 };
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target);
 /* For the log; "?" if there is no such target. Valid until the table changes. */
 const char *targets_name(const struct metaserver *m, uint32_t target);
 /* It is up, and was heard a moment ago; one that has just died is up until its lease is over. */
 bool targets_is_heard(const struct metaserver *m, const struct target *t);
+/* The heads that are up count chunks with lost blocks. */
+bool targets_have_losses(const struct metaserver *m);
+/* While there are losses: whether the target may have their bytes although it has no slot (D32).
+ * One that is up says so itself. One that is down may, unless it was last heard with nothing. */
+bool targets_may_have_lost(const struct metaserver *m, const struct target *t);
 /* All that the planners of metaserver/cluster look at, as it is now. Borrows the shard table. */
 struct leader_view {
     struct cluster_view view;

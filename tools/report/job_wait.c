@@ -229,6 +229,24 @@ static int say_needed(const struct job_wait *w, uint32_t node)
         w->set->text, node, node);
 }
 
+static bool may_have_lost(const struct job_wait *w, const struct msg_status_r *now)
+{
+    struct rec_target_status t;
+    for (unsigned i = 0; i < w->set->count; i++)
+        if (target_find(now, w->set->refs[i].target, &t) && t.may_have_lost)
+            return true;
+    return false;
+}
+
+static int say_may_have_lost(const struct job_wait *w)
+{
+    return complain_text(EXIT_PARTIAL,
+                         "%s is NOT safe to give up: it may have bytes that the cluster has lost\n"
+                         "  start it if it is down, and the cluster takes them. Restore or delete "
+                         "the files that stay lost: cairn damage ls",
+                         w->set->text);
+}
+
 /* What was drained holds nothing; whether that is all there is now, `now` says. */
 static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                        const struct msg_status_r *now)
@@ -244,14 +262,15 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     health_judge(now, &report);
     uint64_t lost = report.figures.lost_chunks;
     health_release(&report);
+    bool has_lost = may_have_lost(w, now), is_safe = in_use == 0 && !needed && !has_lost;
     if (w->json) {
-        json_print_line(drained_json(w, job, ms, in_use == 0 && is_whole && !needed, lost));
-        return in_use || needed ? EXIT_PARTIAL : EXIT_GOOD;
+        json_print_line(drained_json(w, job, ms, is_safe && is_whole, lost));
+        return is_safe ? EXIT_GOOD : EXIT_PARTIAL;
     }
     (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
                  text_plural(job->chunks_done, "chunk", "chunks"),
                  text_bytes(job->bytes_done, bytes), text_duration(ms, took));
-    if (in_use == 0 && !needed)
+    if (is_safe)
         (void)printf("  %s %s no needed data: %s", w->set->text,
                      w->words.count > 1 ? "hold" : "holds",
                      is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
@@ -262,6 +281,8 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                      (unsigned long long)lost, text_plural(lost, "chunk", "chunks"));
     if (in_use > 0)
         return say_in_use(w, in_use, is_whole);
+    if (has_lost)
+        return say_may_have_lost(w);
     if (needed)
         return say_needed(w, needed);
     if (node)

@@ -36,7 +36,7 @@ static bool is_safe_to_power_off(const struct look *look, const struct server_ro
         const struct rec_target_status *t = &look->disks[i];
         if (!is_same_server(t, &server->sum) || t->state == TARGET_OUT)
             continue;
-        if (t->slots > 0 || t->admin != TARGET_DRAINING)
+        if (t->slots > 0 || t->admin != TARGET_DRAINING || t->may_have_lost)
             return false;
         drained++;
     }

@@ -17,6 +17,7 @@ check_PROGRAMS += %D%/test-chunkserver
     %D%/test_lease.c \
     %D%/test_life.c \
     %D%/test_load.c \
+    %D%/test_losses.c \
     %D%/test_options.c \
     %D%/test_returns.c \
     %D%/test_views.c

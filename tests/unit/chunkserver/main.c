@@ -21,6 +21,7 @@ int main(int argc, char **argv)
         {"chunkserver/bad_disk", NULL, NULL, fixture_setup, fixture_teardown, bad_disk_tests},
         {"chunkserver/returns", NULL, NULL, fixture_setup, fixture_teardown, return_tests},
         {"chunkserver/stray", NULL, NULL, fixture_setup, fixture_teardown, stray_tests},
+        {"chunkserver/losses", NULL, NULL, fixture_setup, fixture_teardown, loss_tests},
         {"chunkserver/dead_chunks", NULL, NULL, fixture_setup, fixture_teardown, dead_chunks_tests},
         {"chunkserver/copy_tasks", NULL, NULL, fixture_setup, fixture_teardown, copy_task_tests},
         {"chunkserver/load", NULL, NULL, fixture_setup, fixture_teardown, load_tests},

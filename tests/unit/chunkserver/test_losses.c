@@ -1,0 +1,243 @@
+/* A server is away, and its slot is given to another. The copy that stays turns out to be damaged.
+ * The server returns with a stray: the members take from it what is proved to be their content, and
+ * nothing else, and the stray stays as long as they have lost blocks (D31). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/private.h"
+#include "tests/unit/chunkserver/suites.h"
+#include "common/base/banned.h"
+
+enum { BLOCKS = 5, SIZE = BLOCKS * BLOCK_SIZE, SHARD = 3, IN_HEADER = SIZE + BLOCK_SIZE - 20 };
+static const struct chunk_id id = {700, 0, 1};
+static uint8_t data[SIZE];
+static unsigned stayer, holder, taker;
+static uint32_t holder_target;
+
+static const struct shard *the_shard(void)
+{
+    return shard_table_shard(&f.leader.table, f.leader.copies, SHARD);
+}
+
+static struct store_size held_by(unsigned server)
+{
+    return store_shard_size(chunkserver_store(f.servers[server]), (uint8_t)f.leader.copies, SHARD);
+}
+
+static void write_block(uint32_t block, uint8_t seed)
+{
+    uint8_t *at = data + (size_t)block * BLOCK_SIZE;
+    memset(at, seed, BLOCK_SIZE);
+    CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, block * BLOCK_SIZE, at,
+                                 BLOCK_SIZE, CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC),
+                    0);
+}
+
+/* By the checksums, as a client judges it. What passes must be the last content. */
+static unsigned good_blocks(unsigned server)
+{
+    struct answer a;
+    unsigned good = 0;
+    CU_ASSERT_EQUAL_FATAL(client_read(server, &id, SHARD, 0, SIZE, &a), 0);
+    for (uint32_t i = 0; i < BLOCKS; i++) {
+        size_t at = (size_t)i * BLOCK_SIZE;
+        if (chunk_block_crc(&id, i, a.bytes + at) != a.crcs[i])
+            continue;
+        CU_ASSERT_EQUAL(memcmp(a.bytes + at, data + at, BLOCK_SIZE), 0);
+        good++;
+    }
+    free(a.bytes);
+    return good;
+}
+
+static bool all_know_the_table(void)
+{
+    for (unsigned i = 0; i < SERVERS_MAX; i++)
+        if (f.servers[i] && f.servers[i]->table.version != f.leader.table.version)
+            return false;
+    return all_have_lease();
+}
+
+static bool holder_is_out(void)
+{
+    return !shard_has_in_sync(the_shard(), f.leader.copies, holder_target) && all_know_the_table();
+}
+
+static bool shard_is_whole(void)
+{
+    return all_know_the_table() && table_shard_is_whole(f.servers[stayer], the_shard(), 2);
+}
+
+static void holder_leaves(void (*leave)(unsigned))
+{
+    f.stray_grace_ms = 1;
+    cluster_start(3, 2);
+    for (uint32_t block = 0; block < BLOCKS; block++)
+        write_block(block, 1);
+    stayer = member_at(SHARD, 0);
+    holder = member_at(SHARD, 1);
+    taker = 3 - stayer - holder;
+    holder_target = chunkserver_target(f.servers[holder]);
+    leave(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(holder_is_out, 20000));
+}
+
+static void damage(long before_end)
+{
+    struct store *store = chunkserver_store(f.servers[stayer]);
+    struct store_entry e;
+    CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
+    store_forget(store, &e);
+    CU_ASSERT_EQUAL_FATAL(chunk_file_flip(stayer, &id, before_end), 0);
+}
+
+static void rot(uint32_t block)
+{
+    damage((long)(BLOCKS - block) * BLOCK_SIZE - 1);
+}
+
+static void slot_is_given_away(void)
+{
+    struct shard_table *t = &f.leader.table;
+    CU_ASSERT_TRUE_FATAL(shard_table_replace(t, t->version + 1, 2, SHARD, the_shard()->epoch,
+                                             holder_target, chunkserver_target(f.servers[taker])));
+    CU_ASSERT_TRUE_FATAL(run_until(shard_is_whole, 20000));
+}
+
+static void holder_returns_to_a_loss(void)
+{
+    slot_is_given_away();
+    CU_ASSERT_TRUE(held_by(stayer).lost == 1 && held_by(taker).lost == 1);
+    server_start(holder);
+}
+
+static bool stray_is_gone(void)
+{
+    return held_by(holder).chunks == 0;
+}
+
+static bool stray_is_needed(void)
+{
+    return f.leader.last[holder_target].stray_worth == STRAYS_NEEDED;
+}
+
+static void all_is_repaired(void)
+{
+    CU_ASSERT_TRUE_FATAL(run_until(stray_is_gone, 20000));
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS && good_blocks(taker) == BLOCKS);
+    CU_ASSERT_TRUE(held_by(stayer).lost == 0 && held_by(taker).lost == 0);
+}
+
+static void stray_stays(void)
+{
+    CU_ASSERT_TRUE_FATAL(run_until(stray_is_needed, 20000));
+    for (unsigned i = 0; i < 2; i++) /* it has had its chances to go */
+        for (uint64_t due_ms = f.servers[holder]->stray.look_due_ms;
+             f.servers[holder]->stray.look_due_ms == due_ms;)
+            run_ms(TICK_MS);
+    CU_ASSERT_EQUAL(held_by(holder).chunks, 1);
+}
+
+/* The stray is of an older version, and a suspect. The CRC proves its block all the same. */
+static void stray_repairs_a_lost_block(void)
+{
+    holder_leaves(server_kill);
+    write_block(0, 2);
+    rot(3);
+    holder_returns_to_a_loss();
+    all_is_repaired();
+}
+
+/* With the header the CRCs are gone. The version that was lost proves the stray. */
+static void stray_repairs_a_lost_header(void)
+{
+    holder_leaves(server_stop);
+    damage(IN_HEADER);
+    holder_returns_to_a_loss();
+    all_is_repaired();
+}
+
+/* D2: one lost block was written since, and one was not. The stray goes when the loss ends. */
+static void stale_stray_is_kept_and_not_taken(void)
+{
+    holder_leaves(server_stop);
+    write_block(1, 2);
+    rot(1);
+    rot(3);
+    holder_returns_to_a_loss();
+    stray_stays();
+    CU_ASSERT_TRUE(good_blocks(stayer) == BLOCKS - 1 && good_blocks(taker) == BLOCKS - 1);
+    write_block(1, 3);
+    all_is_repaired();
+}
+
+/* After a power cut its header may be newer than its blocks. */
+static void suspect_stray_proves_no_version(void)
+{
+    holder_leaves(server_kill);
+    damage(IN_HEADER);
+    holder_returns_to_a_loss();
+    stray_stays();
+    CU_ASSERT_TRUE(good_blocks(stayer) == 0 && good_blocks(taker) == 0);
+}
+
+static bool stray_is_offered(void)
+{
+    return losses_holders(f.servers[stayer], 2, SHARD).targets[0] == holder_target;
+}
+
+/* Damage that is found while the stray is there is never a loss. */
+static void repair_asks_the_stray(void)
+{
+    holder_leaves(server_stop);
+    slot_is_given_away();
+    f.leader.holds_deletes = true;
+    server_start(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(stray_is_offered, 20000));
+    rot(2);
+    CU_ASSERT_EQUAL(chunk_file_flip(taker, &id, 3 * BLOCK_SIZE - 1), 0);
+    CU_ASSERT_EQUAL(client_suspect(stayer, &id, SHARD, 2), 0);
+    CU_ASSERT_EQUAL(good_blocks(stayer), BLOCKS);
+}
+
+static bool nothing_is_lost(void)
+{
+    return held_by(0).lost + held_by(1).lost + held_by(2).lost == 0;
+}
+
+/* A member returns in time. The source of its resync takes the block, and then the head does. */
+static void all_members_get_what_one_brings(void)
+{
+    uint32_t new_count;
+    cluster_start(3, 3);
+    for (uint32_t block = 0; block < BLOCKS; block++)
+        write_block(block, 1);
+    holder = member_at(SHARD, 2);
+    holder_target = chunkserver_target(f.servers[holder]);
+    server_stop(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(holder_is_out, 20000));
+    for (unsigned i = 0; i < 2; i++) {
+        stayer = member_at(SHARD, i);
+        rot(2);
+        CU_ASSERT_EQUAL(
+            store_lose_blocks(chunkserver_store(f.servers[stayer]), &id, 2, 1, NULL, &new_count),
+            0);
+    }
+    CU_ASSERT_EQUAL(held_by(member_at(SHARD, 0)).lost, 1);
+    server_start(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(all_insync, 20000));
+    CU_ASSERT_TRUE(run_until(nothing_is_lost, 10000));
+}
+
+#define TESTS(T)                         \
+    T(stray_repairs_a_lost_block)        \
+    T(stray_repairs_a_lost_header)       \
+    T(stale_stray_is_kept_and_not_taken) \
+    T(suspect_stray_proves_no_version)   \
+    T(repair_asks_the_stray)             \
+    T(all_members_get_what_one_brings)
+CU_TestInfo loss_tests[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
