@@ -14,7 +14,6 @@
 #include "common/net/sock.h"
 #include "common/net/tls.h"
 #include "metaserver/chunkservers/copies.h"
-#include "metaserver/fs/kv.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
@@ -435,7 +434,6 @@ int main(int argc, char **argv)
         return code;
     }
     (void)signal(SIGPIPE, SIG_IGN);
-    meta_catch_faults(m.options.data);
     list_init(&m.proposals);
     list_init(&m.commands);
     map_init(&m.sessions, random_u64());
@@ -444,6 +442,8 @@ int main(int argc, char **argv)
     m.loop = loop_create();
     tls_keep_in(m.tls, m.loop, m.options.key_file);
     loop_watch_signals(m.loop, on_signal, &m);
+    meta_catch_faults(m.options.data, argv);
+    meta_restart_by_damage(!m.options.restore[0]);
     loop_timer_init(&m.tick, m.loop, on_tick, &m);
     meta_apply_init(&m);
     leasing_init(&m);
@@ -457,7 +457,7 @@ int main(int argc, char **argv)
         stop(&m, false);
     } else {
         loop_timer_start_ms(&m.tick, META_TICK_MS);
-        kv_lmdb_end_by_damage();
+        meta_restart_by_damage(true);
         service_ready(&service, m.loop);
         log_info("meta.start", "id=m%llu listen=%s applied=%llu checkpoint=%llu",
                  (unsigned long long)m.options.id, m.options.listen,

@@ -307,6 +307,7 @@ static int open_database(struct metaserver *m, struct err_text *why)
     }
     if (status != 0) {
         log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
+        meta_restart_by_damage(false); /* it would only come here again */
         m->checkpoint = (struct checkpoint_id){0, 0};
         m->config = m->member.first;
         /* What a crash leaves of it is not to be trusted, whatever the mark said. */

@@ -123,13 +123,20 @@ static void *worker_main(void *arg)
 }
 
 /* With one thread at least the rest can be done without. */
+void work_block_signals(sigset_t *ret_before)
+{
+    static const int faults[] = {SIGBUS, SIGSEGV, SIGFPE, SIGILL};
+    sigset_t all;
+    (void)sigfillset(&all);
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
+        (void)sigdelset(&all, faults[i]);
+    CHECK(pthread_sigmask(SIG_SETMASK, &all, ret_before) == 0);
+}
+
 static void start_thread(struct work_pool *pool)
 {
-    /* Signals are the loop's business, but for the one that LMDB's mappings raise. */
-    sigset_t all, before;
-    (void)sigfillset(&all);
-    (void)sigdelset(&all, SIGBUS);
-    CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
+    sigset_t before;
+    work_block_signals(&before);
     bool good = pthread_create(&pool->threads[pool->started], NULL, worker_main, pool) == 0;
     CHECK(good || pool->started > 0);
     pool->started += good;

@@ -6,6 +6,7 @@
 #ifndef CAIRN_NET_WORK_H
 #define CAIRN_NET_WORK_H
 
+#include <signal.h>
 #include <stdint.h>
 
 #include "common/base/err.h"
@@ -21,6 +22,10 @@ struct work {
     struct list node;                /* the pool's */
     uint32_t strand;                 /* the pool's */
 };
+
+/* Before the caller starts a thread, which inherits the mask. Signals are the loop's business, but
+ * for those that a thread's own fault raises: blocked, they would pass by their handlers. */
+void work_block_signals(sigset_t *ret_before);
 
 struct work_pool;
 

@@ -7,7 +7,8 @@
  * Slices that get and the cursor return point into the store: they stay valid until the next put
  * or delete of the same view, or until the view ends. Errors: -ERR_NO_ENTRY for an absent key,
  * -ERR_NO_SPACE and -ERR_IO from the disk; after one of the latter the batch must be aborted.
- * -ERR_CORRUPT where the disk gave back something else than it was given and it shows. */
+ * -ERR_CORRUPT where the disk gave back something else than it was given: no row is returned, or
+ * called absent, on the word of a damaged page. */
 #ifndef CAIRN_METASERVER_FS_KV_H
 #define CAIRN_METASERVER_FS_KV_H
 
@@ -71,17 +72,17 @@ struct kv *kv_mem_create(void);
  * reserves addresses, the file grows with its contents; the map doubles at the begin of a batch
  * that finds it three quarters full and no snapshot open, and a batch that does not fit is
  * -ERR_NO_SPACE. A driver that always has a snapshot open must reserve enough at once. Also
- * -ERR_IO, -ERR_CORRUPT, -ERR_VERSION. */
+ * -ERR_IO, -ERR_CORRUPT, and -ERR_VERSION for a file of another form. */
 int kv_lmdb_open(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 /* For inspection: only views and cursors, nothing is written, not even a lock file. So the caller
  * sees to it that nobody writes meanwhile. map_bytes: at least the size of the file. */
 int kv_lmdb_open_read(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 
-/* `end` is called, and must not return, when pages of any store do not fit together; without it the
- * process is aborted. For the whole process, before the first store is opened. */
+/* `end` is called, and must not return, where any store would give -ERR_CORRUPT, or LMDB would
+ * abort the process. From any thread. For the whole process, before the first store is opened. */
 void kv_lmdb_catch_damage(void (*end)(void));
-/* From now on `end` is called where a read or a change would be -ERR_CORRUPT. For a process that
- * serves: asked again it would say so for ever. Any thread may call it. */
-void kv_lmdb_end_by_damage(void);
+/* LMDB may also crash on a damaged page, or never return. This number is odd while the calling
+ * thread is in LMDB, and rises with each call. Other threads and signal handlers may read it. */
+const _Atomic uint64_t *kv_lmdb_steps(void);
 
 #endif

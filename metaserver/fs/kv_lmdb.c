@@ -1,4 +1,7 @@
-/* The ordered store in one LMDB file. */
+/* The ordered store in one LMDB file, which is not believed (R31; docs/internals/database.md).
+ *
+ * The file has two trees, which vouch for each other (kv_lmdb_pair.h). They share only the page
+ * that names their roots. That page has a stamp: the number of the transaction that wrote it. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -13,46 +16,61 @@
 #include "common/base/lmdb_lock.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/kv.h"
+#include "metaserver/fs/kv_lmdb_pair.h"
 
 #include "common/base/banned.h"
 
 enum { READERS_MAX = 126, FILE_MODE = 0640, NEARLY_FULL_BYTES = 1 << 20, RESERVE_BYTES = 16 << 20 };
 
+#define ROWS_NAME "rows"
+#define CRCS_NAME "crcs"
+#define STAMP_KEY "stamp"
+
 struct lmdb {
     struct kv kv;
     MDB_env *env;
-    MDB_dbi tree;
+    MDB_dbi top, rows, crcs;
     uint64_t map_bytes;
     unsigned snapshots_open; /* changed by the loop thread only, see kv.h */
     struct lmdb_view *writer;
     uint64_t reserved_end; /* the file's blocks are allocated up to here */
     bool is_ample;
-    size_t last_size; /* of the tree's last key while it is known, otherwise 0 */
-    uint8_t last_key[KV_KEY_SIZE_MAX];
+    /* Of the last commit. The file says so, too, and must agree. */
+    _Atomic uint64_t stamp, bytes_used;
 };
 
 struct lmdb_view {
     struct kv_view view;
     struct lmdb *store;
     MDB_txn *txn;
+    struct pair at; /* for get, put and remove */
 };
 
 struct lmdb_cursor {
     struct kv_cursor cursor;
-    MDB_cursor *at;
+    struct pair at;
 };
 
+/* ---- damage ---- */
+
 static void (*damage_end)(void);
-static atomic_bool is_serving;
+static _Thread_local _Atomic uint64_t steps;
 
 void kv_lmdb_catch_damage(void (*end)(void))
 {
     damage_end = end;
 }
 
-void kv_lmdb_end_by_damage(void)
+const _Atomic uint64_t *kv_lmdb_steps(void)
 {
-    atomic_store(&is_serving, true);
+    return &steps;
+}
+
+/* Before and after LMDB reads the file. No other thread changes the number. */
+static void step(void)
+{
+    atomic_store_explicit(&steps, atomic_load_explicit(&steps, memory_order_relaxed) + 1,
+                          memory_order_relaxed);
 }
 
 static int error_of(int code)
@@ -66,20 +84,31 @@ static int error_of(int code)
     case ENOSPC:
     case EDQUOT:
         return -ERR_NO_SPACE;
-    case MDB_CORRUPTED:
-    case MDB_PAGE_NOTFOUND:
-    case MDB_INVALID:
-        if (damage_end && atomic_load(&is_serving))
-            damage_end();
-        return -ERR_CORRUPT;
     case MDB_VERSION_MISMATCH:
         return -ERR_VERSION;
-    default:
+    case MDB_READERS_FULL:
+    case MDB_TXN_FULL:
+    case MDB_BAD_TXN: /* an earlier error has ended it */
         return -ERR_IO;
+    default:
+        if (code > 0)
+            return -ERR_IO;
+        if (damage_end) /* LMDB's other codes all say that its pages do not fit together */
+            damage_end();
+        return -ERR_CORRUPT;
     }
 }
 
-/* LMDB calls a write that the file system cut short EIO; on a full disk that is what it means. */
+/* Of an open file. Only wrong sizes, flags and page numbers in it bring these errnos. */
+static int use_error_of(int code)
+{
+    bool is_absurd =
+        code == EINVAL || code == EFAULT || code == EFBIG || code == ENOMEM || code == EACCES;
+    return error_of(is_absurd ? MDB_CORRUPTED : code);
+}
+
+/* LMDB calls a write that the file system cut short EIO; on a full disk that is what it means.
+ * Elsewhere a damaged page has told a wrong length, or the disk fails: a rebuild will show. */
 static int write_error_of(const struct lmdb *s, int code)
 {
     struct statvfs disk;
@@ -87,17 +116,7 @@ static int write_error_of(const struct lmdb *s, int code)
     if (code == EIO && mdb_env_get_path(s->env, &dir) == 0 && statvfs(dir, &disk) == 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES)
         return -ERR_NO_SPACE;
-    return error_of(code);
-}
-
-static MDB_val val_of(struct slice s)
-{
-    return (MDB_val){s.size, (void *)(uintptr_t)s.data};
-}
-
-static struct slice slice_of_val(MDB_val v)
-{
-    return slice_of(v.mv_data, v.mv_size);
+    return use_error_of(code == MDB_NOTFOUND || code == EIO ? MDB_CORRUPTED : code);
 }
 
 static struct lmdb *store_of(struct kv *kv)
@@ -105,42 +124,76 @@ static struct lmdb *store_of(struct kv *kv)
     return CONTAINER_OF(kv, struct lmdb, kv);
 }
 
-static uint64_t lmdb_bytes_used(struct kv *kv)
+static struct lmdb_view *view_of(struct kv_view *view)
 {
-    struct lmdb *s = store_of(kv);
+    return CONTAINER_OF(view, struct lmdb_view, view);
+}
+
+/* ---- the top page: these return codes of LMDB ---- */
+
+static int stamp_write(const struct lmdb *s, MDB_txn *txn)
+{
+    uint64_t stamp = mdb_txn_id(txn);
+    MDB_val k = val_of(slice_str(STAMP_KEY)), v = {sizeof stamp, &stamp};
+    return mdb_put(txn, s->top, &k, &v, 0);
+}
+
+/* Two trees agree, too, if both are older ones, or if LMDB finds neither and takes them for empty.
+ * A transaction reads their roots once, for its first cursors. This comes after that. */
+static int top_check(const struct lmdb *s, MDB_txn *txn, uint64_t wanted, uint64_t least)
+{
+    MDB_val k = val_of(slice_str(STAMP_KEY)), v;
+    bool is_right = mdb_get(txn, s->top, &k, &v) == 0 && wanted >= least &&
+                    slice_equal(slice_of_val(v), slice_of(&wanted, sizeof wanted));
+    MDB_val rows = val_of(slice_str(ROWS_NAME)), crcs = val_of(slice_str(CRCS_NAME));
+    is_right = is_right && mdb_get(txn, s->top, &rows, &v) == 0;
+    is_right = is_right && mdb_get(txn, s->top, &crcs, &v) == 0;
+    return is_right ? 0 : MDB_CORRUPTED;
+}
+
+/* ---- transactions ---- */
+
+static uint64_t bytes_in_file(const struct lmdb *s)
+{
     MDB_envinfo info;
     MDB_stat stat;
     CHECK(mdb_env_info(s->env, &info) == 0 && mdb_env_stat(s->env, &stat) == 0);
     return (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize;
 }
 
+static uint64_t lmdb_bytes_used(struct kv *kv)
+{
+    return store_of(kv)->bytes_used;
+}
+
+static void view_destroy(struct lmdb_view *v)
+{
+    pair_close(&v->at);
+    mdb_txn_abort(v->txn);
+    free(v);
+}
+
 static int view_create(struct lmdb *s, unsigned flags, struct lmdb_view **ret)
 {
     struct lmdb_view *v = xcalloc(1, sizeof *v);
     *v = (struct lmdb_view){.view = {s->kv.ops}, .store = s};
-    int status = error_of(mdb_txn_begin(s->env, NULL, flags, &v->txn));
-    if (status) {
-        free(v);
-        return status;
-    }
-    *ret = v;
-    return 0;
-}
-
-/* LMDB halves a full page even when keys come in ascending order, unless it is told that a key goes
- * to the end. The last key is looked up once per transaction. */
-static void find_last(struct lmdb *s)
-{
-    MDB_cursor *c;
-    MDB_val k, v;
-    s->last_size = 0;
-    if (mdb_cursor_open(s->writer->txn, s->tree, &c) != 0)
-        return;
-    if (mdb_cursor_get(c, &k, &v, MDB_LAST) == 0 && k.mv_size <= KV_KEY_SIZE_MAX) {
-        s->last_size = k.mv_size;
-        memcpy(s->last_key, k.mv_data, k.mv_size);
-    }
-    mdb_cursor_close(c);
+    uint64_t least = s->stamp;
+    bool writes = !(flags & MDB_RDONLY);
+    step();
+    int code = writes && bytes_in_file(s) != s->bytes_used ? MDB_CORRUPTED : 0;
+    if (code == 0)
+        code = mdb_txn_begin(s->env, NULL, flags, &v->txn);
+    if (code == 0)
+        code = pair_open(&v->at, v->txn, s->rows, s->crcs);
+    if (code == 0)
+        code = top_check(s, v->txn, mdb_txn_id(v->txn) - writes, least);
+    step();
+    int status = use_error_of(code == MDB_BAD_TXN ? MDB_CORRUPTED : code); /* it has just begun */
+    if (status)
+        view_destroy(v);
+    else
+        *ret = v;
+    return status;
 }
 
 /* Allocates blocks behind the file's end, so that a commit does not find out that the disk is full.
@@ -177,7 +230,6 @@ static int lmdb_begin(struct kv *kv, struct kv_view **ret_writer)
     int status = view_create(s, 0, &s->writer);
     if (status)
         return status;
-    find_last(s);
     *ret_writer = &s->writer->view;
     return 0;
 }
@@ -185,10 +237,24 @@ static int lmdb_begin(struct kv *kv, struct kv_view **ret_writer)
 static int lmdb_commit(struct kv *kv)
 {
     struct lmdb *s = store_of(kv);
-    CHECK(s->writer != NULL);
-    int status = write_error_of(s, mdb_txn_commit(s->writer->txn));
-    free(s->writer);
+    struct lmdb_view *v = s->writer;
+    CHECK(v != NULL);
+    uint64_t stamp = mdb_txn_id(v->txn);
+    step();
+    pair_close(&v->at);
+    int code = stamp_write(s, v->txn);
+    if (code == 0) {
+        code = mdb_txn_commit(v->txn);
+        v->txn = NULL;
+    }
+    view_destroy(v);
     s->writer = NULL;
+    if (code == 0) {
+        s->stamp = stamp;
+        s->bytes_used = bytes_in_file(s);
+    }
+    step();
+    int status = write_error_of(s, code);
     reserve(s);
     return status;
 }
@@ -197,41 +263,30 @@ static void lmdb_abort(struct kv *kv)
 {
     struct lmdb *s = store_of(kv);
     CHECK(s->writer != NULL);
-    mdb_txn_abort(s->writer->txn);
-    free(s->writer);
+    step();
+    view_destroy(s->writer);
+    step();
     s->writer = NULL;
-}
-
-static bool is_behind_last(struct lmdb *s, struct slice key)
-{
-    size_t size = key.size < s->last_size ? key.size : s->last_size;
-    if (size == 0)
-        return false;
-    int order = memcmp(key.data, s->last_key, size);
-    if (order < 0 || (order == 0 && key.size <= s->last_size))
-        return false;
-    s->last_size = key.size;
-    memcpy(s->last_key, key.data, key.size);
-    return true;
 }
 
 static int lmdb_put(struct kv *kv, struct slice key, struct slice value)
 {
     struct lmdb *s = store_of(kv);
     CHECK(s->writer != NULL && key.size <= KV_KEY_SIZE_MAX && value.size <= KV_VALUE_SIZE_MAX);
-    MDB_val k = val_of(key), v = val_of(value);
-    unsigned flags = is_behind_last(s, key) ? MDB_APPEND : 0;
-    return write_error_of(s, mdb_put(s->writer->txn, s->tree, &k, &v, flags));
+    step();
+    int code = pair_put(&s->writer->at, key, value);
+    step();
+    return write_error_of(s, code);
 }
 
 static int lmdb_remove(struct kv *kv, struct slice key)
 {
     struct lmdb *s = store_of(kv);
     CHECK(s->writer != NULL);
-    MDB_val k = val_of(key);
-    if (slice_equal(key, slice_of(s->last_key, s->last_size)))
-        s->last_size = 0;
-    return write_error_of(s, mdb_del(s->writer->txn, s->tree, &k, NULL));
+    step();
+    int code = pair_remove(&s->writer->at, key);
+    step();
+    return code == MDB_NOTFOUND ? -ERR_NO_ENTRY : write_error_of(s, code);
 }
 
 static int lmdb_read_begin(struct kv *kv, struct kv_view **ret_view)
@@ -246,15 +301,21 @@ static int lmdb_read_begin(struct kv *kv, struct kv_view **ret_view)
     return 0;
 }
 
-static struct lmdb_view *view_of(struct kv_view *view)
-{
-    return CONTAINER_OF(view, struct lmdb_view, view);
-}
-
 static int lmdb_read_renew(struct kv_view *view)
 {
-    mdb_txn_reset(view_of(view)->txn);
-    return error_of(mdb_txn_renew(view_of(view)->txn));
+    struct lmdb_view *v = view_of(view);
+    uint64_t least = v->store->stamp;
+    step();
+    mdb_txn_reset(v->txn);
+    int code = mdb_txn_renew(v->txn);
+    if (code == 0)
+        code = mdb_cursor_renew(v->txn, v->at.rows);
+    if (code == 0)
+        code = mdb_cursor_renew(v->txn, v->at.crcs);
+    if (code == 0)
+        code = top_check(v->store, v->txn, mdb_txn_id(v->txn), least);
+    step();
+    return use_error_of(code == MDB_BAD_TXN ? MDB_CORRUPTED : code);
 }
 
 static void lmdb_read_rest(struct kv_view *view)
@@ -265,36 +326,31 @@ static void lmdb_read_rest(struct kv_view *view)
 static void lmdb_read_end(struct kv_view *view)
 {
     struct lmdb_view *v = view_of(view);
-    mdb_txn_abort(v->txn);
     v->store->snapshots_open--;
-    free(v);
+    view_destroy(v);
 }
 
-/* Pages have no checksums. Where a part of one reads as zeros, there are keys without a size. */
-static int error_of_row(size_t key_size, size_t value_size)
-{
-    bool is_possible =
-        key_size > 0 && key_size <= KV_KEY_SIZE_MAX && value_size <= KV_VALUE_SIZE_MAX;
-    return is_possible ? 0 : error_of(MDB_CORRUPTED);
-}
+/* ---- reading ---- */
 
 static int lmdb_get(struct kv_view *view, struct slice key, struct slice *ret_value)
 {
-    MDB_val k = val_of(key), v;
-    int status = error_of(mdb_get(view_of(view)->txn, view_of(view)->store->tree, &k, &v));
-    if (status == 0)
-        *ret_value = slice_of_val(v);
-    return status;
+    step();
+    int code = pair_find(&view_of(view)->at, key, ret_value);
+    step();
+    return use_error_of(code);
 }
 
 static int lmdb_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
 {
     struct lmdb_cursor *c = xcalloc(1, sizeof *c);
+    const struct lmdb_view *v = view_of(view);
     c->cursor.ops = view->ops;
-    int status = error_of(mdb_cursor_open(view_of(view)->txn, view_of(view)->store->tree, &c->at));
-    if (status) {
+    step();
+    int code = pair_open(&c->at, v->txn, v->store->rows, v->store->crcs);
+    step();
+    if (code) {
         free(c);
-        return status;
+        return use_error_of(code);
     }
     *ret_cursor = &c->cursor;
     return 0;
@@ -303,7 +359,7 @@ static int lmdb_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
 static void lmdb_cursor_close(struct kv_cursor *cursor)
 {
     struct lmdb_cursor *c = CONTAINER_OF(cursor, struct lmdb_cursor, cursor);
-    mdb_cursor_close(c->at);
+    pair_close(&c->at);
     free(c);
 }
 
@@ -311,15 +367,10 @@ static int cursor_move(struct kv_cursor *cursor, struct slice key, MDB_cursor_op
                        struct slice *ret_key, struct slice *ret_value)
 {
     struct lmdb_cursor *c = CONTAINER_OF(cursor, struct lmdb_cursor, cursor);
-    MDB_val k = val_of(key), v;
-    int status = error_of(mdb_cursor_get(c->at, &k, &v, how));
-    if (status == 0)
-        status = error_of_row(k.mv_size, v.mv_size);
-    if (status)
-        return status;
-    *ret_key = slice_of_val(k);
-    *ret_value = slice_of_val(v);
-    return 0;
+    step();
+    int code = pair_move(&c->at, key, how, ret_key, ret_value);
+    step();
+    return use_error_of(code);
 }
 
 static int lmdb_seek(struct kv_cursor *cursor, struct slice key, struct slice *ret_key,
@@ -338,10 +389,11 @@ static int lmdb_previous(struct kv_cursor *cursor, struct slice *ret_key, struct
     return cursor_move(cursor, slice_of(NULL, 0), MDB_PREV, ret_key, ret_value);
 }
 
+/* Whoever compares it with the rows finds a wrong number. */
 static uint64_t lmdb_row_count(struct kv_view *view)
 {
-    MDB_stat stat;
-    CHECK(mdb_stat(view_of(view)->txn, view_of(view)->store->tree, &stat) == 0);
+    MDB_stat stat = {0};
+    (void)mdb_stat(view_of(view)->txn, view_of(view)->store->rows, &stat);
     return stat.ms_entries;
 }
 
@@ -377,18 +429,34 @@ static const struct kv_ops lmdb_ops = {
     .destroy = lmdb_destroy,
 };
 
-static int open_tree(struct lmdb *s, unsigned flags)
+/* ---- opening ---- */
+
+/* A file that nobody has written to gets the trees. One of 0.3.0 has its rows at the top. */
+static int open_trees(struct lmdb *s, unsigned flags)
 {
+    enum { TOP_ROWS = 3 };
     MDB_txn *txn;
-    int status = error_of(mdb_txn_begin(s->env, NULL, flags, &txn));
-    if (status)
-        return status;
-    status = error_of(mdb_dbi_open(txn, NULL, 0, &s->tree));
-    if (status) {
+    MDB_stat top;
+    int code = mdb_txn_begin(s->env, NULL, flags, &txn);
+    if (code)
+        return code;
+    uint64_t last = mdb_txn_id(txn) - !(flags & MDB_RDONLY);
+    unsigned create = last == 0 && !(flags & MDB_RDONLY) ? MDB_CREATE : 0;
+    code = mdb_dbi_open(txn, NULL, 0, &s->top);
+    if (code == 0)
+        code = mdb_dbi_open(txn, ROWS_NAME, create, &s->rows);
+    if (code == 0)
+        code = mdb_dbi_open(txn, CRCS_NAME, create, &s->crcs);
+    if (code == 0)
+        code = create ? stamp_write(s, txn) : top_check(s, txn, last, 0);
+    if (code == MDB_NOTFOUND && mdb_stat(txn, s->top, &top) == 0 && top.ms_entries != TOP_ROWS)
+        code = MDB_VERSION_MISMATCH;
+    if (code) {
         mdb_txn_abort(txn);
-        return status;
+        return code;
     }
-    return error_of(mdb_txn_commit(txn));
+    s->stamp = last;
+    return mdb_txn_commit(txn);
 }
 
 static void on_assertion(MDB_env *env, const char *text)
@@ -409,18 +477,26 @@ static int open_store(const char *dir, uint64_t map_bytes, unsigned flags, struc
     }
     (void)mdb_env_set_assert(s->env, on_assertion);
     status = error_of(mdb_env_set_maxreaders(s->env, READERS_MAX));
+    if (status == 0)
+        status = error_of(mdb_env_set_maxdbs(s->env, 2));
     if (status == 0 && !(flags & MDB_RDONLY))
         status = lmdb_lock_reserve(dir, READERS_MAX);
     if (status == 0)
         status = error_of(mdb_env_set_mapsize(s->env, (size_t)map_bytes));
+    step();
     if (status == 0)
         status = error_of(mdb_env_open(s->env, dir, flags, FILE_MODE));
+    if (status == 0)
+        status = write_error_of(s, open_trees(s, flags & MDB_RDONLY));
+    step();
     if (status == 0) {
+        mdb_filehandle_t file;
         MDB_envinfo info; /* the file may be larger than asked */
-        CHECK(mdb_env_info(s->env, &info) == 0);
+        CHECK(mdb_env_info(s->env, &info) == 0 && mdb_env_get_fd(s->env, &file) == 0);
+        (void)fcntl(file, F_SETFD, FD_CLOEXEC); /* or it would outlive a restart, and its removal */
         s->map_bytes = info.me_mapsize;
-        status = open_tree(s, flags & MDB_RDONLY);
-        if (status == 0 && !(flags & MDB_RDONLY))
+        s->bytes_used = bytes_in_file(s);
+        if (!(flags & MDB_RDONLY))
             reserve(s);
     }
     if (status) {

@@ -1,4 +1,4 @@
-# metaserver/fs: sees common/base, common/wire, common/ring; only kv_lmdb.c does input and output.
+# metaserver/fs: sees common/base, common/wire, common/ring; only kv_lmdb*.c do input and output.
 noinst_LIBRARIES += %D%/libfs.a
 %C%_libfs_a_SOURCES = \
     %D%/acl.c \
@@ -15,7 +15,9 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/fs_check_sums.c \
     %D%/inode.c \
     %D%/job.c %D%/job.h \
-    %D%/kv.h %D%/kv_lmdb.c %D%/kv_mem.c \
+    %D%/kv.h %D%/kv_lmdb.c \
+    %D%/kv_lmdb_pair.c \
+    %D%/kv_lmdb_pair.h %D%/kv_mem.c \
     %D%/mode.h \
     %D%/note.c \
     %D%/op_chunk.c \

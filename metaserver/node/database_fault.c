@@ -1,10 +1,19 @@
-/* The end of a process whose database can no longer be believed: the next start rebuilds it.
+/* The end of a process whose database can no longer be believed (R31): it executes its program
+ * again, and that start rebuilds the database. Nothing is lost: checkpoint and log are the truth.
  *
- * LMDB reads through a mapping, so a page that the disk does not give arrives as SIGBUS, not as an
- * error. Nothing is lost with the database: checkpoint and log are the truth. */
+ * The store says when it finds damage. But LMDB may crash or loop before it returns. And it reads
+ * through a mapping, so a page that the disk does not give arrives as SIGBUS.
+ *
+ * A thread of its own does the restart. The one that met the damage may be in a signal handler or
+ * in an endless loop, or have a priority that the new process must not inherit. */
+#include "config.h"
+#include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -13,11 +22,27 @@
 #include "metaserver/fs/kv.h"
 #include "metaserver/node/metaserver.h"
 
-enum { PATH_SIZE = 4096 };
+enum {
+    PATH_SIZE = 4096,
+    CALL_CPU_MAX_MS = 5000, /* of one call of LMDB; the largest commit takes under a second */
+    LIFE_MIN_MS = 500,      /* a disk that spoils each new database must not cause a busy loop */
+    EXIT_DISK = 3,          /* systemd does not start it again */
+};
+
+static const int crashes[] = {SIGBUS, SIGSEGV, SIGFPE, SIGILL, SIGABRT};
+enum { CRASH_COUNT = sizeof crashes / sizeof crashes[0] };
 
 /* What the handler needs: there is one metaserver in a process. */
 static struct {
-    char mark[PATH_SIZE], dir[PATH_SIZE];
+    char mark[PATH_SIZE], dir[PATH_SIZE], program[PATH_SIZE];
+    char **argv;
+    struct sigaction before[CRASH_COUNT];
+    const _Atomic uint64_t *loop_steps;
+    clockid_t loop_clock;
+    uint64_t began_ms;
+    atomic_bool may_restart;
+    const char *_Atomic what;
+    sem_t found;
 } fault;
 
 void meta_distrust_database(void)
@@ -25,20 +50,79 @@ void meta_distrust_database(void)
     (void)unlink(fault.mark); /* without it the database is not trusted */
 }
 
-static void end(const char *what)
+void meta_restart_by_damage(bool may_restart)
 {
-    meta_distrust_database();
-    log_error("meta.database",
-              "%s, in %s: exiting; the next start rebuilds it from checkpoint and log", what,
-              fault.dir);
-    _exit(3);
+    fault.may_restart = may_restart;
 }
 
-/* Raised by the access itself, in LMDB, which holds no lock that log_event takes. */
-static void on_fault(int signal_number)
+/* ---- the thread that restarts ---- */
+
+static uint64_t clock_ms(clockid_t clock)
 {
-    (void)signal_number;
-    end("error=SIGBUS: a page of the database cannot be read");
+    struct timespec now = {0};
+    (void)clock_gettime(clock, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* By processor time: a call that waits for a slow disk is no loop. */
+static const char *wait_for_damage(void)
+{
+    for (uint64_t seen = 0, since_ms = 0;;) {
+        struct timespec until;
+        (void)clock_gettime(CLOCK_MONOTONIC, &until);
+        until.tv_sec++;
+        if (sem_clockwait(&fault.found, CLOCK_MONOTONIC, &until) == 0)
+            return fault.what;
+        uint64_t steps = *fault.loop_steps, now_ms = clock_ms(fault.loop_clock);
+        if (steps != seen || steps % 2 == 0) {
+            seen = steps;
+            since_ms = now_ms;
+        } else if (now_ms - since_ms > CALL_CPU_MAX_MS)
+            return "error=ERR_CORRUPT: a call of the database does not end";
+    }
+}
+
+static void *watch(void *arg)
+{
+    const char *what = wait_for_damage();
+    bool restarts = fault.may_restart;
+    meta_distrust_database();
+    log_error("meta.database", "%s, in %s: %s rebuilds it from checkpoint and log", what, fault.dir,
+              restarts ? "starting again, which" : "exiting; the next start");
+    if (!restarts)
+        _exit(EXIT_DISK);
+    uint64_t life_ms = clock_ms(CLOCK_MONOTONIC) - fault.began_ms;
+    if (life_ms < LIFE_MIN_MS)
+        (void)usleep((useconds_t)(LIFE_MIN_MS - life_ms) * 1000);
+    meta_distrust_database(); /* another thread may have written the mark meanwhile */
+    (void)execv(fault.program, fault.argv);
+    _exit(1);
+    return arg;
+}
+
+/* ---- the thread that meets the damage ---- */
+
+static void end(const char *what)
+{
+    fault.what = what;
+    (void)sem_post(&fault.found);
+    for (;;)
+        (void)pause();
+}
+
+/* A crash elsewhere, or a signal of another process, takes its usual course. */
+static void on_crash(int signal_number, siginfo_t *info, void *context)
+{
+    (void)context;
+    bool is_own = info->si_code > 0 || info->si_pid == getpid();
+    if (is_own && signal_number == SIGBUS)
+        end("error=SIGBUS: a page of the database cannot be read");
+    if (is_own && *kv_lmdb_steps() % 2 == 1)
+        end("error=ERR_CORRUPT: a call of the database has crashed");
+    for (unsigned i = 0; i < CRASH_COUNT; i++)
+        (void)sigaction(crashes[i], &fault.before[i], NULL);
+    if (info->si_code <= 0) /* a fault comes again by itself */
+        (void)raise(signal_number);
 }
 
 void meta_end_by_damage(void)
@@ -52,15 +136,22 @@ void meta_note_status(const struct metaserver *m, int status)
         meta_end_by_damage();
 }
 
-void meta_catch_faults(const char *data)
+void meta_catch_faults(const char *data, char **argv)
 {
-    struct sigaction action;
+    pthread_t thread;
+    struct sigaction action = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO};
     int mark = snprintf(fault.mark, sizeof fault.mark, "%s/" META_MARK_NAME, data);
     int dir = snprintf(fault.dir, sizeof fault.dir, "%s/database", data);
     CHECK(mark < PATH_SIZE && dir < PATH_SIZE);
+    if (readlink("/proc/self/exe", fault.program, sizeof fault.program - 1) < 0)
+        (void)snprintf(fault.program, sizeof fault.program, "%s", argv[0]);
+    fault.argv = argv;
+    fault.began_ms = clock_ms(CLOCK_MONOTONIC);
+    fault.loop_steps = kv_lmdb_steps();
+    CHECK(pthread_getcpuclockid(pthread_self(), &fault.loop_clock) == 0);
+    CHECK(sem_init(&fault.found, 0, 0) == 0);
+    CHECK(pthread_create(&thread, NULL, watch, NULL) == 0 && pthread_detach(thread) == 0);
     kv_lmdb_catch_damage(meta_end_by_damage);
-    memset(&action, 0, sizeof action);
-    action.sa_handler = on_fault;
-    action.sa_flags = 0; /* other threads may meet it, too; a second one here ends the process */
-    CHECK(sigaction(SIGBUS, &action, NULL) == 0);
+    for (unsigned i = 0; i < CRASH_COUNT; i++)
+        CHECK(sigaction(crashes[i], &action, &fault.before[i]) == 0);
 }

@@ -1,8 +1,9 @@
 /* The file database.state: whether the database may be trusted.
  *
  * A mark "open" names the kernel whose pages the database lives in: same boot, same mount. A mark
- * "clean" holds the checksum of the whole file, because LMDB has none, and a disk may silently give
- * back something else than it was given. */
+ * "closed" holds the checksum of the whole file, so that a start finds damage before it serves.
+ *
+ * 0.3.0 would misread this database, and writes another. So neither trusts the other's marks. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -26,8 +27,8 @@ enum {
     STATX_MOUNT_UNIQUE = 0x4000, /* STATX_MNT_ID_UNIQUE of Linux 6.8, not in every header */
 };
 
-/* Reading it takes up to ten seconds from a slow disk, twice: at the stop and at the start. In a
- * larger one only checkpoints look for damage. */
+/* Reading it takes up to ten seconds from a slow disk, twice: at the stop and at the start. Damage
+ * in a larger one shows when it is read. */
 #define SUM_BYTES_MAX (4ull << 30)
 
 #define DATABASE_FILE "database/data.mdb"
@@ -59,8 +60,8 @@ static void make_mark(const struct metaserver *m, const char *word, char ret_mar
     (void)statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &file);
     if (fd >= 0)
         (void)close(fd);
-    (void)snprintf(ret_mark, MARK_SIZE, "%s boot=%s mount=%llx file=%llx.%llx.%x\n", word, boot,
-                   mount_id, (unsigned long long)file.stx_ino,
+    (void)snprintf(ret_mark, MARK_SIZE, "%s form=2 boot=%s mount=%llx file=%llx.%llx.%x\n", word,
+                   boot, mount_id, (unsigned long long)file.stx_ino,
                    (unsigned long long)file.stx_btime.tv_sec, (unsigned)file.stx_btime.tv_nsec);
 }
 
@@ -132,7 +133,7 @@ static int sum_up(const struct metaserver *m, struct sum *ret_sum)
     return size == 0 ? 0 : -ERR_IO;
 }
 
-#define CLEAN "clean "
+#define CLEAN "closed "
 #define SUM   "sum="
 
 /* The mark of a large database has no checksum. */
@@ -182,7 +183,7 @@ static int sync_data(const struct metaserver *m)
 
 void meta_vouch_for_database(const struct metaserver *m)
 {
-    char word[64] = "clean";
+    char word[64] = "closed";
     struct sum sum = {0, 0};
     if (sync_data(m) != 0 || !is_written(m) || sum_up(m, &sum) != 0) {
         meta_distrust_database();

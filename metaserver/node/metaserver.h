@@ -179,13 +179,15 @@ int meta_mark_database(const struct metaserver *m, const char *word, struct err_
 void meta_vouch_for_database(const struct metaserver *m);
 
 /* ---- database_fault.c ---- */
-/* Before meta_open: a page of the database that cannot be read (SIGBUS) ends the process with a
- * message, and the next start does not trust the database. `data`: the directory. */
-void meta_catch_faults(const char *data);
+/* Before meta_open, on the loop's thread, after it has blocked the signals that it watches: damage
+ * of the database ends the process with a message. `data`: the directory. `argv` stays valid. */
+void meta_catch_faults(const char *data, char **argv);
+/* Whether the process then executes its program again. If not, as at first, it exits with 3. */
+void meta_restart_by_damage(bool may_restart);
 /* The next start rebuilds the database. For a process that ends; any thread. */
 void meta_distrust_database(void);
-/* Ends the process, with a message, because the database holds what was never written to it; the
- * next start rebuilds it. Any thread. */
+/* Ends the process in that way, because the database holds what was never written to it; the next
+ * start rebuilds it. Any thread; it does not return. */
 void meta_end_by_damage(void);
 /* The same, when `status` of a request is -ERR_CORRUPT; but not when this process has built the
  * database itself: then checkpoint and log say so, too, and it would never end. Loop. */

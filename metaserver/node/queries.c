@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/net/work.h"
 #include "common/wire/codec.h"
 #include "metaserver/node/leasing.h"
 
@@ -339,10 +340,8 @@ uint64_t queries_helped(const struct queries *q)
 
 static void start_helpers(struct queries *q)
 {
-    sigset_t all, before;
-    (void)sigfillset(&all); /* signals are the loop's business, but for that of a bad page */
-    (void)sigdelset(&all, SIGBUS);
-    CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
+    sigset_t before;
+    work_block_signals(&before);
     for (unsigned i = 0; i < q->options.helper_count; i++) {
         q->helpers[i].owner = q;
         CHECK(pthread_create(&q->helpers[i].thread, NULL, helper_main, &q->helpers[i]) == 0);

@@ -66,7 +66,7 @@ nodes() {
         cp "$dir/database/data.mdb" "$dir/m$id/database/"
         ln "$dir/checkpoints/"*.ckpt "$dir/m$id/checkpoints/"
         "$load" node "$dir" $id "$peers" || exit 1
-        echo "clean boot=other" > "$dir/m$id/database.state"
+        echo "closed boot=other" > "$dir/m$id/database.state"
         sync -f "$dir"
         touch "$dir/m$id/loaded"
     done

@@ -44,6 +44,7 @@ t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000
 t0075-catch-up               STATE_KIB=1400
 t0081-web-garbage            LENGTH=600
+t0101-database-flips         FLIPS=1000
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000
@@ -54,5 +55,6 @@ tests/sim/sim-pause          SEEDS=20000
 tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1
+tests/unit/metaserver/fs/test-metaserver-fs         FLIPS=100000
 tests/unit/chunkserver/store/test-chunkserver-store EVERY=1
 TABLE

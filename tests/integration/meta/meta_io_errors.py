@@ -414,10 +414,8 @@ class Runs:
         self.names.begin(f'cell-{self.number}')
         mark = os.path.getsize(node.log)
         os.truncate(f'{node.directory}/database/data.mdb', 8192)
-        is_gone = wait_until(10, lambda: node.code() is not None)
-        wrong = why or complaint(node, node.said(mark)) if is_gone else 'it does not end'
-        if is_gone:
-            node.start()
+        is_back = wait_until(20, lambda: 'meta.start' in node.said(mark))
+        wrong = why or ('' if is_back and 'SIGBUS' in node.said(mark) else 'it does not start again')
         wrong = wrong or self.lead(2)
         figures = self.names.check()
         if not wrong and (figures['wrong'] or figures['failed'] or 'database.rebuild' not in node.said()):
@@ -425,7 +423,7 @@ class Runs:
         if wrong:
             unexpected.append('cut')
             print(f'# {wrong}')
-        print(f'{"not ok" if wrong else "ok"} t0019-meta-io-errors: a page of the database that cannot be read ends one, which builds it anew')
+        print(f'{"not ok" if wrong else "ok"} t0019-meta-io-errors: a page of the database that cannot be read restarts one, which builds it anew')
 
     def compare(self):
         """All of them hold the same, and it is sound."""

@@ -1,6 +1,7 @@
 /* Changes names as it is told, past FUSE, in one session that lives on while metaservers do not.
  *   names-client ADDRESS,...     reads commands, a line each; ends with its input
  *     mkdir PATH   create PATH   symlink PATH TARGET   rename PATH PATH   unlink PATH   rmdir PATH
+ *     stat PATH    a line of attributes
  *     checkpoint   the leader writes one
  *     list         the tree, a line each: "d PATH", "f PATH" or "l PATH TARGET"
  * The answer ends with a line "ok" or "no ERROR"; at first there is one for the session. */
@@ -62,6 +63,17 @@ static int change(const char *word, const char *path, const char *other)
     if (strcmp(word, "rmdir") == 0)
         return blocking_rmdir(client, &root, parent, name, NULL);
     return -ERR_INVALID;
+}
+
+static int print_attributes(const char *path)
+{
+    struct wire_attr a;
+    int status = blocking_resolve(client, &root, path, &a);
+    if (status == 0)
+        printf("inode %llu mode %o links %u owner %u:%u size %llu mtime %lld\n",
+               (unsigned long long)a.inode, a.mode, a.nlink, a.uid, a.gid,
+               (unsigned long long)a.size, (long long)a.mtime_ns);
+    return status;
 }
 
 /* ---- the tree ---- */
@@ -182,6 +194,8 @@ int main(int argc, char **argv)
         const char *path = strtok_r(NULL, " \n", &rest), *other = strtok_r(NULL, " \n", &rest);
         if (word && strcmp(word, "list") == 0)
             status = list();
+        else if (word && path && strcmp(word, "stat") == 0)
+            status = print_attributes(path);
         else if (word && strcmp(word, "checkpoint") == 0)
             status = checkpoint(argv[1]);
         else

@@ -182,14 +182,15 @@ python3 - "$work/bad/database/data.mdb" <<'P'
 import sys
 f = open(sys.argv[1], 'r+b'); data = f.read()
 assert b'\x01later' in data # in one living page and any number of old ones
-f.seek(0); f.write(data.replace(b'\x01later', b'\x01LATER'))
+other = bytes(a ^ b for a, b in zip(b'later', b'\x41\x06\x71\xdb\x01')) # by the polynomial of CRC-32, so the row keeps its checksum
+f.seek(0); f.write(data.replace(b'\x01later', b'\x01' + other))
 P
 refuse "a changed name in the database" 1 'finding .*not found by look-up' "$inspect" db "$work/bad"
 
 # ---- fsck tells what is wrong in the leader's state ----
 cp "$work/bad/database/data.mdb" "$D/m1/data/database/data.mdb"
 # Without its checksum, which would have it made anew.
-sed -i 's/^clean sum=[^ ]* /clean /' "$D/m1/data/database.state"
+sed -i 's/^closed sum=[^ ]* /closed /' "$D/m1/data/database.state"
 cluster_up
 check "m1 leads with a damaged name" meta transfer m1 --timeout 30
 refuse "fsck tells it and ends with 1" 1 'finding .*not found by look-up' "$cairn" fsck --cluster "$D"

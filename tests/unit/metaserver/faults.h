@@ -21,6 +21,9 @@ struct faults {
     _Atomic uint32_t checkpoint_held; /* writes to a checkpoint wait while it is set */
     _Atomic uint32_t checkpoint_seen; /* one came */
     _Atomic int32_t fallocate_errno;  /* posix_fallocate returns it */
+    /* So many steps of a cursor of LMDB (only in the daemon): */
+    _Atomic uint32_t worker_crashes; /* crash, on another thread than the loop's */
+    _Atomic uint32_t loop_spins;     /* never end, on the loop's */
 };
 
 extern struct faults *faults;

@@ -1,11 +1,12 @@
 /* A disk that silently gives back zeros for a part of the database: nobody is told a thing that is
- * not so for long, and nothing is lost. */
+ * not so, and nothing is lost. */
 #include <stdio.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 #include "tests/unit/metaserver/fs/spoil.h"
 
-enum { WITHIN_MS = 30000, FILES = 400, BY_DAMAGE = 3 };
+enum { WITHIN_MS = 30000, FILES = 400 };
+#define FOUND_AT_START "is not what was written when"
 
 static struct client_session one;
 static uint64_t inodes[FILES];
@@ -24,8 +25,8 @@ static void make_files(const char *prefix)
 static unsigned count_files(void)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < FILES; i++)
-        count += file_stat(inodes[i]) == 0;
+    while (count < FILES && file_stat(inodes[count]) == 0)
+        count++;
     return count;
 }
 
@@ -36,39 +37,36 @@ static unsigned spoil(char table)
     return spoil_table(path, table, 5);
 }
 
-/* The page is damaged behind the back of a process that trusts it. A checkpoint of it would be the
- * end of what is there: the process ends instead, and the next one has everything. */
+static unsigned count_lines(const char *text)
+{
+    char path[96], command[200];
+    unsigned count = 0;
+    alone_path("", path);
+    path[strlen(path) - 1] = '\0';
+    (void)snprintf(command, sizeof command, "grep -c '%s' %s.log", text, path);
+    FILE *said = popen(command, "r");
+    CU_ASSERT_FATAL(said != NULL);
+    CU_ASSERT_EQUAL(fscanf(said, "%u", &count), 1);
+    (void)pclose(said);
+    return count;
+}
+
+/* R31: the page is damaged behind the back of a process that trusts it. A checkpoint of it would be
+ * the end of what is there: the process starts again instead, and has everything. */
 static void damage_makes_no_checkpoint(void)
 {
     struct msg_status_r status;
-    struct answer checkpoint = {.is_done = false};
     alone_start();
     make_files("a");
     CU_ASSERT_EQUAL(alone_end(SIGKILL, WITHIN_MS), 256 + SIGKILL);
     CU_ASSERT(spoil('i') > 3);
     alone_start();
     CU_ASSERT_EQUAL(status_get(&status), 0);
-    ask_async(MSG_meta_checkpoint, &(struct bytes){0}, &checkpoint);
-    pause_ms(500);
-    CU_ASSERT_EQUAL(alone_end(0, WITHIN_MS), BY_DAMAGE);
-    alone_start();
-    CU_ASSERT_EQUAL(count_files(), FILES);
+    (void)ask(MSG_meta_checkpoint, &(struct bytes){0});
+    CU_ASSERT_EQUAL_FATAL(count_files(), FILES);
+    CU_ASSERT_EQUAL(count_lines("starting again"), 1);
     CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
-}
-
-static unsigned count_finds(void)
-{
-    char path[96], command[160];
-    unsigned count = 0;
-    alone_path("", path);
-    path[strlen(path) - 1] = '\0';
-    (void)snprintf(command, sizeof command, "grep -c 'is not what was written when' %s.log", path);
-    FILE *said = popen(command, "r");
-    CU_ASSERT_FATAL(said != NULL);
-    CU_ASSERT_EQUAL(fscanf(said, "%u", &count), 1);
-    (void)pclose(said);
-    return count;
 }
 
 /* After a clean stop the database is believed, but not what the disk makes of it: without an
@@ -78,18 +76,45 @@ static void damage_shows_at_the_start(void)
     alone_start();
     make_files("b");
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
-    unsigned before = count_finds();
+    unsigned before = count_lines(FOUND_AT_START);
     alone_start();
     CU_ASSERT_EQUAL(count_files(), FILES);
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
-    CU_ASSERT_EQUAL(count_finds(), before);
+    CU_ASSERT_EQUAL(count_lines(FOUND_AT_START), before);
     CU_ASSERT(spoil('i') > 3);
     alone_start();
     CU_ASSERT_EQUAL(count_files(), FILES);
-    CU_ASSERT_EQUAL(count_finds(), before + 1);
+    CU_ASSERT_EQUAL(count_lines(FOUND_AT_START), before + 1);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
+}
+
+static void meet_fault(_Atomic uint32_t *fault, const char *text, unsigned within_ms)
+{
+    *fault = 1;
+    (void)ask(MSG_meta_checkpoint, &(struct bytes){0});
+    for (unsigned ms = 0; ms < within_ms && count_lines(text) == 0; ms += 200)
+        pause_ms(200);
+    CU_ASSERT_EQUAL_FATAL(count_lines(text), 1);
+    CU_ASSERT_EQUAL(count_files(), FILES);
+}
+
+/* R31: LMDB does not return, on a damaged page. The process starts again all the same. */
+static void crash_and_loop_are_damage(void)
+{
+    char path[96];
+    alone_path("", path);
+    (void)snprintf(strrchr(path, '/'), sizeof ".f", ".f"); /* beside its directory */
+    struct faults *its = faults_map(path);
+    CU_ASSERT_EQUAL_FATAL(setenv("CAIRN_FAULTS", path, 1), 0);
+    alone_start();
+    CU_ASSERT_EQUAL(unsetenv("CAIRN_FAULTS"), 0);
+    make_files("c");
+    meet_fault(&its->worker_crashes, "has crashed", CALL_MS);
+    meet_fault(&its->loop_spins, "does not end", 10 * WITHIN_MS); /* it needs 5 s of CPU */
     CU_ASSERT_EQUAL(alone_end(SIGTERM, WITHIN_MS), 0);
 }
 
 CU_TestInfo daemon_damage_tests[] = {{"damage_makes_no_checkpoint", damage_makes_no_checkpoint},
                                      {"damage_shows_at_the_start", damage_shows_at_the_start},
+                                     {"crash_and_loop_are_damage", crash_and_loop_are_damage},
                                      CU_TEST_INFO_NULL};

@@ -19,6 +19,7 @@ int main(int argc, char **argv)
                              {"fs/job", NULL, NULL, NULL, NULL, job_tests},
                              {"fs/drains", NULL, NULL, NULL, NULL, drain_tests},
                              {"fs/damage", NULL, NULL, NULL, NULL, damage_tests},
+                             {"fs/flips", NULL, NULL, NULL, NULL, flip_tests},
                              {"fs/dead", NULL, NULL, NULL, NULL, dead_tests},
                              {"fs/restore", NULL, NULL, NULL, NULL, restore_tests},
                              {"fs/dump", NULL, NULL, NULL, NULL, dump_tests},

@@ -296,7 +296,6 @@ static int read_spoilt(const char *dir, uint64_t last)
     CHECK(kv_lmdb_open(dir, 64 << 20, &kv) == 0);
     machine_start(&m, kv);
     spoil(dir);
-    kv_lmdb_end_by_damage();
     for (uint64_t inode = ROOT_INODE; inode <= last; inode++)
         (void)ASK(&m, meta_getattr, caller_of(&m, 0, 0), inode);
     return 0;
