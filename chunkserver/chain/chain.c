@@ -45,6 +45,7 @@ struct chain *chain_create(const struct chain_options *options)
     list_init(&c->idle);
     list_init(&c->dead);
     list_init(&c->rerun);
+    list_init(&c->awake);
     list_init(&c->queued_jobs);
     list_init(&c->graveyard);
     list_init(&c->pace.waiting);
@@ -157,6 +158,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
     struct chain_action *a = map_remove(&c->actions, done->id);
     if (!a)
         return;
+    shard_wake(c, a->shard);
     own_store_end(c, a);
     struct chunk_state *k = a->chunk;
     if (k) {
@@ -209,8 +211,16 @@ static void on_tick(struct chain *c)
     tombstones_expire(c);
     own_store_wake(c);
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->shards, &cursor));)
-        shard_tick(c, e->value);
+    if (own_store_hangs(c, &c->watch, 1)) /* soon each shard gives its place up */
+        for (struct map_entry *e; (e = map_next(&c->shards, &cursor));)
+            shard_wake(c, e->value);
+    LIST_EACH(node, &c->awake)
+    {
+        struct shard *s = CONTAINER_OF(node, struct shard, awake_node);
+        shard_tick(c, s);
+        if (shard_is_quiet(s))
+            list_remove(node);
+    }
 }
 
 void chain_step(struct chain *c, const struct chain_event *event, struct chain_work_list *work)

@@ -130,6 +130,7 @@ struct shard {
     struct member members[CHAIN_MEMBERS_MAX];
     struct list chunks;
     struct list held;
+    struct list awake_node; /* in chain.awake, unless it is quiet */
     unsigned pending_count; /* over all chunks, syncs included */
     struct store_watch watch;
 };
@@ -204,6 +205,7 @@ struct chain {
     struct list rerun;     /* chunk_state.rerun_node */
     struct list graveyard; /* ops freed at the next step: work items may borrow from them */
     struct pace pace;
+    struct list awake; /* shards that get ticks: all of 32,768 would take a fifteenth of a core */
     struct list queued_jobs; /* resyncs that wait for a place among resync_jobs_max */
     unsigned held_count, read_count, job_count;
     size_t op_count;
@@ -260,7 +262,10 @@ void tombstones_expire(struct chain *c);
 void tombstones_release(struct chain *c);
 
 /* shard.c: views */
-struct shard *shard_find(const struct chain *c, uint8_t copies, uint32_t number);
+struct shard *shard_find(struct chain *c, uint8_t copies, uint32_t number); /* and wakes it */
+/* Before anything is done with a shard: it gets ticks until one finds it quiet. */
+void shard_wake(struct chain *c, struct shard *s);
+bool shard_is_quiet(const struct shard *s); /* a tick would do nothing, unless the disk hangs */
 bool shard_is_insync(const struct shard *s);
 /* In sync for whoever writes; reads are refused and it says so to the leader. */
 bool shard_is_leaving(const struct shard *s);

@@ -64,6 +64,8 @@ static const char *job_check(const struct shard *s, unsigned i)
 static const char *shard_check(const struct shard *s)
 {
     unsigned pending = 0;
+    if (list_empty(&s->awake_node) && !shard_is_quiet(s))
+        return "a shard has something to wait for, and gets no ticks";
     LIST_EACH(node, &s->chunks)
     {
         const struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);

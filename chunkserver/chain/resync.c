@@ -250,6 +250,7 @@ void resync_begin_queued(struct chain *c)
     while (c->job_count < c->options.resync_jobs_max && !list_empty(&c->queued_jobs)) {
         struct resync *job = CONTAINER_OF(c->queued_jobs.next, struct resync, queue_node);
         list_remove(&job->queue_node);
+        shard_wake(c, job->shard);
         job_begin(c, job);
     }
 }

@@ -11,9 +11,32 @@ static uint64_t shard_key(uint8_t copies, uint32_t number)
     return (uint64_t)copies << 32 | number;
 }
 
-struct shard *shard_find(const struct chain *c, uint8_t copies, uint32_t number)
+void shard_wake(struct chain *c, struct shard *s)
 {
-    return map_get(&c->shards, shard_key(copies, number));
+    if (!list_empty(&s->awake_node))
+        return;
+    list_append(&c->awake, &s->awake_node);
+    for (unsigned i = 0; i < s->member_count; i++) /* nobody was waited for */
+        s->members[i].progress_ms = c->now_ms;
+}
+
+bool shard_is_quiet(const struct shard *s)
+{
+    for (unsigned i = 0; i < s->member_count; i++) {
+        const struct member *m = &s->members[i];
+        if (m->report || m->held_off || (m->job && list_empty(&m->job->queue_node)))
+            return false;
+    }
+    return !s->fenced && !s->store_retry && !s->wants_writes && list_empty(&s->held) &&
+           s->pending_count == 0 && s->watch.count == 0;
+}
+
+struct shard *shard_find(struct chain *c, uint8_t copies, uint32_t number)
+{
+    struct shard *s = map_get(&c->shards, shard_key(copies, number));
+    if (s)
+        shard_wake(c, s);
+    return s;
 }
 
 bool shard_is_insync(const struct shard *s)
@@ -68,6 +91,7 @@ void shard_free(struct chain *c, struct shard *s)
             op_destroy(c, k->exclusive);
         chunk_free(c, k);
     }
+    list_remove(&s->awake_node);
     free(s);
 }
 
@@ -80,6 +104,7 @@ static struct shard *shard_create(struct chain *c, const struct chain_shard_view
     s->first_epoch = view->epoch;
     list_init(&s->chunks);
     list_init(&s->held);
+    list_append(&c->awake, &s->awake_node);
     (void)map_put(&c->shards, shard_key(view->copies, view->shard), s);
     return s;
 }
