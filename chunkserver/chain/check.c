@@ -46,6 +46,8 @@ static const char *job_check(const struct shard *s, unsigned i)
     const struct resync *job = s->members[i].job;
     if (!job)
         return s->members[i].is_awaited ? "complete without a job" : NULL;
+    if (job->own && (job->state == RESYNC_WAITING || job->state == RESYNC_REPORTED))
+        return "a resync that waits keeps its lists";
     if (!shard_is_last(s))
         return "a resync without being its source";
     if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))

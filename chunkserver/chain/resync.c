@@ -46,15 +46,24 @@ static void redo_clear(struct resync *job)
         redo_drop(job, CONTAINER_OF(job->redo.next, struct redo, node));
 }
 
+/* It no longer counts among resync_jobs_max. Thousands may wait for a retry or for the leader, so
+ * none of them keeps its lists. */
+static void job_leave_place(struct chain *c, struct resync *job)
+{
+    CHECK(c->job_count > 0);
+    c->job_count--;
+    free(job->own);
+    free(job->peer);
+    job->own = job->peer = NULL;
+}
+
 static void job_reset(struct chain *c, struct resync *job)
 {
     while (job->copy_count)
         copy_destroy(c, job->copies[job->copy_count - 1]);
     redo_clear(job);
-    if (job->state != RESYNC_WAITING && job->state != RESYNC_REPORTED) {
-        CHECK(c->job_count > 0);
-        c->job_count--;
-    }
+    if (job->state != RESYNC_WAITING && job->state != RESYNC_REPORTED)
+        job_leave_place(c, job);
     c->pace.giving_way -= job->seal_gives_way;
     job->seal_gives_way = false;
     job->state = RESYNC_WAITING;
@@ -88,8 +97,6 @@ void resync_stop_jobs(struct chain *c, struct shard *s)
         job_reset(c, job);
         list_remove(&job->queue_node);
         map_release(&job->redo_map);
-        free(job->own);
-        free(job->peer);
         free(job);
         s->members[i].job = NULL;
     }
@@ -236,10 +243,8 @@ static void job_begin(struct chain *c, struct resync *job)
         return;
     }
     list_remove(&job->queue_node);
-    if (!job->own) { /* only now: thousands of jobs may be queued */
-        job->own = xcalloc(BATCH_MAX, sizeof *job->own);
-        job->peer = xcalloc(BATCH_MAX, sizeof *job->peer);
-    }
+    job->own = xmalloc(BATCH_MAX * sizeof *job->own);
+    job->peer = xmalloc(BATCH_MAX * sizeof *job->peer);
     c->job_count++;
     job->serial = chain_next_id(c);
     list_next(c, job);
@@ -412,8 +417,7 @@ void resync_run(struct chain *c, struct resync *job)
         if (!job->sealed || job->outstanding)
             break;
         job->state = RESYNC_REPORTED;
-        CHECK(c->job_count > 0);
-        c->job_count--;
+        job_leave_place(c, job);
         c->counters.resync_shards++;
         member_report(c, job->shard, job->member, REPORT_SYNCED);
         break;

@@ -1,4 +1,5 @@
-/* What has to be done now and then: flushing, measuring space, emptying the trash, totals. */
+/* What has to be done now and then: flushing, measuring space, emptying the trash, giving
+ * memory back, totals. */
 #include <time.h>
 
 #include "chunkserver/target/private.h"
@@ -66,6 +67,7 @@ static void sync_run(struct work *work)
     work->status = store_sync_some(cs->store, loop_now_ms());
     if (work->status == 0 && cs->housekeeping.purge)
         (void)purge(cs);
+    (void)buf_trim(loop_now_ms());
 }
 
 static void sync_done(struct work *work)

@@ -155,13 +155,13 @@ static int run_list(struct store_action *a)
     if (w->after.inode == 0 && w->after.index == 0 && w->after.generation == 0)
         cursor = (struct store_cursor){0};
     struct store_entry *rows = xcalloc(max + 1, sizeof *rows);
-    a->entries = xcalloc(max + 1, sizeof *a->entries);
     int status = 0;
     while (status == 0 && filled < max && count > 0) {
         status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
                             &count);
         filled += status == 0 ? count : 0;
     }
+    a->entries = xcalloc(filled + 1, sizeof *a->entries); /* thousands may wait for the loop */
     for (uint32_t i = 0; i < filled; i++) {
         a->entries[i] = (struct chain_inventory){.id = rows[i].id,
                                                  .version = rows[i].version,

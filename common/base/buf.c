@@ -1,7 +1,9 @@
 /* Counted data blocks with a bounded pool per power-of-two size. */
 #include "common/base/buf.h"
 
+#include <malloc.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -22,6 +24,8 @@ static struct {
     pthread_mutex_t lock;
     struct buf *free[CLASS_COUNT];
     size_t count[CLASS_COUNT];
+    size_t unused[CLASS_COUNT]; /* the lowest count since the last trim */
+    uint64_t trim_due_ms;
 } pool = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static uint32_t class_of(size_t capacity)
@@ -41,6 +45,8 @@ static struct buf *pool_take(uint32_t class)
     if (b) {
         pool.free[class] = *(struct buf **)b->data;
         pool.count[class]--;
+        if (pool.unused[class] > pool.count[class])
+            pool.unused[class] = pool.count[class];
     }
     CHECK(pthread_mutex_unlock(&pool.lock) == 0);
     return b;
@@ -96,4 +102,27 @@ void buf_unref(struct buf *b)
         return;
     free(b->data);
     free(b);
+}
+
+size_t buf_trim(uint64_t now_ms)
+{
+    size_t unused[CLASS_COUNT] = {0}, bytes = 0;
+    CHECK(pthread_mutex_lock(&pool.lock) == 0);
+    bool is_due = now_ms >= pool.trim_due_ms;
+    for (uint32_t i = 0; is_due && i < CLASS_COUNT; i++) {
+        unused[i] = pool.unused[i];
+        pool.unused[i] = pool.count[i];
+    }
+    if (is_due)
+        pool.trim_due_ms = now_ms + BUF_TRIM_EVERY_MS;
+    CHECK(pthread_mutex_unlock(&pool.lock) == 0);
+    for (uint32_t i = 0; i < CLASS_COUNT; i++)
+        for (struct buf *b; unused[i] > 0 && (b = pool_take(i)); unused[i]--) {
+            bytes += b->capacity;
+            free(b->data);
+            free(b);
+        }
+    if (is_due) /* free() returns only the top of each heap */
+        (void)malloc_trim(0);
+    return bytes;
 }

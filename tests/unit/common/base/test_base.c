@@ -115,6 +115,25 @@ static void buffers_are_counted(void)
     buf_unref(NULL);
 }
 
+/* P6: what a burst has left in the pool goes. What is in steady use stays. */
+static void unused_buffers_go(void)
+{
+    enum { SIZE = 2 << 20, BURST = 5 };
+    struct buf *burst[BURST];
+    uint64_t now_ms = 0;
+    for (unsigned i = 0; i < 2; i++) /* those of other tests */
+        (void)buf_trim(now_ms += BUF_TRIM_EVERY_MS);
+    for (unsigned i = 0; i < BURST; i++)
+        burst[i] = buf_create(SIZE);
+    for (unsigned i = 0; i < BURST; i++)
+        buf_unref(burst[i]);
+    CU_ASSERT_EQUAL(buf_trim(now_ms += BUF_TRIM_EVERY_MS), 0);
+    buf_unref(buf_create(SIZE));
+    CU_ASSERT_EQUAL(buf_trim(now_ms + 1), 0);
+    CU_ASSERT_EQUAL(buf_trim(now_ms += BUF_TRIM_EVERY_MS), (BURST - 1) * SIZE);
+    CU_ASSERT_EQUAL(buf_trim(now_ms + BUF_TRIM_EVERY_MS), SIZE);
+}
+
 /* Known answers: CRC-32 of "123456789" and SHA-1 of "abc" (FIPS 180). */
 static void checksums_match_known_answers(void)
 {
@@ -303,6 +322,7 @@ static void buckets_keep_to_their_rate(void)
     T(map_agrees_with_an_array)            \
     T(map_tells_byte_keys_apart)           \
     T(buffers_are_counted)                 \
+    T(unused_buffers_go)                   \
     T(buckets_keep_to_their_rate)          \
     T(checksums_match_known_answers)       \
     T(uuids_round_trip)                    \
