@@ -238,6 +238,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         hear_leases(c, &r);
         write_behind_heard(c, r.is_ample != 0);
         credits_hear(c, &r);
+        unsynced_heard(c);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
         if (r.term != 0) {

@@ -29,6 +29,7 @@ void client_data_create(struct client *c)
     list_init(&data->room_waiters);
     list_init(&data->fetched);
     list_init(&data->unsynced_order);
+    data->unsynced_ms = CLIENT_UNSYNCED_MS;
     map_init(&data->unsynced, prng_next(&c->prng));
     chunk_peers_create(c);
     data->zeros = buf_create(ZERO_SIZE);

@@ -57,6 +57,8 @@ struct client_data {
     struct buf *zeros;
     struct map unsynced; /* inode -> struct unsynced_file: see unsynced.c */
     struct list unsynced_order;
+    uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
+    uint64_t heard_since_ms, heard_ms; /* the leader has answered keep-alives without a gap */
 };
 
 /* ---- pieces and windows ---- */

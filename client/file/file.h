@@ -93,6 +93,8 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
 /* ---- data.c ---- */
 void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
+/* Call it when the leader has answered a keep-alive. Forgets writes that are flushed by now. */
+void unsynced_heard(struct client *c);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
 enum flush_kind { FLUSH_CLOSE, FLUSH_FSYNC, FLUSH_FDATASYNC };

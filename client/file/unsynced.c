@@ -1,14 +1,18 @@
 /* Remembers which chunks of closed files this client wrote and never synced, so that fsync through
- * a later open (`sync FILE`) makes them stable too. Only for as long as a chunkserver may take to
- * flush by itself. */
+ * a later open (`sync FILE`) makes them stable too, or reports that a power cut has taken them.
+ * It forgets them when their servers have had the time to flush by themselves. */
 #include <stdlib.h>
 
+#include "client/core/table.h"
 #include "client/file/data.h"
+#include "common/ring/ring.h"
+#include "common/ring/shard_table.h"
 
 #include "common/base/banned.h"
 
 enum {
     FILES_MAX = 65536, /* more: the oldest are forgotten, and only that background flush is left */
+    GAP_MS = 3000,     /* between two keep-alives: beyond it, our shard table may be old */
 };
 
 struct unsynced_file {
@@ -29,14 +33,41 @@ static void forget(struct client_data *data, struct unsynced_file *u)
     free(u);
 }
 
-static void forget_old(struct client_data *data, uint64_t now_ms)
+/* D33: time alone proves no flush. The servers may have lost power, or may still be down. */
+static bool has_outlived(const struct shard_table *table, const struct unsynced_file *u)
 {
-    while (!list_empty(&data->unsynced_order)) {
+    for (unsigned i = 0; i < u->count && table->version != 0; i++) {
+        uint32_t shard = ring_shard_of_chunk(u->inode, u->chunk[i].index, table->shard_count);
+        struct chain_view chain = shard_table_chain(table, u->chunk[i].copies, shard);
+        if (chain.insync_count == 0) /* its table is gone: the file was copied, and synced */
+            continue;
+        if (u->chunk[i].epoch < chain.forgot_epoch ||
+            shard_table_target(table, chain.member[0])->state != TARGET_UP)
+            return false;
+    }
+    return true;
+}
+
+void unsynced_heard(struct client *c)
+{
+    struct client_data *data = c->data;
+    uint64_t now_ms = loop_now_ms();
+    if (now_ms > data->heard_ms + GAP_MS)
+        data->heard_since_ms = now_ms;
+    data->heard_ms = now_ms;
+    while (now_ms >= data->heard_since_ms + data->unsynced_ms &&
+           !list_empty(&data->unsynced_order)) {
         struct unsynced_file *u =
             CONTAINER_OF(data->unsynced_order.next, struct unsynced_file, node);
-        if (u->until_ms > now_ms && data->unsynced.count <= FILES_MAX)
+        if (u->until_ms > now_ms)
             return;
-        forget(data, u);
+        if (has_outlived(client_shard_table(c), u)) {
+            forget(data, u);
+            continue;
+        }
+        u->until_ms = now_ms + data->unsynced_ms;
+        list_remove(&u->node);
+        list_append(&data->unsynced_order, &u->node);
     }
 }
 
@@ -58,15 +89,15 @@ void unsynced_keep(struct file_data *fd)
         free(u);
         return;
     }
-    uint64_t now_ms = loop_now_ms();
     u->inode = fd->f->inode;
-    u->until_ms = now_ms + CLIENT_UNSYNCED_MS;
+    u->until_ms = loop_now_ms() + data->unsynced_ms;
     struct unsynced_file *before = map_get(&data->unsynced, u->inode);
     if (before)
         forget(data, before);
     map_put(&data->unsynced, u->inode, u);
     list_append(&data->unsynced_order, &u->node);
-    forget_old(data, now_ms);
+    if (data->unsynced.count > FILES_MAX)
+        forget(data, CONTAINER_OF(data->unsynced_order.next, struct unsynced_file, node));
 }
 
 bool unsynced_known(const struct client_file *f)

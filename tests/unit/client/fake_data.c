@@ -54,6 +54,11 @@ void client_data_create(struct client *c)
     c->data = NULL;
 }
 
+void unsynced_heard(struct client *c)
+{
+    (void)c;
+}
+
 void client_data_destroy(struct client *c)
 {
     (void)c;

@@ -1,4 +1,5 @@
 /* The data path with servers that fail: who is asked again, and what becomes an error. */
+#include "client/core/table.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -312,6 +313,36 @@ static void sync_after_a_power_cut(void)
     client_release(df.handle);
 }
 
+static void close_and_age(void)
+{
+    uint64_t until_ms = loop_now_ms() + 200;
+    df.client->data->unsynced_ms = 100;
+    client_release(df.handle);
+    while (df.client->data->heard_ms < until_ms)
+        data_sleep_ms(20);
+}
+
+/* D33: however late the sync comes. A file whose servers have stayed up is forgotten. */
+static void late_sync_after_a_power_cut(void)
+{
+    write_one();
+    close_and_age();
+    CU_ASSERT_EQUAL(df.client->data->unsynced.count, 0);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    fake_cluster_stop(df.cluster);
+    client_heard_table(df.client, df.cluster->table.version);
+    close_and_age();
+    fake_cluster_start(df.cluster, true);
+    client_heard_table(df.client, df.cluster->table.version);
+    data_open(2);
+    close_and_age();
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
 static void on_seek(void *arg, int status, uint64_t offset)
 {
     (void)offset;
@@ -382,6 +413,7 @@ static void lost_end_of_a_new_chunk(void)
     T(lost_session_drops_data)      \
     T(chunk_of_a_failed_commit)     \
     T(chunk_of_a_lost_session)      \
+    T(late_sync_after_a_power_cut)  \
     T(sync_after_a_power_cut)
 
 CU_TestInfo tests_data_faults[] = {
