@@ -4,10 +4,12 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -18,6 +20,7 @@
 
 enum {
     ANCESTORS_MAX = 64, /* those beyond are not looked at */
+    OPENS_MAX = 32,     /* of one file in one process; likewise */
     PARENT_FIELD = 4,   /* of /proc/PID/stat, see proc(5) */
     START_FIELD = 22,
 };
@@ -25,6 +28,13 @@ enum {
 struct process {
     pid_t id, parent;
     uint64_t started_ms; /* rounded down to a tick */
+};
+
+/* One descriptor for each open of a file that a process has. */
+struct opens {
+    pid_t process;
+    int fds[OPENS_MAX];
+    unsigned count;
 };
 
 uint64_t holder_now_ms(void)
@@ -80,36 +90,71 @@ static bool is_later(const struct process *p, const struct holder_lock *lock)
     return p->started_ms + tick_ms() > lock->opener.at_ms;
 }
 
+/* 0 = the same open file, above 0 = two, below 0 = the kernel does not tell. */
+static long compare(pid_t one, int one_fd, pid_t other, int other_fd)
+{
+    return syscall(SYS_kcmp, one, other, KCMP_FILE, one_fd, other_fd);
+}
+
 /* With AT_STATX_DONT_SYNC the kernel asks no file system. */
-static bool has_open(pid_t process, uint64_t inode, const uint32_t device[2])
+static struct opens opens_of(pid_t process, uint64_t inode, const uint32_t device[2])
 {
     char path[32];
-    bool is_found = false;
+    struct opens found = {.process = process};
     (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
     DIR *descriptors = opendir(path);
     if (!descriptors)
-        return false;
-    for (const struct dirent *e; !is_found && (e = readdir(descriptors)) != NULL;) {
+        return found;
+    for (const struct dirent *e; found.count < OPENS_MAX && (e = readdir(descriptors)) != NULL;) {
         struct statx st;
-        is_found = statx(dirfd(descriptors), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
-                   st.stx_ino == inode && st.stx_dev_major == device[0] &&
-                   st.stx_dev_minor == device[1];
+        int fd = (int)strtol(e->d_name, NULL, 10);
+        bool is_new =
+            statx(dirfd(descriptors), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+            st.stx_ino == inode && st.stx_dev_major == device[0] && st.stx_dev_minor == device[1];
+        for (unsigned i = 0; is_new && i < found.count; i++)
+            is_new = compare(process, fd, process, found.fds[i]) > 0;
+        if (is_new)
+            found.fds[found.count++] = fd;
     }
     (void)closedir(descriptors);
-    return is_found;
+    return found;
 }
 
-/* True if line[0] has opened the file anew, or can have inherited such a descriptor. */
-static bool has_other(const struct process *line, unsigned count, const struct holder_lock *lock)
+/* True if the two surely share no open file. */
+static bool are_apart(const struct opens *one, const struct opens *other)
 {
+    for (unsigned i = 0; i < one->count; i++)
+        for (unsigned j = 0; j < other->count; j++)
+            if (compare(one->process, one->fds[i], other->process, other->fds[j]) <= 0)
+                return false;
+    return true;
+}
+
+/* How many other descriptors of the file line[0] has opened, or can have inherited. */
+static unsigned count_others(const struct process *line, unsigned count,
+                             const struct holder_lock *lock)
+{
+    unsigned found = 0;
     for (unsigned other = 0; other < lock->other_count; other++) {
         pid_t opener = process_of(lock->others[other]);
         for (unsigned i = 0; i < count; i++)
-            if (line[i].id == opener &&
-                (i == 0 || line[i - 1].started_ms + tick_ms() > lock->others[other].at_ms))
-                return true;
+            found += line[i].id == opener &&
+                     (i == 0 || line[i - 1].started_ms + tick_ms() > lock->others[other].at_ms);
     }
-    return false;
+    return found;
+}
+
+/* True if line[0] has the lock's descriptor. `witness`: a process that had it; 0 = none is left. */
+static bool has_inherited(const struct process *line, unsigned count, pid_t witness,
+                          const struct holder_lock *lock, const uint32_t device[2])
+{
+    struct opens own = opens_of(line->id, lock->inode, device);
+    if (own.count == 0)
+        return false;
+    struct opens theirs = opens_of(witness, lock->inode, device);
+    if (theirs.count > 0 && are_apart(&own, &theirs))
+        return false;
+    return own.count > count_others(line, count, lock);
 }
 
 bool holder_holds(pid_t thread, const struct holder_lock *lock, const uint32_t device[2])
@@ -132,7 +177,7 @@ bool holder_holds(pid_t thread, const struct holder_lock *lock, const uint32_t d
             return true;
         if (!is_later(&line[i], lock))
             return false;
-        if (has_open(line[i].id, lock->inode, device) && !has_other(line + i, count - i, lock))
+        if (has_inherited(line + i, count - i, locker ? locker : opener, lock, device))
             return true;
         if (!is_passed_on)
             return false;

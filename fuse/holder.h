@@ -1,7 +1,8 @@
 /* Whether a process holds a lock, by what /proc says. The kernel names only the process that took
  * it, but a lock belongs to a descriptor that others inherit. Holders are:
  *   - the process that took the lock, with all its threads;
- *   - each later process that has the file open, unless it or an ancestor has opened it anew;
+ *   - each later process that has the file open more often than it and its ancestors have opened it
+ *     anew, unless kcmp(2) shows that it shares none of these with the process that took the lock;
  *   - for flock also the process that opened the descriptor, as a shell does for flock(1), and
  *     all that a holder has started since the open.
  * A process counts as the one of an earlier moment only if it was started by then, because the

@@ -316,12 +316,23 @@ def each_way(top):
         time.sleep(2 / os.sysconf("SC_CLK_TCK"))  # the kernel counts start times in ticks
         yield from way(name, flock, lambda fd: (child.step(), change(), child.end())[:2])
 
+    def background_job(name):
+        """The shell that took the lock has ended. Its job appends to the locked file."""
+        script = 'exec 9>> "$1" 8<&0; flock 9; (read -r _ <&8; echo new >> "$1" && echo ok || echo EIO) &'
+        shell = subprocess.Popen(["sh", "-c", script, "sh", f"{top}/{name}"], text=True,
+                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        shell.wait()
+        yield "ready"
+        yield shell.communicate("\n")[0].strip()
+
     for name, before, after, wanted in [
         ("another thread", ranged, lambda fd: in_thread(change), "EIO"),
         ("the locking thread has ended", lambda fd: in_thread(flock, fd), lambda fd: change(), "EIO"),
         ("a shell whose flock(1) has ended", lambda fd: subprocess.run(["flock", str(fd)], pass_fds=[fd], check=True),
          lambda fd: (change(), touch()), ("EIO", "EIO")),
         ("an orphan with the descriptor", flock, lambda fd: in_child(change, is_orphan=True), "EIO"),
+        ("an orphan that opens the file again", flock,
+         lambda fd: in_child(lambda: (opened(f"{top}/an orphan that opens the file again"), change())[1], is_orphan=True), "EIO"),
         ("a child with an open file description lock", lambda fd: lock_range(fd, fcntl.F_WRLCK, 0, 0, fcntl.F_OFD_SETLK),
          lambda fd: in_child(change), "EIO"),
         ("a pid namespace", flock, lambda fd: command("unshare", "--pid", "--fork", "touch", f"{top}/inside"), "EIO"),
@@ -339,6 +350,9 @@ def each_way(top):
             file.write(b"old")
         yield name, Program(way, name, before, after), wanted
     yield "a child from before", Program(earlier_child, "a child from before"), ("ok", "EIO")
+    yield "a background job", Program(background_job, "a background job"), "EIO"
+    yield "a thread that has ended opened the locked file", Program(
+        way, "no lock", lambda fd: in_thread(opened, f"{top}/another thread"), lambda fd: change()), "ok"
     yield "the locked file is open", Program(way, "another thread", lambda fd: 0, lambda fd: (change(), said(os.pread, fd, 1, 0))), ("ok", "ok")
 
 
