@@ -149,8 +149,7 @@ static void inquire(struct work *work)
     if (known->thread == now.thread && known->started_ms == now.started_ms &&
         known->losses == now.losses)
         return;
-    for (unsigned i = 0; i < q->lock_count && !q->holds; i++)
-        q->holds = holder_holds(q->thread, &q->locks[i], q->device);
+    q->holds = holder_holds(q->thread, q->locks, q->lock_count, q->device);
     if (!q->holds && q->is_all)
         *known = now;
 }
@@ -173,7 +172,8 @@ static void on_inquired(struct work *work)
     struct inquiry *q = &f->inquiry;
     struct kept *k = f->asked;
     for (unsigned i = 0; i < q->lock_count; i++)
-        free(q->locks[i].others);
+        if (i + 1 == q->lock_count || q->locks[i + 1].inode != q->locks[i].inode)
+            free(q->locks[i].openers);
     free(q->locks);
     f->is_working = false;
     f->asked = NULL;
@@ -193,17 +193,25 @@ static struct holder_thread opener_of(const struct client_handle *h)
     return file ? file->opener : (struct holder_thread){0};
 }
 
-static struct holder_lock describe(const struct client_lost_lock *lost)
+/* `before`: the lock before it, or NULL. Locks of one file share their openers, because thousands
+ * of descriptors may each have a lock. */
+static struct holder_lock describe(const struct client_lost_lock *lost,
+                                   const struct holder_lock *before)
 {
-    struct holder_lock lock = {.inode = client_handle_inode(lost->handle),
+    const struct client_handle *h = lost->handle;
+    struct holder_lock lock = {.inode = client_handle_inode(h),
                                .is_flock = lost->kind == LOCK_FLOCK,
                                .locker = {(pid_t)lost->pid, lost->taken_ms},
-                               .opener = opener_of(lost->handle)};
-    for (const struct client_handle *h = lost->handle;
-         (h = client_handle_next(h)) != lost->handle;) {
-        lock.others = xrealloc(lock.others, (lock.other_count + 1) * sizeof *lock.others);
-        lock.others[lock.other_count++] = opener_of(h);
+                               .opener = opener_of(h)};
+    if (before && before->inode == lock.inode) {
+        lock.openers = before->openers;
+        lock.opener_count = before->opener_count;
+        return lock;
     }
+    do {
+        lock.openers = xrealloc(lock.openers, (lock.opener_count + 1) * sizeof *lock.openers);
+        lock.openers[lock.opener_count++] = opener_of(h);
+    } while ((h = client_handle_next(h)) != lost->handle);
     return lock;
 }
 
@@ -216,7 +224,7 @@ static void ask(struct fence *f, struct kept *k, const struct client_lost_lock *
     q->locks = xcalloc(count, sizeof *q->locks);
     q->lock_count = count;
     for (unsigned i = 0; i < count; i++)
-        q->locks[i] = describe(&lost[i]);
+        q->locks[i] = describe(&lost[i], i > 0 ? &q->locks[i - 1] : NULL);
     memcpy(q->device, f->m->device, sizeof q->device);
     q->losses = client_lock_losses(f->m->client);
     q->is_all = harm_of(k->request, k->size) == HARM_CHANGE;

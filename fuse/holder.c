@@ -135,11 +135,17 @@ static unsigned count_others(const struct process *line, unsigned count,
                              const struct holder_lock *lock)
 {
     unsigned found = 0;
-    for (unsigned other = 0; other < lock->other_count; other++) {
-        pid_t opener = process_of(lock->others[other]);
+    bool has_met_own = false;
+    for (unsigned at = 0; at < lock->opener_count; at++) {
+        struct holder_thread other = lock->openers[at];
+        if (!has_met_own && other.id == lock->opener.id && other.at_ms == lock->opener.at_ms) {
+            has_met_own = true;
+            continue;
+        }
+        pid_t opener = process_of(other);
         for (unsigned i = 0; i < count; i++)
             found += line[i].id == opener &&
-                     (i == 0 || line[i - 1].started_ms + tick_ms() > lock->others[other].at_ms);
+                     (i == 0 || line[i - 1].started_ms + tick_ms() > other.at_ms);
     }
     return found;
 }
@@ -157,17 +163,9 @@ static bool has_inherited(const struct process *line, unsigned count, pid_t witn
     return own.count > count_others(line, count, lock);
 }
 
-bool holder_holds(pid_t thread, const struct holder_lock *lock, const uint32_t device[2])
+static bool holds(const struct process *line, unsigned count, const struct holder_lock *lock,
+                  const uint32_t device[2])
 {
-    struct process line[ANCESTORS_MAX]; /* the thread's process, its parent, and so on */
-    unsigned count = 0;
-    if (thread == 0)
-        return lock->locker.id == 0;
-    for (pid_t id = caller_process(thread);
-         count < ANCESTORS_MAX && read_process(id, &line[count]);)
-        id = line[count++].parent;
-    if (count == 0)
-        return true;
     pid_t locker = process_of(lock->locker);
     /* A fcntl lock that outlives its locker is one of an open file description. */
     bool is_passed_on = lock->is_flock || locker == 0;
@@ -182,5 +180,19 @@ bool holder_holds(pid_t thread, const struct holder_lock *lock, const uint32_t d
         if (!is_passed_on)
             return false;
     }
+    return false;
+}
+
+bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
+                  const uint32_t device[2])
+{
+    struct process line[ANCESTORS_MAX]; /* the thread's process, its parent, and so on */
+    unsigned count = 0;
+    for (pid_t id = caller_process(thread);
+         count < ANCESTORS_MAX && read_process(id, &line[count]);)
+        id = line[count++].parent;
+    for (const struct holder_lock *lock = locks; lock < locks + lock_count; lock++)
+        if (thread == 0 ? lock->locker.id == 0 : count == 0 || holds(line, count, lock, device))
+            return true;
     return false;
 }

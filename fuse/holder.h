@@ -26,16 +26,17 @@ struct holder_lock {
     uint64_t inode;
     bool is_flock;
     struct holder_thread locker, opener;
-    struct holder_thread *others; /* the openers of the file's other descriptors */
-    unsigned other_count;
+    struct holder_thread *openers; /* of all descriptors of the file, also of this one */
+    unsigned opener_count;
 };
 
 /* The clock of the start times of processes. Any thread. */
 uint64_t holder_now_ms(void);
 /* When the thread was started; UINT64_MAX if there is none. */
 uint64_t holder_started_ms(pid_t thread);
-/* `device`: major and minor of the mount. True also in doubt: for a thread that has ended, and for
- * an invisible one if the locker is invisible, too. */
-bool holder_holds(pid_t thread, const struct holder_lock *lock, const uint32_t device[2]);
+/* True if it holds one of the locks. `device`: major and minor of the mount. True also in doubt:
+ * for a thread that has ended, and for an invisible one if the locker is invisible, too. */
+bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
+                  const uint32_t device[2]);
 
 #endif
