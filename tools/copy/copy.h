@@ -66,6 +66,7 @@ struct job {
     struct job *then;      /* of a removal: takes the place */
     char *mark;            /* for the pair that it becomes */
     bool was_full;         /* there was no space for it once */
+    bool has_arrived;      /* the target has its contents already */
     bool is_unread;        /* it failed because of the source */
     char *target;          /* the name there; mostly the same */
     char name[];
@@ -113,6 +114,7 @@ struct bulk_copy {
     uint64_t target_count; /* names seen at the target */
     bool is_counting;
     uint64_t victim_count;
+    uint64_t harmless;  /* of counts.failed: no old name can be the only copy because of these */
     bool source_failed; /* what could not be read is not missing */
 
     uint64_t paced_us; /* when the next bytes may go, by the limit */

@@ -332,6 +332,7 @@ void copy_dir_end(struct bulk_copy *c, struct pair *p)
         status = copy_attributes(c, &from, &to);
     if (status != 0) {
         p->has_failed = true;
+        c->harmless += !c->over;
         copy_fail(c, p->to, NULL, status);
     }
 }

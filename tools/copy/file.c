@@ -39,6 +39,14 @@ static bool has_vanished(struct bulk_copy *c, const struct job *j, int status)
     return true;
 }
 
+/* Some names fail in every run, and must not keep all old names for ever: one without contents, or
+ * a file that is being written and whose earlier version is at the target. */
+static bool is_harmless(const struct job *j, int status)
+{
+    bool has_contents = S_ISREG(j->from.mode) || S_ISLNK(j->from.mode);
+    return !has_contents || j->has_arrived || (status == COPY_CHANGED && S_ISREG(j->to.mode));
+}
+
 void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry *made, int status)
 {
     struct job *j = take_job;
@@ -55,6 +63,7 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
         status = 0;
     if (status != 0 && j->is_unread) /* what it was moved from is the only copy */
         c->source_failed = true;
+    c->harmless += status != 0 && !c->over && is_harmless(j, status);
     job_end(c, j, status);
 }
 
@@ -268,6 +277,7 @@ void copy_name(struct bulk_copy *c, struct job *take_job)
         status = j->in->from->side->ops->read_link(j->in->from, j->name, &j->from, &text);
     if (status == 0 && j->to.mode != 0)
         status = keep_old(c, j, bytes_slice(&text), &is_kept);
+    j->has_arrived = is_kept;
     if (status == 0 && is_kept) {
         c->counts.unchanged++;
     } else if (status == 0) {

@@ -104,7 +104,7 @@ static int judge(struct bulk_copy *c, uint64_t count, uint64_t tops)
                               "read\n");
         return -ERR_CANCELLED;
     }
-    if (c->counts.failed > 0)
+    if (c->counts.failed > c->harmless)
         return keep_all();
     if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
         return 0;
@@ -150,7 +150,7 @@ int remove_all(struct bulk_copy *c)
     if (!c->options.dry_run)
         c->counts.removed = 0;
     remove_some(c, true, status);
-    if (status == 0 && c->counts.failed > 0 && !list_empty(&c->victims))
+    if (status == 0 && c->counts.failed > c->harmless && !list_empty(&c->victims))
         status = keep_all();
     remove_some(c, false, status);
     return status == -ERR_REFUSED ? status : 0;

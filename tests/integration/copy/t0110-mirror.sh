@@ -1,0 +1,35 @@
+#!/bin/bash
+# cairn sync keeps old names after a failure that may hide a rename, and only then.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0110-mirror
+cluster_up --meta 1 --chunk 1
+chmod 755 "$work"
+from=$work/from to=$M/to
+as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=1234 --clear-groups)
+sync=("${as_user[@]}" "$cairn" sync "$from" cairn:/to)
+install -d -o 1234 "$from" "$from/shared" "$to"
+touch "$from"/{1..9} "$from/busy"
+check "a mirror" "${sync[@]}"
+
+rm "$from/1"
+head -c 100K /dev/zero > "$from/busy"
+while sleep 0.02; do echo more >> "$from/busy"; done & writer=$!
+refuse "a file that is being written" 6 'busy: .*changed' "${sync[@]}" --bwlimit 100K
+kill $writer; wait $writer
+check "keeps no old name" test ! -e "$to/1"
+
+rm "$from/2"
+mknod "$from/null" c 1 3
+refuse "a device that only root may make" 6 'null: ' "${sync[@]}"
+check "keeps none" test ! -e "$to/2"
+
+rm "$from/3" "$from/null"
+chown 0 "$to/shared" "$to/9"
+chmod 700 "$to/9"
+refuse "attributes that cannot be set" 6 'failed' "${sync[@]}"
+check "keep none" test ! -e "$to/3"
+
+mv "$from/4" "$from/shared"
+refuse "a file that may not be made" 6 'old names stay' "${sync[@]}"
+check "keeps its old name" test -e "$to/4"
+check "cluster stops" cluster_down
