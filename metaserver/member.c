@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "metaserver/cluster/maintenance.h"
 #include "metaserver/node/checkpoint_due.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
@@ -204,10 +205,19 @@ static const char *refusal_text(enum raft_change_kind kind, int status)
     }
 }
 
+static int check_removal(struct metaserver *m, uint32_t node, struct err_text *why)
+{
+    struct rec_meta_status metas[RAFT_MEMBERS_MAX];
+    uint64_t commit_index;
+    unsigned count = status_fill_metas(m, metas, &commit_index);
+    return maintenance_check_removal(fs_shard_table(m->fs), metas, count, node, why);
+}
+
 /* R12, R26: the core decides what may follow what; here nothing from outside is believed. */
 void member_on_change(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_change ask;
+    struct err_text needed = {""};
     const char *why = NULL;
     int status = decode_meta_change(take_request->body, &ask);
     if (status == 0 && (ask.kind < RAFT_CHANGE_ADD || ask.kind >= RAFT_CHANGE_MAX))
@@ -233,6 +243,9 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
         status = raft_driver_most_answer(m->driver, ask.node, 2 * m->options.election)
                      ? -ERR_BUSY
                      : -ERR_REFUSED;
+    } else if (kind == RAFT_CHANGE_REMOVE && check_removal(m, ask.node, &needed) != 0) {
+        status = -ERR_REFUSED;
+        why = needed.text;
     } else {
         status = raft_driver_change(m->driver, kind, ask.node, ask.address, on_changed, w);
     }

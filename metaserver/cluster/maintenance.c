@@ -178,6 +178,32 @@ static int check_metas(const struct check *c, struct err_text *why)
                    missing->node, absence(c, missing));
 }
 
+int maintenance_check_removal(const struct shard_table *table, const struct rec_meta_status *metas,
+                              unsigned count, uint32_t node, struct err_text *why)
+{
+    const struct rec_meta_status *going = NULL;
+    unsigned voters = 0, staying = 0;
+    bool is_counted_on = false;
+    for (const struct rec_meta_status *m = metas; m < metas + count; m++) {
+        voters += m->voter;
+        if (!m->voter || !m->up)
+            continue;
+        if (maintenance_covers(table, m->address) || is_drained(table, m->address)) {
+            going = m;
+        } else {
+            staying++;
+            is_counted_on |= m->node == node;
+        }
+    }
+    if (!going || !is_counted_on || 2 * staying <= voters || 2 * (staying - 1) > voters - 1)
+        return 0;
+    return err_set(
+        ERR_REFUSED, why,
+        "the majority would need m%u, which is %s; remove that one first, or activate its server",
+        going->node,
+        maintenance_covers(table, going->address) ? "in maintenance" : "on a drained server");
+}
+
 int maintenance_check(const struct maintenance_request *request, struct err_text *why)
 {
     struct check c = {.request = request, .table = request->view->table};

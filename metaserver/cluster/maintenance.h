@@ -19,6 +19,11 @@ struct maintenance_request {
  *   -ERR_REFUSED  it is not safe even then */
 int maintenance_check(const struct maintenance_request *request, struct err_text *why);
 
+/* -ERR_REFUSED if a machine that is in maintenance or drained may be switched off now, but no
+ * longer without the metaserver `node`. Else 0. */
+int maintenance_check_removal(const struct shard_table *table, const struct rec_meta_status *metas,
+                              unsigned count, uint32_t node, struct err_text *why);
+
 /* Whether the machine of this "host:port" is in maintenance: one of its disks is, and none of them
  * is up and active. */
 bool maintenance_covers(const struct shard_table *table, struct slice address);

@@ -125,7 +125,11 @@ keepers=$(for host in n2 n3 n4; do [ ! -e "$work/$host/etc/cairn/metaserver.conf
 # shellcheck disable=SC2086 # two names
 refuse "two machines with metaservers are not safe to power off together" 6 'NOT safe to power off: m[23] runs there' \
     $(at n1) "$cairn" server drain $keepers --yes --wait
-for host in $keepers; do check "$host is filled again" run n1 server activate "$host"; done
+read -r -d '' stays goes <<< "$keepers"
+check "$stays is filled again" run n1 server activate "$stays"
+check "one of them is safe to power off" run n1 server drain "$goes" --yes --wait
+refuse "and no other metaserver is removed meanwhile" 7 'would need m[23], which is on a drained server' $(at n1) "$cairn" meta remove m1
+check "$goes is filled again" run n1 server activate "$goes"
 
 check "a client gets a line of its own" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"

@@ -211,10 +211,30 @@ static void a_drained_machine_does_not_count(void)
     finish();
 }
 
+static int may_remove(uint32_t node)
+{
+    return maintenance_check_removal(&l.f.table, metas, 3, node, &why);
+}
+
+/* A machine that was allowed to go stays allowed. */
+static void a_removal_keeps_the_promise(void)
+{
+    start_machines(3);
+    CU_ASSERT_EQUAL(may_remove(2), 0);
+    leader_set_admin(&l, 1, TARGET_MAINTENANCE);
+    CU_ASSERT_EQUAL(may_remove(2), -ERR_REFUSED);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "m1, which is in maintenance"));
+    CU_ASSERT_EQUAL(may_remove(1), 0);
+    metas[1].up = 0;
+    CU_ASSERT_EQUAL(may_remove(2), 0);
+    finish();
+}
+
 #define TESTS(T)                        \
     T(a_copy_stays)                     \
     T(a_majority_stays)                 \
     T(a_drained_machine_does_not_count) \
+    T(a_removal_keeps_the_promise)      \
     T(is_waited_for)                    \
     T(last_copy_is_copied)              \
     T(failed_disk)                      \
