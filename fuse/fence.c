@@ -94,7 +94,7 @@ enum harm {
 };
 
 /* A read through a writable descriptor may be the fault of a page that is about to be changed. The
- * kernel names no process for the write-back of that page, so this is the only chance. */
+ * kernel names no process for the write-back of that page, so this is the best chance. */
 static enum harm harm_of(const uint8_t *request, size_t size)
 {
     switch (header_of(request).opcode) {
@@ -280,6 +280,18 @@ bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size)
     if (count > 0)
         hold(f, kept_create(NULL, request, size));
     return count == 0;
+}
+
+bool fence_refuses_write_back(const struct fence *f, const struct client_handle *h)
+{
+    struct client_lost_lock *lost;
+    unsigned count = client_lost_locks(f->m->client, 0, &lost);
+    pid_t opener = opener_of(h).id;
+    bool holds = false;
+    for (unsigned i = 0; i < count && !holds; i++)
+        holds = opener == (pid_t)lost[i].pid || opener == opener_of(lost[i].handle).id;
+    free(lost);
+    return holds;
 }
 
 void fence_keep(struct fence *f, struct buf *block, const uint8_t *request, size_t size)

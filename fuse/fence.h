@@ -21,6 +21,9 @@ void fence_destroy(struct fence *f);
 /* False if the fence has taken a copy of the request. It then refuses it later, or calls
  * mount_process. */
 bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size);
+/* The write-back of a mapped page names no process, only a descriptor. True if the thread that
+ * opened it has lost a lock, or is the main thread of a process that has. */
+bool fence_refuses_write_back(const struct fence *f, const struct client_handle *h);
 /* Keeps a request that has no reply yet. `block` contains it and no longer changes, so that a
  * reference is enough; NULL = the fence makes a copy. */
 void fence_keep(struct fence *f, struct buf *block, const uint8_t *request, size_t size);

@@ -12,6 +12,7 @@
 #include "common/base/xalloc.h"
 #include "client/api/page_cache.h"
 #include "fuse/convert.h"
+#include "fuse/fence.h"
 #include "fuse/notify.h"
 #include "fuse/raw.h"
 #include "fuse/refusal.h"
@@ -398,6 +399,12 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     r->syncs_times = (fi->flags & O_SYNC) == O_SYNC;
     if (m->is_refusing) {
         fail_write(r, -ERR_IO);
+        return;
+    }
+    if (r->is_writeback && fence_refuses_write_back(m->fence, r->file->handle)) {
+        struct deleg_range written = {r->offset, r->offset + size};
+        request_end_status(r, -ERR_IO); /* first, because the invalidation waits for it */
+        refusal_start(m, NULL, inode, written, -ERR_IO);
         return;
     }
     r->block = take_data(m, data, size, &r->at);

@@ -304,6 +304,17 @@ def each_way(top):
         file = opened(f"{top}/mapped")
         return in_child(lambda: str(mmap.mmap(file, 1).write(b"x"))) or "SIGBUS"
 
+    def changes_read_page(name):
+        """The page is back in the kernel, so that the mount sees only its write-back."""
+        with open(f"{top}/{name}", "rb") as file:
+            page = mmap.mmap(opened(file.name), 3)
+            os.pread(file.fileno(), 3, 0)
+            page.write(b"new")
+            result, end = said(page.flush), time.monotonic() + PATIENCE_S
+            while result != "ok" and os.pread(file.fileno(), 3, 0) != b"old" and time.monotonic() < end:
+                time.sleep(0.01)
+            return result, os.pread(file.fileno(), 3, 0)
+
     def way(name, before, after):
         fd = opened(f"{top}/{name}")
         before(fd)
@@ -337,6 +348,8 @@ def each_way(top):
          lambda fd: in_child(change), "EIO"),
         ("a pid namespace", flock, lambda fd: command("unshare", "--pid", "--fork", "touch", f"{top}/inside"), "EIO"),
         ("a mapping of another file", flock, maps, "SIGBUS"),
+        ("a page without a lock", lambda fd: 0, lambda fd: changes_read_page("a page without a lock"), ("ok", b"new")),
+        ("a page that was read", flock, lambda fd: changes_read_page("unlocked before"), ("EIO", b"old")),
         ("a second descriptor", ranged, lambda fd: said(os.pread, opened(f"{top}/a second descriptor"), 1, 0), "ENOLCK"),
         ("a part is unlocked", ranged, lambda fd: (unlock(fd, 12, 2), change(), unlock(fd, 10, 10), change()), ("ok", "EIO", "EIO", "ok")),
         ("locked again", ranged, lambda fd: (said(ranged, fd), change(), said(ranged, opened(f"{top}/locked again")), change()), ("EIO", "EIO", "ok", "ok")),
