@@ -320,6 +320,7 @@ static void let_go(struct store *s)
     index_close(s, false);
     cache_release(&s->cache);
     sizes_release(s);
+    store_recover_release(s);
     intent_release(&s->intents);
     if (s->label_fd >= 0)
         (void)close(s->label_fd);
@@ -352,6 +353,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);
     cache_init(&s->cache, options->open_chunks_max);
+    map_init(&s->killed, random_u64());
     s->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = s->root < 0 ? err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno)) : 0;
     if (status == 0)

@@ -334,6 +334,10 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
                    uint32_t capacity, uint32_t *ret_count);
 int store_clear_suspect(struct store *s, const struct chunk_id *id);
 
+/* NON-BLOCKING. No good block of this copy is older than its version. A suspect is known to be so
+ * only if this start has made it one, after a kill: the kernel has kept all that was written. */
+bool store_version_holds(const struct store *s, const struct store_entry *entry);
+
 /* What the caller has looked at before it chose the blocks to put in. */
 struct store_seen {
     struct chunk_version version;

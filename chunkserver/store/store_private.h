@@ -191,6 +191,7 @@ struct store {
     struct store_index index;
     struct cache cache;
     struct store_sizes sizes;
+    struct map killed; /* id -> struct chunk_version: see store_version_holds. Fixed once open */
     pthread_rwlock_t names;   /* written while a whole directory of chunks moves; taken last */
     pthread_mutex_t flushing; /* by syncfs; see struct chunk */
     pthread_mutex_t chores;   /* checkpoint and emptying the cache: one at a time */
@@ -375,6 +376,7 @@ int names_resume(struct store *s);
 /* store_recover.c; `why` says which directory cannot be read, where that is the reason */
 int store_recover(struct store *s, bool index_trusted, bool log_whole, enum store_start *ret_start,
                   struct err_text *why);
+void store_recover_release(struct store *s);
 /* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */
 typedef int store_visit(void *context, const struct store_entry *entry);
 int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why);

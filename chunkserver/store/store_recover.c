@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
 enum { BATCH = 256, DIR_NAME_SIZE = 6 };
@@ -20,6 +21,7 @@ struct recovery {
     struct store *store;
     struct map named; /* ids in the intent log */
     bool unclean, all_suspect;
+    bool kept_all; /* the kernel has lost no write of the last process */
     uint64_t generation_max;
     struct index_change changes[BATCH];
     uint32_t count;
@@ -164,6 +166,28 @@ static uint16_t blocks_on_disk(int fd)
     return (uint16_t)(blocks < MOST ? blocks : MOST);
 }
 
+static void note_killed(struct store *s, const struct chunk_header *h)
+{
+    struct chunk_version *version = xmalloc(sizeof *version);
+    *version = h->version;
+    free(map_put_bytes(&s->killed, slice_of(&h->id, sizeof h->id), version));
+}
+
+bool store_version_holds(const struct store *s, const struct store_entry *e)
+{
+    const struct chunk_version *killed = map_get_bytes(&s->killed, slice_of(&e->id, sizeof e->id));
+    return !(e->flags & STORE_ENTRY_SUSPECT) ||
+           (killed && chunk_version_compare(killed, &e->version) == 0);
+}
+
+void store_recover_release(struct store *s)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(&s->killed, &cursor));)
+        free(e->value);
+    map_release(&s->killed);
+}
+
 /* The header of one file: what the index shall say of it, and the mark when it is suspect. */
 static int judge(struct recovery *r, int fd, struct store_entry *e)
 {
@@ -196,6 +220,8 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
         return status;
     if (!suspect || !r->unclean)
         return 0;
+    if (r->kept_all && !(h.flags & HEADER_SUSPECT))
+        note_killed(r->store, &h);
     /* Also one that is marked: an earlier start may have ended before its mark was on the disk, and
      * the kernel does not write again what it failed to write. */
     h.flags |= HEADER_SUSPECT;
@@ -322,6 +348,7 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
     CHECK(r != NULL);
     r->store = s;
     r->unclean = !s->label.clean;
+    r->kept_all = index_trusted;
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
     int status = log_whole ? read_log(r, &intents, &count) : 0;

@@ -163,8 +163,7 @@ static int check_start(struct chunkserver *cs, struct rpc_request *q)
 
 /* ---- blocks of a stray ---- */
 
-/* The version of a suspect proves nothing, so it is not told: only the CRCs can prove its blocks.
- */
+/* A version that may be newer than the blocks is not told: then only the CRCs can prove these. */
 static void stray_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
@@ -180,7 +179,7 @@ static void stray_run(struct work *work)
                                   v->payload.buf->data, crcs, &read, &fault);
     if (fault.header)
         work->status = -ERR_LOST_CHUNK;
-    if (e.flags & STORE_ENTRY_SUSPECT)
+    if (!store_version_holds(v->store, &e))
         read.version = (struct chunk_version){0};
     v->payload.size = read.size;
     v->code = MSG_chunk_read_r;

@@ -1,6 +1,7 @@
 /* A server is away, and its slot is given to another. The copy that stays turns out to be damaged.
  * The server returns with a stray: the members take from it what is proved to be their content, and
  * nothing else, and the stray stays as long as they have lost blocks (D31). */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -171,10 +172,36 @@ static void stale_stray_is_kept_and_not_taken(void)
     all_is_repaired();
 }
 
+/* The kernel has kept all that the process wrote, so no block is older than the header. */
+static void killed_stray_repairs_a_lost_header(void)
+{
+    holder_leaves(server_kill);
+    damage(IN_HEADER);
+    holder_returns_to_a_loss();
+    all_is_repaired();
+}
+
+static void server_loses_power(unsigned server)
+{
+    char path[128];
+    struct store *store;
+    struct store_options options = {.cluster = f.cluster, .boot_id = "another boot"};
+    server_kill(server);
+    (void)snprintf(path, sizeof path, "%s/c%u", f.dir, server + 1);
+    for (unsigned start = 0; start < 2; start++) { /* the second follows a mere kill */
+        struct store_entry e;
+        CU_ASSERT_EQUAL_FATAL(store_open(path, &options, &store, NULL, NULL), 0);
+        CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
+        CU_ASSERT_FALSE(store_version_holds(store, &e));
+        CU_ASSERT_EQUAL(store_set_version(store, &id, e.version), 0); /* it is in the intent log */
+        store_abandon(store);
+    }
+}
+
 /* After a power cut its header may be newer than its blocks. */
 static void suspect_stray_proves_no_version(void)
 {
-    holder_leaves(server_kill);
+    holder_leaves(server_loses_power);
     damage(IN_HEADER);
     holder_returns_to_a_loss();
     stray_stays();
@@ -229,12 +256,13 @@ static void all_members_get_what_one_brings(void)
     CU_ASSERT_TRUE(run_until(nothing_is_lost, 10000));
 }
 
-#define TESTS(T)                         \
-    T(stray_repairs_a_lost_block)        \
-    T(stray_repairs_a_lost_header)       \
-    T(stale_stray_is_kept_and_not_taken) \
-    T(suspect_stray_proves_no_version)   \
-    T(repair_asks_the_stray)             \
+#define TESTS(T)                          \
+    T(stray_repairs_a_lost_block)         \
+    T(stray_repairs_a_lost_header)        \
+    T(stale_stray_is_kept_and_not_taken)  \
+    T(killed_stray_repairs_a_lost_header) \
+    T(suspect_stray_proves_no_version)    \
+    T(repair_asks_the_stray)              \
     T(all_members_get_what_one_brings)
 CU_TestInfo loss_tests[] = {
 #define T(name) {#name, name},
