@@ -209,9 +209,12 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
+    const struct target *holder = shard_table_target(&cs->table, m.sender);
     holder_note(cs, &m);
     if (store_shard_size(cs->store, m.copies, m.shard).lost == 0)
         answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
+    else if (!holder || holder->state != TARGET_UP) /* by an old table: no repair would ask it */
+        rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
     else if (cs->losses.walk_count >= WALKS_MAX)
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
     else

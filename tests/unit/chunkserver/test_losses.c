@@ -149,6 +149,24 @@ static void stray_repairs_a_lost_block(void)
     all_is_repaired();
 }
 
+static bool two_offers_have_ended(void)
+{
+    const struct stray_shard *ls = map_get(&f.servers[holder]->stray.shards, shard_key(2, SHARD));
+    return ls && ls->pause_ms >= 1000;
+}
+
+/* The holder is the first to know that it is up again. Its early offers must not be its last. */
+static void offer_comes_before_the_table(void)
+{
+    holder_leaves(server_stop);
+    rot(3);
+    holder_returns_to_a_loss();
+    f.servers[stayer]->table_fetch.fetching = f.servers[taker]->table_fetch.fetching = true;
+    CU_ASSERT_TRUE_FATAL(run_until(two_offers_have_ended, 20000));
+    f.servers[stayer]->table_fetch.fetching = f.servers[taker]->table_fetch.fetching = false;
+    all_is_repaired();
+}
+
 /* With the header the CRCs are gone. The version that was lost proves the stray. */
 static void stray_repairs_a_lost_header(void)
 {
@@ -258,6 +276,7 @@ static void all_members_get_what_one_brings(void)
 
 #define TESTS(T)                          \
     T(stray_repairs_a_lost_block)         \
+    T(offer_comes_before_the_table)       \
     T(stray_repairs_a_lost_header)        \
     T(stale_stray_is_kept_and_not_taken)  \
     T(killed_stray_repairs_a_lost_header) \
