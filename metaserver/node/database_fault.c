@@ -7,6 +7,7 @@
  * A thread of its own does the restart. The one that met the damage may be in a signal handler or
  * in an endless loop, or have a priority that the new process must not inherit. */
 #include "config.h"
+#include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -96,6 +97,8 @@ static void *watch(void *arg)
         (void)usleep((useconds_t)(LIFE_MIN_MS - life_ms) * 1000);
     meta_distrust_database(); /* another thread may have written the mark meanwhile */
     (void)execv(fault.program, fault.argv);
+    (void)execv("/proc/self/exe", fault.argv); /* an upgrade has removed it */
+    log_error("meta.database", "cannot execute %s: %s: exiting", fault.program, strerror(errno));
     _exit(1);
     return arg;
 }
