@@ -2,6 +2,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -259,6 +260,17 @@ static int hold_still(const char *database)
     return -1;
 }
 
+/* LMDB reads through a mapping. */
+static void on_bad_page(int signal_number)
+{
+    static const char text[] =
+        "cairn-inspect: a page of the database cannot be read: the file is truncated or damaged\n"
+        "  a metaserver rebuilds it from checkpoint and log when it is removed\n";
+    (void)signal_number;
+    (void)!write(STDERR_FILENO, text, sizeof text - 1);
+    _exit(EXIT_ERROR);
+}
+
 static int open_database(const char *dir, struct kv **ret_kv)
 {
     char path[INSPECT_PATH_MAX + 16];
@@ -266,6 +278,7 @@ static int open_database(const char *dir, struct kv **ret_kv)
     (void)snprintf(path, sizeof path, "%s/data.mdb", dir);
     if (stat(path, &st) != 0)
         return err_from_errno(errno);
+    (void)signal(SIGBUS, on_bad_page);
     return kv_lmdb_open_read(dir, (uint64_t)st.st_size, ret_kv);
 }
 

@@ -186,6 +186,8 @@ other = bytes(a ^ b for a, b in zip(b'later', b'\x41\x06\x71\xdb\x01')) # by the
 f.seek(0); f.write(data.replace(b'\x01later', b'\x01' + other))
 P
 refuse "a changed name in the database" 1 'finding .*not found by look-up' "$inspect" db "$work/bad"
+cp -a "$work/bad" "$work/short" && truncate -s 8192 "$work/short/database/data.mdb"
+refuse "a truncated database" 1 'file is truncated' "$inspect" db "$work/short"
 
 # ---- fsck tells what is wrong in the leader's state ----
 cp "$work/bad/database/data.mdb" "$D/m1/data/database/data.mdb"
