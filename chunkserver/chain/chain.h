@@ -315,6 +315,7 @@ struct chain_work {
     enum chain_kind op_kind; /* FORWARD */
     uint64_t session, op;
     struct chunk_version version, previous;
+    struct chunk_version lost_version; /* STORE_RESYNC_FINISH: as in resync_finish */
     uint32_t offset, length;
     uint32_t flags; /* enum chunk_write_flags, as on the wire */
     uint32_t chunk_length;

@@ -36,7 +36,7 @@ struct op {
     int64_t held_until_ms;
     struct chunk_id id;
     uint64_t session, op;
-    struct chunk_version version, previous;
+    struct chunk_version version, previous, lost_version;
     uint32_t offset, length, chunk_length, flags;
     uint32_t blocks; /* answered with it */
     /* CHUNK_WRITE_RESERVE: done here, and by those behind us. */

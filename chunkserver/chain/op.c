@@ -75,6 +75,7 @@ void work_set_op(struct chain_work *w, const struct op *op)
     w->op = op->op;
     w->version = op->version;
     w->previous = op->previous;
+    w->lost_version = op->lost_version;
     w->offset = op->offset;
     w->length = op->length;
     w->chunk_length = op->chunk_length;

@@ -160,6 +160,7 @@ static struct op *change_op(struct chain *c, const struct chain_event *event)
         op->absent = m->absent != 0;
         op->length = m->length;
         op_set_crcs(op, m->reserved);
+        op->lost_version = (struct chunk_version){m->lost_epoch, m->lost_seq};
         op->version = (struct chunk_version){m->version_epoch, m->version_seq};
     }
     return op;

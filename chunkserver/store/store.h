@@ -220,6 +220,11 @@ int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint
 int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_version version,
                    uint32_t length, struct store_fault *ret_fault);
 
+/* For a copy that has got all blocks of its source: it takes that one's length, and what
+ * store_lost_version says there. The caller writes the header with store_set_version. */
+int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
+                   struct chunk_version lost_version, struct store_fault *ret_fault);
+
 /* Makes [offset, offset + size) zeros: whole blocks become holes and give their space back, blocks
  * covered in part are checked and merged. Does not change the length. */
 int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version version,
@@ -417,11 +422,12 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
  * trash/ as by store_put_away. `ret_given_up`: it was damaged; if not, it stays. */
 int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up);
 
-/* Whether a block that fails its check is known to be lost, and the version whose bytes belong
- * there if it has no CRC (0xffffffff in store_crcs); zero when there
- * is none. */
-int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost,
-                     struct chunk_version *ret_version);
+/* Whether a block that fails its check is known to be lost. */
+int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost);
+/* The version whose bytes belong into the lost blocks that have no CRC (0xffffffff in store_crcs).
+ * Zero when that is not known, or nothing is lost. */
+int store_lost_version(struct store *s, const struct chunk_id *id,
+                       struct chunk_version *ret_version);
 
 /* Gives these blocks their place on the disk, so that writes there need no free space any more,
  * until they are made holes or truncated; they go on reading as zeros. The chunk exists; its

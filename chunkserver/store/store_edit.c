@@ -114,6 +114,22 @@ static uint32_t block_end(uint32_t length)
     return (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
+/* The bytes from `from` on become zeros; that is at or behind `length`. */
+static int resize(struct store *s, struct chunk *c, struct chunk_version version, uint32_t length,
+                  uint32_t from, struct store_fault *ret_fault)
+{
+    struct chunk_header before = c->header;
+    uint32_t end = c->reserved && length < before.length ? CHUNK_SIZE : block_end(before.length);
+    c->header.version = version;
+    c->header.length = length;
+    int status = clear(s, c, from, from < end ? end : from, ret_fault);
+    if (status != 0) {
+        c->header.version = before.version;
+        c->header.length = before.length;
+    }
+    return status;
+}
+
 int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_version version,
                    uint32_t length, struct store_fault *ret_fault)
 {
@@ -121,17 +137,24 @@ int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_vers
     if (length > CHUNK_SIZE)
         return -ERR_INVALID;
     int status = edit_begin(s, id, &c, ret_fault);
+    return status == 0 ? edit_end(s, c, resize(s, c, version, length, length, ret_fault)) : status;
+}
+
+int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
+                   struct chunk_version lost_version, struct store_fault *ret_fault)
+{
+    struct chunk *c;
+    if (length > CHUNK_SIZE)
+        return -ERR_INVALID;
+    int status = edit_begin(s, id, &c, ret_fault);
     if (status != 0)
         return status;
-    struct chunk_header before = c->header;
-    uint32_t end = c->reserved && length < before.length ? CHUNK_SIZE : block_end(before.length);
-    c->header.version = version;
-    c->header.length = length;
-    status = clear(s, c, length, length < end ? end : length, ret_fault);
-    if (status != 0) {
-        c->header.version = before.version;
-        c->header.length = before.length;
-    }
+    /* D34: a truncate within a lost block would take its CRC, by which it can be found again. */
+    bool is_lost = length < CHUNK_SIZE && header_is_lost(&c->header, length / BLOCK_SIZE);
+    struct chunk_version none = {0};
+    c->header.lost_version = lost_version;
+    if (c->header.length != length)
+        status = resize(s, c, none, length, is_lost ? block_end(length) : length, ret_fault);
     return edit_end(s, c, status);
 }
 

@@ -132,15 +132,26 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
     return edit_end(s, c, status);
 }
 
-int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost,
-                     struct chunk_version *ret_version)
+int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost)
 {
     struct chunk *c;
     int status = chunk_acquire(s, id, CHUNK_READ, &c);
     if (status != 0)
         return status;
     *ret_lost = c->state == CHUNK_PRESENT && header_is_lost(&c->header, block);
-    *ret_version = *ret_lost ? c->header.lost_version : (struct chunk_version){0};
+    chunk_let_go(s, c, false);
+    return 0;
+}
+
+int store_lost_version(struct store *s, const struct chunk_id *id,
+                       struct chunk_version *ret_version)
+{
+    struct chunk *c;
+    int status = chunk_acquire(s, id, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    bool has_losses = c->state == CHUNK_PRESENT && header_has_losses(&c->header);
+    *ret_version = has_losses ? c->header.lost_version : (struct chunk_version){0};
     chunk_let_go(s, c, false);
     return 0;
 }

@@ -151,10 +151,8 @@ static void check_run(struct work *work)
             continue;
         if (chunk_block_crc(&c->ask.id, first + i, block) != c->crcs[i]) {
             bool is_lost = false;
-            struct chunk_version version;
             c->bad_block = first + i;
-            work->status =
-                store_lost_block(c->cs->store, &c->ask.id, first + i, &is_lost, &version);
+            work->status = store_lost_block(c->cs->store, &c->ask.id, first + i, &is_lost);
             if (work->status == 0)
                 work->status = is_lost ? -ERR_LOST_CHUNK : -ERR_CORRUPT;
             return;

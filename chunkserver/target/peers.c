@@ -273,27 +273,33 @@ static void forward(struct chunkserver *cs, const struct chain_work *w)
     call_send(cs, w, MSG_chain_op, w->payload, w->payload_size);
 }
 
-struct finish_length {
+/* What the store knows of a chunk whose copy is finished, and the core does not. */
+struct finish {
     struct work work;
     struct chunkserver *cs;
     struct chain_work item;
     uint32_t length;
+    struct chunk_version lost_version;
     bool has_reserved;
     struct block_map reserved;
 };
 
-static void finish_send(struct chunkserver *cs, const struct chain_work *w, uint32_t length,
-                        struct slice reserved)
+static void finish_send(const struct finish *f)
 {
-    struct msg_resync_finish m = {.id = w->chunk,
-                                  .shard = shard_of(w),
-                                  .sender = cs->target,
-                                  .job = w->job,
-                                  .absent = w->absent,
-                                  .length = length,
-                                  .version_epoch = w->version.epoch,
-                                  .version_seq = w->version.seq,
-                                  .reserved = reserved};
+    const struct chain_work *w = &f->item;
+    struct chunkserver *cs = f->cs;
+    struct msg_resync_finish m = {
+        .id = w->chunk,
+        .shard = shard_of(w),
+        .sender = cs->target,
+        .job = w->job,
+        .absent = w->absent,
+        .length = f->length,
+        .version_epoch = w->version.epoch,
+        .version_seq = w->version.seq,
+        .reserved = slice_of(&f->reserved, f->has_reserved ? sizeof f->reserved : 0),
+        .lost_epoch = f->lost_version.epoch,
+        .lost_seq = f->lost_version.seq};
     bytes_clear(&cs->body);
     encode_resync_finish(&cs->body, &m);
     call_send(cs, w, MSG_resync_finish, NULL, 0);
@@ -301,20 +307,21 @@ static void finish_send(struct chunkserver *cs, const struct chain_work *w, uint
 
 static void finish_run(struct work *work)
 {
-    struct finish_length *f = CONTAINER_OF(work, struct finish_length, work);
+    struct finish *f = CONTAINER_OF(work, struct finish, work);
     struct store_entry e;
     work->status = store_stat(f->cs->store, &f->item.chunk, &e);
     f->length = work->status == 0 ? e.length : 0;
     f->has_reserved = store_reserved(f->cs->store, &f->item.chunk, &f->reserved);
+    if (work->status == 0)
+        work->status = store_lost_version(f->cs->store, &f->item.chunk, &f->lost_version);
 }
 
 static void finish_done(struct work *work)
 {
-    struct finish_length *f = CONTAINER_OF(work, struct finish_length, work);
+    struct finish *f = CONTAINER_OF(work, struct finish, work);
     struct chunkserver *cs = f->cs;
     if (!cs->closing && work->status == 0)
-        finish_send(cs, &f->item, f->length,
-                    slice_of(&f->reserved, f->has_reserved ? sizeof f->reserved : 0));
+        finish_send(f);
     else if (!cs->closing) {
         struct call *call = xcalloc(1, sizeof *call);
         call->action.done = (struct chain_done){.id = f->item.id, .status = work->status};
@@ -328,10 +335,10 @@ static void finish_done(struct work *work)
 static void finish(struct chunkserver *cs, const struct chain_work *w)
 {
     if (w->absent) {
-        finish_send(cs, w, 0, slice_of(NULL, 0));
+        finish_send(&(struct finish){.cs = cs, .item = *w});
         return;
     }
-    struct finish_length *f = xcalloc(1, sizeof *f);
+    struct finish *f = xcalloc(1, sizeof *f);
     f->cs = cs;
     f->item = *w;
     f->item.payload = NULL;

@@ -128,8 +128,7 @@ static int finish_resolve(struct repair *r)
 /* Known to be lost, with nobody left to ask, it is passed by at once: a chunk has many of them. */
 static int bad_block(struct repair *r, uint32_t block)
 {
-    struct chunk_version version;
-    int status = store_lost_block(r->cs->store, &r->id, block, &r->known, &version);
+    int status = store_lost_block(r->cs->store, &r->id, block, &r->known);
     bool may_ask = r->target_count > 0 || (r->unheard && r->kind != REPAIR_RESOLVE);
     if (status == 0 && r->known && !may_ask) {
         r->lost++;
@@ -206,8 +205,9 @@ static int own_state(struct repair *r, struct own *ret_own)
         ret_own->crc = r->block < count ? crcs[r->block] : 0;
     free(crcs);
     if (status == 0)
-        status = store_lost_block(r->cs->store, &r->id, r->block, &ret_own->lost,
-                                  &ret_own->lost_version);
+        status = store_lost_block(r->cs->store, &r->id, r->block, &ret_own->lost);
+    if (status == 0)
+        status = store_lost_version(r->cs->store, &r->id, &ret_own->lost_version);
     return status;
 }
 

@@ -292,13 +292,10 @@ static int finish_copy(struct store_action *a, uint32_t length)
         .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
     struct store_entry e;
     int status = store_stat(a->cs->store, &w->chunk, &e);
-    if (status == -ERR_LOST_CHUNK) {
+    if (status == -ERR_LOST_CHUNK)
         status = store_write(a->cs->store, &create, &a->fault);
-        e.length = 0;
-    }
-    if (status == 0 && e.length != length)
-        status =
-            store_truncate(a->cs->store, &w->chunk, (struct chunk_version){0}, length, &a->fault);
+    if (status == 0)
+        status = store_end_copy(a->cs->store, &w->chunk, length, w->lost_version, &a->fault);
     /* Without free space, a copy that lacks the reservation is better than none. */
     if (status == 0 && map_of(a) &&
         store_reserve(a->cs->store, &w->chunk, map_of(a)) == -ERR_TARGET_FAILED)

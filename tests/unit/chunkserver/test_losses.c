@@ -64,23 +64,36 @@ static bool holder_is_out(void)
     return !shard_has_in_sync(the_shard(), f.leader.copies, holder_target) && all_know_the_table();
 }
 
+static bool taker_is_alone(void)
+{
+    struct chain_view chain = shard_table_chain(&f.leader.table, 2, SHARD);
+    return chain.insync_count == 1 && all_know_the_table();
+}
+
 static bool shard_is_whole(void)
 {
     return all_know_the_table() && table_shard_is_whole(f.servers[stayer], the_shard(), 2);
 }
 
-static void holder_leaves(void (*leave)(unsigned))
+static void holder_leaves_a_chunk_of(uint32_t size, void (*leave)(unsigned))
 {
     f.stray_grace_ms = 1;
     cluster_start(3, 2);
-    for (uint32_t block = 0; block < BLOCKS; block++)
-        write_block(block, 1);
+    memset(data, 1, size);
+    CU_ASSERT_EQUAL(client_write(member_at(SHARD, 0), &id, SHARD, 0, data, size,
+                                 CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC),
+                    0);
     stayer = member_at(SHARD, 0);
     holder = member_at(SHARD, 1);
     taker = 3 - stayer - holder;
     holder_target = chunkserver_target(f.servers[holder]);
     leave(holder);
     CU_ASSERT_TRUE_FATAL(run_until(holder_is_out, 20000));
+}
+
+static void holder_leaves(void (*leave)(unsigned))
+{
+    holder_leaves_a_chunk_of(SIZE, leave);
 }
 
 static void damage(long before_end)
@@ -174,6 +187,40 @@ static void stray_repairs_a_lost_header(void)
     damage(IN_HEADER);
     holder_returns_to_a_loss();
     all_is_repaired();
+}
+
+/* The member that has found the loss goes, too. Only the copy of its copy is left in sync. */
+static void only_the_taker_meets_the_holder(void)
+{
+    slot_is_given_away();
+    uint32_t stayer_target = chunkserver_target(f.servers[stayer]);
+    server_stop(stayer);
+    stayer = taker;
+    CU_ASSERT_TRUE_FATAL(run_until(taker_is_alone, 20000));
+    server_start(holder);
+    CU_ASSERT_TRUE_FATAL(run_until(all_know_the_table, 20000));
+    struct shard_table *t = &f.leader.table;
+    CU_ASSERT_TRUE_FATAL(shard_table_replace(t, t->version + 1, 2, SHARD, the_shard()->epoch,
+                                             stayer_target, holder_target));
+    CU_ASSERT_TRUE_FATAL(run_until(shard_is_whole, 20000));
+    CU_ASSERT_TRUE(held_by(taker).lost == 0 && held_by(holder).lost == 0);
+}
+
+/* D34: the last block is seldom a whole one. */
+static void copy_of_a_loss_keeps_the_crc(void)
+{
+    holder_leaves_a_chunk_of(SIZE - 100, server_stop);
+    write_block(0, 2);
+    rot(BLOCKS - 1);
+    only_the_taker_meets_the_holder();
+}
+
+static void copy_of_a_loss_keeps_the_version(void)
+{
+    holder_leaves(server_stop);
+    damage(IN_HEADER);
+    only_the_taker_meets_the_holder();
+    CU_ASSERT_TRUE(good_blocks(taker) == BLOCKS && good_blocks(holder) == BLOCKS);
 }
 
 /* D2: one lost block was written since, and one was not. The stray goes when the loss ends. */
@@ -278,6 +325,8 @@ static void all_members_get_what_one_brings(void)
     T(stray_repairs_a_lost_block)         \
     T(offer_comes_before_the_table)       \
     T(stray_repairs_a_lost_header)        \
+    T(copy_of_a_loss_keeps_the_crc)       \
+    T(copy_of_a_loss_keeps_the_version)   \
     T(stale_stray_is_kept_and_not_taken)  \
     T(killed_stray_repairs_a_lost_header) \
     T(suspect_stray_proves_no_version)    \

@@ -87,7 +87,8 @@ static void unknown_length_is_the_longest(void)
     reopen_scanned();
     CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
     CU_ASSERT(is_lost(3, 0) && is_lost(3, BLOCKS) && is_lost(3, CHUNK_BLOCK_COUNT - 1));
-    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 0, &lost, &version), 0);
+    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 0, &lost), 0);
+    CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
     CU_ASSERT(lost);
     CU_ASSERT_EQUAL(version.epoch, 0);
 }
@@ -142,13 +143,15 @@ static void cut_through_a_loss(void)
     bool given_up, lost;
     lose_file(6, false);
     CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
-    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost, &version), 0);
+    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost), 0);
+    CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
     CU_ASSERT(lost);
     CU_ASSERT(version.epoch == 1 && version.seq == 7);
     CU_ASSERT_EQUAL(
         store_truncate(f.store, &id, (struct chunk_version){1, 8}, 2 * BLOCK_SIZE + 9, NULL), 0);
     CU_ASSERT(is_lost(6, 2));
-    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost, &version), 0);
+    CU_ASSERT_EQUAL(store_lost_block(f.store, &id, 2, &lost), 0);
+    CU_ASSERT_EQUAL(store_lost_version(f.store, &id, &version), 0);
     CU_ASSERT(lost);
     CU_ASSERT_EQUAL(version.epoch, 0);
     CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
