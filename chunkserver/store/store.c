@@ -303,6 +303,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         s->label.memory_since = s->label.incarnation;
     s->label.clean = false;
     s->label.index_good = true;
+    s->label.logs_overwrites = true;
     error = label_write(s->label_fd, &s->label);
     if (error == 0 && fsync(s->root) != 0)
         error = errno;
@@ -353,7 +354,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);
     cache_init(&s->cache, options->open_chunks_max);
-    map_init(&s->killed, random_u64());
+    map_init(&s->suspicions, random_u64());
     s->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = s->root < 0 ? err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno)) : 0;
     if (status == 0)

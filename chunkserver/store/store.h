@@ -360,8 +360,8 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
 
 /* Takes the bytes of a suspect chunk's block as they are and gives them a new CRC, for the case
  * that no peer has a good copy. An append that never reached the disk is truncated away instead: it
- * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, or the block is
- * known to be lost: rot is never declared good. */
+ * must not become zeros (D8). Counted. -ERR_REFUSED when the chunk is not suspect, the block is
+ * known to be lost, or no write can have torn it (D35): rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
 
 /* ---- a whole copy, from one target to another ---- */

@@ -86,6 +86,8 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
     uint32_t head_end = whole_first * BLOCK_SIZE < to ? whole_first * BLOCK_SIZE : to;
     uint32_t tail_from = whole_end >= whole_first ? whole_end * BLOCK_SIZE : to;
     int status = check_edge(s, c, tail_from, to, ret_fault);
+    if (status == 0 && from < to)
+        status = intent_cover_overwrite(s, c, from / BLOCK_SIZE);
     if (status == 0)
         status = zero_edge(s, c, from, head_end, ret_fault);
     if (status == 0)
@@ -251,11 +253,14 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
     }
     status =
         store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size);
+    if (status == 0) {
+        memset(data + size, 0, BLOCK_SIZE - size);
+        status = chunk_may_be_torn(s, c, block, data) ? 0 : -ERR_CORRUPT;
+    }
     if (status != 0) {
         chunk_let_go(s, c, false);
         return status == -ERR_CORRUPT ? -ERR_REFUSED : status;
     }
-    memset(data + size, 0, BLOCK_SIZE - size);
     drop_unwritten_bytes(c, block, data);
     uint32_t crc = chunk_block_crc(id, block, data);
     chunk_set_crcs(c, block, 1, &crc);

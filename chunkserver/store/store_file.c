@@ -205,7 +205,9 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     }
     if (homeless > 0)
         status = store_take_space(s, (uint64_t)homeless * BLOCK_SIZE);
-    if (status == 0 && !fresh)
+    if (status == 0 && holes <= range.last - range.first)
+        status = intent_cover_overwrite(s, c, range.first);
+    else if (status == 0 && !fresh)
         status = intent_cover(s, c, true);
     if (status == 0)
         status = chunk_want_tail(s, c, range);

@@ -38,8 +38,7 @@ static int export_block(struct store *s, const struct chunk *c, uint32_t block, 
     memset(into + size, 0, BLOCK_SIZE - size);
     if (status == 0 && (crc == 0 || chunk_block_crc(&c->id, block, into) == crc))
         *ret_state = STORE_BLOCK_GOOD;
-    else if (status == 0 && (c->header.flags & HEADER_SUSPECT) &&
-             !header_is_lost(&c->header, block))
+    else if (status == 0 && chunk_may_be_torn(s, c, block, into))
         *ret_state = STORE_BLOCK_TORN;
     else
         *ret_state = STORE_BLOCK_BAD;

@@ -1,5 +1,6 @@
 /* The intent log: names each chunk before its first change in a generation, so that after an
- * unclean stop it is known which chunks may hold a torn write (hazard D5).
+ * unclean stop it is known which chunks may hold a torn write (hazard D5). A second kind of entry
+ * precedes an overwrite. Without it a bad block has rotted, and must not be taken as it is (D35).
  *
  * A preallocated file of two areas; generation g writes into area g % 2. A checkpoint starts
  * generation g + 1, flushes everything changed in g, then notes in the label that g is clean, which
@@ -23,7 +24,8 @@ enum {
     INTENT_CRC_AT = INTENT_SIZE - 4,
     SHARD_BITS = 16,
     COPIES_BITS = 4,
-    LOG_SEED = 0x494e544c, /* a zeroed entry is not a valid one */
+    LOG_SEED = 0x494e544c,       /* a zeroed entry is not a valid one */
+    OVERWRITE_SEED = 0x4f564552, /* to release 0.3.0 such an entry is not a valid one */
 };
 
 static void pack(const struct intent *e, uint8_t at[INTENT_SIZE])
@@ -32,22 +34,28 @@ static void pack(const struct intent *e, uint8_t at[INTENT_SIZE])
     put_u32(at + 8, e->id.index);
     put_u32(at + 12, e->id.generation);
     put_u64(at + 16, e->generation);
-    put_u32(at + 24, e->shard | (uint32_t)e->copies << SHARD_BITS);
-    put_u32(at + INTENT_CRC_AT, checksum_crc32(LOG_SEED, at, INTENT_CRC_AT));
+    put_u32(at + 24,
+            e->is_overwrite ? e->first_block : e->shard | (uint32_t)e->copies << SHARD_BITS);
+    put_u32(at + INTENT_CRC_AT,
+            checksum_crc32(e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, at, INTENT_CRC_AT));
 }
 
 static bool unpack(const uint8_t at[INTENT_SIZE], struct intent *ret_intent)
 {
-    uint32_t place = get_u32(at + 24);
-    if (get_u32(at + INTENT_CRC_AT) != checksum_crc32(LOG_SEED, at, INTENT_CRC_AT) ||
-        place >> (SHARD_BITS + COPIES_BITS) != 0)
+    uint32_t place = get_u32(at + 24), crc = get_u32(at + INTENT_CRC_AT);
+    struct intent e = {.id = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
+                       .generation = get_u64(at + 16)};
+    if (crc == checksum_crc32(LOG_SEED, at, INTENT_CRC_AT) &&
+        place >> (SHARD_BITS + COPIES_BITS) == 0) {
+        e.shard = place & ((1u << SHARD_BITS) - 1);
+        e.copies = (uint8_t)(place >> SHARD_BITS);
+    } else if (e.generation != 0 && crc == checksum_crc32(OVERWRITE_SEED, at, INTENT_CRC_AT)) {
+        e.is_overwrite = true;
+        e.first_block = place;
+    } else {
         return false;
-    *ret_intent = (struct intent){
-        .id = {get_u64(at), get_u32(at + 8), get_u32(at + 12)},
-        .shard = place & ((1u << SHARD_BITS) - 1),
-        .copies = (uint8_t)(place >> SHARD_BITS),
-        .generation = get_u64(at + 16),
-    };
+    }
+    *ret_intent = e;
     return true;
 }
 
@@ -145,34 +153,68 @@ static int wait_durable(struct store *s, uint64_t entry)
     return 0;
 }
 
+/* Under the log's lock. */
+static int append(struct store *s, const struct intent *e)
+{
+    struct intent_log *log = &s->intents;
+    uint32_t used = atomic_load(&log->used);
+    uint8_t raw[INTENT_SIZE];
+    if (used == INTENT_CAPACITY)
+        return -ERR_BUSY;
+    pack(e, raw);
+    int error = io_write(log->fd, raw, sizeof raw,
+                         e->generation % 2 * AREA_SIZE + (uint64_t)used * INTENT_SIZE);
+    if (error != 0)
+        return store_fail(s, "write to the intent log", error);
+    atomic_store(&log->used, used + 1);
+    log->entries_written++;
+    return 0;
+}
+
+/* Names the chunk unless this generation has, and adds `overwrite` unless it is NULL. */
+static int cover(struct store *s, struct chunk *c, struct intent *overwrite, bool durable)
+{
+    struct intent_log *log = &s->intents;
+    lock_mutex(&log->lock);
+    uint64_t generation = atomic_load(&log->generation);
+    struct intent change = {.id = c->id,
+                            .generation = generation,
+                            .shard = c->header.shard,
+                            .copies = c->header.copies};
+    int status = c->intent_generation == generation ? 0 : append(s, &change);
+    if (status == 0 && overwrite) {
+        overwrite->generation = generation;
+        status = append(s, overwrite);
+    }
+    if (status == 0 && durable)
+        status = wait_durable(s, log->entries_written);
+    unlock_mutex(&log->lock);
+    if (status == 0)
+        c->intent_generation = generation;
+    return status;
+}
+
 /* A chunk that came into being in this generation needs no durable entry: its header carries the
  * generation, and without a header on disk there is nothing that was ever flushed. */
 int intent_cover(struct store *s, struct chunk *c, bool durable)
 {
-    struct intent_log *log = &s->intents;
-    if (c->intent_generation == atomic_load(&log->generation))
-        return 0;
-    lock_mutex(&log->lock);
-    uint64_t generation = atomic_load(&log->generation);
-    uint32_t used = atomic_load(&log->used);
-    if (used == INTENT_CAPACITY) {
-        unlock_mutex(&log->lock);
-        return -ERR_BUSY;
-    }
-    struct intent e = {c->id, c->header.shard, c->header.copies, generation};
-    uint8_t raw[INTENT_SIZE];
-    pack(&e, raw);
-    int error = io_write(log->fd, raw, sizeof raw,
-                         generation % 2 * AREA_SIZE + (uint64_t)used * INTENT_SIZE);
-    int status = error == 0 ? 0 : store_fail(s, "write to the intent log", error);
+    bool is_covered = c->intent_generation == atomic_load(&s->intents.generation);
+    return is_covered ? 0 : cover(s, c, NULL, durable);
+}
+
+/* The first entry of a generation spares what lies before its block: a log that grows overwrites
+ * only its last one. A second entry covers the whole chunk, so that there is no third flush. */
+int intent_cover_overwrite(struct store *s, struct chunk *c, uint32_t first_block)
+{
+    bool has_entry = c->overwrite_generation == atomic_load(&s->intents.generation);
+    if (has_entry && first_block >= c->overwrite_block)
+        return intent_cover(s, c, true);
+    struct intent e = {
+        .id = c->id, .is_overwrite = true, .first_block = has_entry ? 0 : first_block};
+    int status = cover(s, c, &e, true);
     if (status == 0) {
-        atomic_store(&log->used, used + 1);
-        uint64_t entry = ++log->entries_written;
-        if (durable)
-            status = wait_durable(s, entry);
+        c->overwrite_generation = e.generation;
+        c->overwrite_block = e.first_block;
     }
-    unlock_mutex(&log->lock);
-    if (status == 0)
-        c->intent_generation = generation;
     return status;
 }

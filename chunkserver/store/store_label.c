@@ -22,7 +22,8 @@ enum {
     SLOT_CRC_AT = SLOT_SIZE - 4,
     SCRUB_AT = 128,
     FLAG_CLEAN = 1,
-    FLAG_INDEX_GOOD = 4, /* 2 had no CRCs; a program that knows only 2 rebuilds it, too */
+    FLAG_INDEX_GOOD = 4,      /* 2 had no CRCs; a program that knows only 2 rebuilds it, too */
+    FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
     FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
     FAILURE_SIZE = 20,
     LABEL_SIZE = FAILURE_AT + SLOT_SPACING,
@@ -67,7 +68,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     memset(slot, 0, SLOT_SIZE);
     put_u64(slot, LABEL_MAGIC);
     put_u32(slot + 8, LABEL_FORMAT);
-    put_u32(slot + 12, (l->clean ? FLAG_CLEAN : 0u) | (l->index_good ? FLAG_INDEX_GOOD : 0u));
+    put_u32(slot + 12, (l->clean ? FLAG_CLEAN : 0u) | (l->index_good ? FLAG_INDEX_GOOD : 0u) |
+                           (l->logs_overwrites ? FLAG_LOGS_OVERWRITES : 0u));
     put_u64(slot + 16, l->sequence);
     memcpy(slot + 24, l->cluster.bytes, UUID_SIZE);
     memcpy(slot + 40, l->target.bytes, UUID_SIZE);
@@ -103,6 +105,7 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .scrub = unpack_scrub(slot + SCRUB_AT),
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
+        .logs_overwrites = (get_u32(slot + 12) & FLAG_LOGS_OVERWRITES) != 0,
     };
     memcpy(l.cluster.bytes, slot + 24, UUID_SIZE);
     memcpy(l.target.bytes, slot + 40, UUID_SIZE);

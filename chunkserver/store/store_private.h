@@ -46,6 +46,7 @@ struct label {
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */
     bool clean;                      /* closed in order */
     bool index_good;                 /* the index may be used when clean, or in the same instance */
+    bool logs_overwrites;            /* the last process did; one of release 0.3.0 does not */
 };
 
 int label_create(int root, struct label *l, int *ret_fd);
@@ -70,11 +71,21 @@ enum { INTENT_SIZE = 32, INTENT_CAPACITY = 32768, INTENT_HIGH_WATER = INTENT_CAP
 /* More changes than this are not kept in memory for an index that cannot be written. */
 enum { CHANGES_MAX = 4 * INTENT_CAPACITY };
 
+/* The chunk changes in this generation; or, as an *overwrite*, blocks of it that have bytes do. */
 struct intent {
     struct chunk_id id;
-    uint32_t shard;
-    uint8_t copies;
     uint64_t generation;
+    bool is_overwrite;
+    uint32_t shard; /* with `copies`: not of an overwrite */
+    uint8_t copies;
+    uint32_t first_block; /* of an overwrite: no block before it */
+};
+
+/* What the start that made a chunk suspect knew of it. It holds while the version stays. */
+struct suspicion {
+    struct chunk_version version;
+    bool was_killed;            /* the kernel has kept all that was written */
+    uint32_t first_overwritten; /* CHUNK_BLOCK_COUNT: no block was */
 };
 
 struct intent_log {
@@ -116,10 +127,12 @@ struct chunk {
     enum chunk_state state;
     int fd; /* -1 unless PRESENT */
     struct chunk_header header;
-    uint8_t *tail;              /* TAIL_SIZE bytes, NULL while no block that far is written */
-    uint64_t intent_generation; /* covered by the intent log in this generation */
-    struct block_map *reserved; /* they have their place, written or not; NULL = none */
-    uint32_t placed_blocks;     /* for which chunk_has_place holds; chunk_set_crcs keeps it */
+    uint8_t *tail;                 /* TAIL_SIZE bytes, NULL while no block that far is written */
+    uint64_t intent_generation;    /* covered by the intent log in this generation */
+    uint64_t overwrite_generation; /* likewise for overwrites, */
+    uint32_t overwrite_block;      /* from this block on */
+    struct block_map *reserved;    /* they have their place, written or not; NULL = none */
+    uint32_t placed_blocks;        /* for which chunk_has_place holds; chunk_set_crcs keeps it */
     uint8_t page[HEADER_SIZE];
 
     /* guarded by cache.lock */
@@ -191,7 +204,7 @@ struct store {
     struct store_index index;
     struct cache cache;
     struct store_sizes sizes;
-    struct map killed; /* id -> struct chunk_version: see store_version_holds. Fixed once open */
+    struct map suspicions;    /* id -> struct suspicion. Fixed once open */
     pthread_rwlock_t names;   /* written while a whole directory of chunks moves; taken last */
     pthread_mutex_t flushing; /* by syncfs; see struct chunk */
     pthread_mutex_t chores;   /* checkpoint and emptying the cache: one at a time */
@@ -239,6 +252,8 @@ int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);
 
 /* store_intent.c, needs the chunk's write lock */
 int intent_cover(struct store *s, struct chunk *c, bool durable);
+/* The same, durably, before blocks that have bytes are changed; none before `first_block`. */
+int intent_cover_overwrite(struct store *s, struct chunk *c, uint32_t first_block);
 
 /* store_cache.c */
 enum chunk_access { CHUNK_READ, CHUNK_WRITE };
@@ -264,6 +279,11 @@ bool cache_peek(struct store *s, const struct chunk_id *id, bool *ret_present,
 struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count);
 void chunk_forget_file(struct chunk *c); /* fd closed, tail freed */
 int chunk_usable(const struct chunk *c, struct store_fault *ret_fault);
+
+/* store_recover.c. Whether an unclean stop can explain that this block, which holds `data`, fails
+ * its check. Otherwise it has rotted. */
+bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
+                       const uint8_t data[BLOCK_SIZE]);
 
 /* store_load.c: reading a header from disk */
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,

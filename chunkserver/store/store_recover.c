@@ -19,7 +19,8 @@ enum { BATCH = 256, DIR_NAME_SIZE = 6 };
 
 struct recovery {
     struct store *store;
-    struct map named; /* ids in the intent log */
+    struct map named;       /* ids in the intent log */
+    struct map overwritten; /* id -> its overwrite in the intent log that begins first */
     bool unclean, all_suspect;
     bool kept_all; /* the kernel has lost no write of the last process */
     uint64_t generation_max;
@@ -166,26 +167,49 @@ static uint16_t blocks_on_disk(int fd)
     return (uint16_t)(blocks < MOST ? blocks : MOST);
 }
 
-static void note_killed(struct store *s, const struct chunk_header *h)
+static void note_suspicion(struct recovery *r, const struct chunk_header *h)
 {
-    struct chunk_version *version = xmalloc(sizeof *version);
-    *version = h->version;
-    free(map_put_bytes(&s->killed, slice_of(&h->id, sizeof h->id), version));
+    struct slice key = slice_of(&h->id, sizeof h->id);
+    const struct intent *overwrite = map_get_bytes(&r->overwritten, key);
+    struct suspicion *n = xmalloc(sizeof *n);
+    *n = (struct suspicion){.version = h->version, .was_killed = r->kept_all};
+    if (!r->all_suspect && r->store->label.logs_overwrites)
+        n->first_overwritten = overwrite ? overwrite->first_block : CHUNK_BLOCK_COUNT;
+    free(map_put_bytes(&r->store->suspicions, key, n));
+}
+
+/* NULL: it was a suspect before this start, or has changed since. */
+static const struct suspicion *suspicion_of(const struct store *s, const struct chunk_id *id,
+                                            const struct chunk_version *version)
+{
+    const struct suspicion *n = map_get_bytes(&s->suspicions, slice_of(id, sizeof *id));
+    return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
 }
 
 bool store_version_holds(const struct store *s, const struct store_entry *e)
 {
-    const struct chunk_version *killed = map_get_bytes(&s->killed, slice_of(&e->id, sizeof e->id));
-    return !(e->flags & STORE_ENTRY_SUSPECT) ||
-           (killed && chunk_version_compare(killed, &e->version) == 0);
+    const struct suspicion *n = suspicion_of(s, &e->id, &e->version);
+    return !(e->flags & STORE_ENTRY_SUSPECT) || (n && n->was_killed);
+}
+
+/* A write into a hole that the disk has missed leaves the hole, since a file system maps a new
+ * block only once it is written. */
+bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
+                       const uint8_t data[BLOCK_SIZE])
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    if (!(c->header.flags & HEADER_SUSPECT) || header_is_lost(&c->header, block))
+        return false;
+    const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
+    return !n || block >= n->first_overwritten || memcmp(data, zeros, BLOCK_SIZE) == 0;
 }
 
 void store_recover_release(struct store *s)
 {
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&s->killed, &cursor));)
+    for (struct map_entry *e; (e = map_next(&s->suspicions, &cursor));)
         free(e->value);
-    map_release(&s->killed);
+    map_release(&s->suspicions);
 }
 
 /* The header of one file: what the index shall say of it, and the mark when it is suspect. */
@@ -220,8 +244,8 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
         return status;
     if (!suspect || !r->unclean)
         return 0;
-    if (r->kept_all && !(h.flags & HEADER_SUSPECT))
-        note_killed(r->store, &h);
+    if (!(h.flags & HEADER_SUSPECT))
+        note_suspicion(r, &h);
     /* Also one that is marked: an earlier start may have ended before its mark was on the disk, and
      * the kernel does not write again what it failed to write. */
     h.flags |= HEADER_SUSPECT;
@@ -277,8 +301,12 @@ static int read_log(struct recovery *r, struct intent **ret_intents, uint32_t *r
     int status =
         intent_read(&r->store->intents, r->store->label.generation_clean, ret_intents, ret_count);
     for (uint32_t i = 0; status == 0 && i < *ret_count; i++) {
-        const struct intent *n = &(*ret_intents)[i];
-        (void)map_put_bytes(&r->named, slice_of(&n->id, sizeof n->id), &yes);
+        struct intent *n = &(*ret_intents)[i];
+        struct slice key = slice_of(&n->id, sizeof n->id);
+        const struct intent *first = map_get_bytes(&r->overwritten, key);
+        (void)map_put_bytes(&r->named, key, &yes);
+        if (n->is_overwrite && (!first || n->first_block < first->first_block))
+            (void)map_put_bytes(&r->overwritten, key, n);
         if (n->generation > r->generation_max)
             r->generation_max = n->generation;
     }
@@ -291,7 +319,7 @@ static int repair_index(struct recovery *r, const struct intent *intents, uint32
     for (uint32_t i = 0; i < count && status == 0; i++) {
         struct store_entry e = {
             .id = intents[i].id, .shard = intents[i].shard, .copies = intents[i].copies};
-        status = visit_file(r, &e);
+        status = intents[i].is_overwrite ? 0 : visit_file(r, &e);
     }
     return status;
 }
@@ -351,6 +379,7 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
     r->kept_all = index_trusted;
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
+    map_init(&r->overwritten, random_u64());
     int status = log_whole ? read_log(r, &intents, &count) : 0;
     if (status == -ERR_IO && store_disk_answers(s)) { /* it can be rebuilt, the chunks cannot */
         log_whole = false;
@@ -385,6 +414,7 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         intent_next_generation(&s->intents, r->generation_max + 1);
     }
     map_release(&r->named);
+    map_release(&r->overwritten);
     free(intents);
     free(r);
     return status;

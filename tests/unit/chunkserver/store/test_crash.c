@@ -27,7 +27,7 @@ static void failed_flush_is_final(void)
     struct chunk_id id = id_of(1);
     CU_ASSERT_EQUAL(put_sync(1, 0, "a", 1, 1), 0);
     disk_fail_flushes(1);
-    CU_ASSERT_EQUAL(put_sync(1, 0, "b", 1, 2), -ERR_TARGET_FAILED);
+    CU_ASSERT_EQUAL(put_sync(1, BLOCK_SIZE, "b", 1, 2), -ERR_TARGET_FAILED);
     CU_ASSERT_EQUAL(store_sync(f.store, &id), -ERR_TARGET_FAILED);
     CU_ASSERT_EQUAL(put(1, 0, "c", 1, 3), -ERR_TARGET_FAILED);
     CU_ASSERT_EQUAL(get(1, 0, BLOCK_SIZE, back, &r, NULL), -ERR_TARGET_FAILED);
@@ -103,7 +103,7 @@ static int in_a_child(int (*run)(void))
 static int fail_a_flush(void)
 {
     disk_fail_flushes(1);
-    return put_sync(1, 0, "b", 1, 2) == -ERR_TARGET_FAILED ? 0 : 1;
+    return put_sync(1, BLOCK_SIZE, "b", 1, 2) == -ERR_TARGET_FAILED ? 0 : 1;
 }
 
 /* As failed_flush_is_told, but the process is killed before it can let go of the target. */
@@ -293,6 +293,41 @@ static void torn_append_is_cut_off(void)
         CU_ASSERT(r.length == synced && memcmp(back, data, synced) == 0);
         CU_ASSERT_EQUAL(check_faults(true), 0);
         CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
+    }
+}
+
+/* D35: a chunk that was only appended to, one whose end was overwritten, one that was overwritten
+ * twice, and a truncated one. Only a block that a write can have torn is taken as it is. */
+static void rot_is_no_torn_write(void)
+{
+    enum { CHUNKS = 4 };
+    static const uint32_t first_torn[CHUNKS] = {8, 5, 0, 6};
+    static const uint8_t zeros[BLOCK_SIZE];
+    fill(data, 8 * BLOCK_SIZE, 1);
+    for (uint64_t round = 0; round < 2; round++) {
+        uint64_t first = 1 + round * CHUNKS;
+        struct chunk_id appended = id_of(first), truncated = id_of(first + 3);
+        for (uint64_t i = first; i < first + CHUNKS; i++) {
+            CU_ASSERT_EQUAL(put_sync(i, 0, data, 4 * BLOCK_SIZE, 1), 0);
+            CU_ASSERT_EQUAL(put(i, 4 * BLOCK_SIZE, data, 4 * BLOCK_SIZE, 2), 0);
+        }
+        CU_ASSERT_EQUAL(put(first + 1, 5 * BLOCK_SIZE + 1, data, 1, 3), 0);
+        CU_ASSERT_EQUAL(put(first + 2, 5 * BLOCK_SIZE, data, 1, 3), 0);
+        CU_ASSERT_EQUAL(put(first + 2, 4 * BLOCK_SIZE, data, 1, 4), 0);
+        CU_ASSERT_EQUAL(
+            store_truncate(f.store, &truncated, (struct chunk_version){1, 3}, 6 * BLOCK_SIZE, NULL),
+            0);
+        CU_ASSERT_EQUAL(put(first + 3, 6 * BLOCK_SIZE, data, 2 * BLOCK_SIZE, 4), 0);
+        for (uint64_t i = 0; i < CHUNKS * 8; i++)
+            damage(first + i / 8, HEADER + i % 8 * BLOCK_SIZE + 7, 1);
+        (round == 0 ? reopen_killed : reopen_scanned)();
+        for (uint32_t i = 0; i < CHUNKS * 8; i++) {
+            struct chunk_id id = id_of(first + i / 8);
+            CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
+                            i % 8 >= first_torn[i / 8] ? 0 : -ERR_REFUSED);
+        }
+        overwrite(first, HEADER + 5 * BLOCK_SIZE, zeros, BLOCK_SIZE); /* the disk has missed it */
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), 0);
     }
 }
 
@@ -505,6 +540,7 @@ static void random_operations_equal_a_model(void)
     T(bad_label_page_is_written_anew)     \
     T(half_made_chunk_is_none)            \
     T(torn_write_is_suspect)              \
+    T(rot_is_no_torn_write)               \
     T(torn_append_is_cut_off)             \
     T(suspects_are_few)                   \
     T(damage_of_header_bytes)             \

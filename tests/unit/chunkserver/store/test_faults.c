@@ -151,7 +151,7 @@ static void failed_flush_is_judged_by_the_disk(void)
     fill(old, sizeof old, 1);
     fill(new, sizeof new, 2);
     CU_ASSERT_EQUAL(put_sync(1, 0, old, sizeof old, 1), 0);
-    disk_fail_flushes(1);
+    disk_fail_flush_after(1); /* that of the intent log */
     CU_ASSERT_EQUAL(put_sync(1, BLOCK_SIZE, new, BLOCK_SIZE, 2), -ERR_TARGET_FAILED);
     file_of(1, path);
     CU_ASSERT_EQUAL_FATAL(stat(path, &st), 0);

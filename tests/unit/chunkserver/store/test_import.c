@@ -121,6 +121,8 @@ static void bad_block_of_the_winner(void)
     CU_ASSERT(read_block(1) == 0 && memcmp(back, fresh + BLOCK_SIZE, BLOCK_SIZE) == 0);
     reopen_killed();
     CU_ASSERT_EQUAL(read_block(100), -ERR_CORRUPT);
+    bool is_lost = false;
+    CU_ASSERT(store_lost_block(f.store, &id, 100, &is_lost) == 0 && is_lost);
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100), -ERR_REFUSED);
 }
 
@@ -129,6 +131,7 @@ static void torn_block_of_the_winner(void)
 {
     struct chunk_id id = id_of(1);
     write_new();
+    CU_ASSERT_EQUAL(put(1, 100 * BLOCK_SIZE, fresh + 100 * BLOCK_SIZE, BLOCK_SIZE, 9), 0);
     reopen_killed();
     damage(1, HEADER + 100 * BLOCK_SIZE, 1);
     export_and_go_back();
