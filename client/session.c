@@ -301,11 +301,16 @@ void session_leader_changed(struct client *c, bool is_up)
 
 /* ---- lost ---- */
 
+static void lose_locks(struct client_file *f, void *arg)
+{
+    (void)arg;
+    locks_lost(f);
+}
+
 static void abandon_file(struct client_file *f, void *arg)
 {
     (void)arg;
     f->c->session.reclaim_wanted = true;
-    locks_lost(f);
     if (f->dirty) {
         file_tell_dropped(f, -ERR_IO);
         file_fail(f, -ERR_IO);
@@ -327,6 +332,7 @@ void session_lost(struct client *c, uint64_t session)
     s->alive_sent = false;
     c->counters.sessions_lost++;
     client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});
+    files_each(c, lose_locks, NULL); /* before any call fails: its end asks about them (L41) */
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
     write_behind_lost(c);

@@ -172,9 +172,12 @@ void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 static void on_read(void *arg, int status, const struct slice *pieces, unsigned count, size_t size)
 {
     const struct request *r = arg;
-    if (r->req && !r->m->ended && client_handle_is_lost(r->file->handle))
-        status =
-            -ERR_NO_LOCKS; /* L41. Also after a success: the bytes may be from after the loss */
+    bool is_wanted = r->req && !r->m->ended;
+    /* L41. Also after a success: the bytes may be from after the loss. */
+    if (is_wanted && client_handle_is_lost(r->file->handle))
+        status = -ERR_NO_LOCKS;
+    else if (is_wanted && status != 0 && r->lock_losses != client_lock_losses(r->m->client))
+        status = -ERR_ASK_AGAIN; /* the fence knows whether the reader has lost a lock elsewhere */
     fuse_req_t req = request_end(arg);
     if (!req)
         return;
@@ -200,6 +203,7 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
         client_note_read(request_mount(req)->client, inode);
     struct request *r = request_new(req);
     r->file = open_file_of(fi);
+    r->lock_losses = client_lock_losses(r->m->client);
     if (fi->lock_owner != 0) /* the kernel sets it only for a direct read */
         client_read_direct(r->file->handle, (uint64_t)offset, size, on_read, r);
     else

@@ -36,7 +36,7 @@ struct request {
     struct client_handle *flushed;
     int status; /* of the flush */
     uint64_t lock_owner;
-    uint64_t lock_losses; /* of a write: client_lock_losses at its arrival */
+    uint64_t lock_losses; /* of a read or write: client_lock_losses at its arrival */
     struct directory *directory;
     bool plus;
     bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;

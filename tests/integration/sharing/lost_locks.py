@@ -278,6 +278,15 @@ def changes(top, change, locks):
     yield said(fcntl.lockf, lock, fcntl.LOCK_UN), said(change, top, fd)
 
 
+def reads_its_journal(top):
+    """The read waits when the mount learns of the loss. It is not of the locked file, and that file has unwritten bytes."""
+    fcntl.lockf(opened(f"{top}/database"), fcntl.LOCK_EX)
+    writer, reader = opened(f"{top}/journal"), opened(f"{top}/journal", os.O_RDWR | os.O_DIRECT)
+    os.pwrite(writer, b"new", 0)
+    yield "ready"
+    yield said(os.preadv, reader, [mmap.mmap(-1, 4096)], 4096)
+
+
 def contents(top):
     with open(f"{top}/file", "rb") as file:
         return sorted(os.listdir(top)), file.read(), os.listxattr(file.fileno()), os.fstat(file.fileno()).st_mode
@@ -386,10 +395,15 @@ def holders(here, there, pid):
         expect("a program's start", program.value(), "ready")
     for name, _, _ in names:  # else the writes would be buffered, and lost with the session
         contents(f"{there}/{name}")
+    with open(f"{there}/journal", "wb") as file:
+        file.write(bytes(8192))
+    reader = Program(reads_its_journal, here)
+    expect("the reader's start", reader.value(), "ready")
     with standing_still(pid):
-        for program in programs:
+        for program in programs + [reader]:
             program.go_on()
         fcntl.lockf(opened(f"{there}/{names[0][0]}/lock"), fcntl.LOCK_EX)
+    expect("a read that waited", reader.value(), "ENOLCK")
     for (name, _, locks), program in zip(names, programs):
         expect(f"{name}: a call that waited", program.value(), "EIO" if locks else "ok")
         if locks:
@@ -399,7 +413,7 @@ def holders(here, there, pid):
         expect(f"{name}: it has taken effect", said(contents, f"{there}/{name}") != "ok" or contents(f"{there}/{name}") != untouched, True)
     for name, program, wanted in ways:
         expect(name, program.step(), wanted)
-    for program in programs + [program for _, program, _ in ways]:
+    for program in programs + [reader] + [program for _, program, _ in ways]:
         program.end()
 
 
