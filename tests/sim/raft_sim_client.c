@@ -70,6 +70,10 @@ static void propose(struct sim *s, uint32_t number, struct node *n)
     struct raft_status st;
     struct entry_copy own = {.kind = RAFT_ENTRY_COMMAND, .command = {number, c->sequence}};
     unsigned count = (unsigned)prng_between(&s->prng, 1, 4);
+    /* A lone voter commits faster than learners can write single entries. They would never catch
+     * up, and the run would not converge. */
+    if (s->calm && s->profile.batch_max == 1)
+        count = 1;
     raft_status_get(n->raft, &st);
     if (st.last_index + 64 >= LOG_MAX || c->sequence + 1 >= LOG_MAX)
         return; /* the run is at its end */
