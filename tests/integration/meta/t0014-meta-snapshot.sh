@@ -75,10 +75,10 @@ check "and it starts from that" wait_for 30 settled
 ckpts() { ls "$work/m$late/checkpoints" | grep -c ckpt; }
 check "more names" timeout 300 "$load" "$addresses" more 250000
 two() { [ "$(ckpts)" = 2 ] && [ "$(grep -ac checkpoint.done "$work/m$late.log")" -ge 2 ]; }
-# A slow disk ends the first so late that too little log is left for a second.
+# A slow disk ends the first so late that too little log is left for a second. A large state waits for more log.
 for round in 1 2 3 4; do
     wait_for 15 two && break
-    timeout 300 "$load" "$addresses" "more$round" 100000 > "$work/step.out" 2>&1
+    timeout 300 "$load" "$addresses" "more$round" $((100000 + ${NAMES:-0} / 2)) > "$work/step.out" 2>&1
 done
 check "two checkpoints are kept" wait_for 60 two
 meta_end $late 9
