@@ -85,9 +85,10 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
     uint32_t whole_first = (from + BLOCK_SIZE - 1) / BLOCK_SIZE, whole_end = to / BLOCK_SIZE;
     uint32_t head_end = whole_first * BLOCK_SIZE < to ? whole_first * BLOCK_SIZE : to;
     uint32_t tail_from = whole_end >= whole_first ? whole_end * BLOCK_SIZE : to;
+    struct block_range blocks = {from / BLOCK_SIZE, (to - 1) / BLOCK_SIZE};
     int status = check_edge(s, c, tail_from, to, ret_fault);
     if (status == 0 && from < to)
-        status = intent_cover_overwrite(s, c, from / BLOCK_SIZE);
+        status = intent_cover_overwrite(s, c, blocks);
     if (status == 0)
         status = zero_edge(s, c, from, head_end, ret_fault);
     if (status == 0)
@@ -192,12 +193,26 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
     return edit_end(s, c, chunk_write_header(s, c, (struct block_range){0, 0}));
 }
 
+/* A write whose CRCs did not reach the disk may have left its bytes. The next torn write there must
+ * find zeros, or it would be taken for rot (D35). */
+static void punch_holes(const struct chunk *c)
+{
+    for (uint32_t first = 0, end; first < CHUNK_BLOCK_COUNT; first = end + 1) {
+        for (end = first; end < CHUNK_BLOCK_COUNT && !chunk_has_place(c, end);)
+            end++;
+        if (end > first)
+            blocks_punch(c, first, end - 1);
+    }
+}
+
 int store_clear_suspect(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c;
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
+    if (c->header.flags & HEADER_SUSPECT)
+        punch_holes(c);
     c->header.flags &= ~(uint32_t)HEADER_SUSPECT;
     /* All of the CRC table: what lay behind the length goes with it. */
     struct block_range all = {0, CHUNK_BLOCK_COUNT - 1};

@@ -193,7 +193,7 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
 {
     const struct block_source *source = &p->source;
     struct block_range range = {source->first, source->last};
-    uint32_t holes = 0, homeless = 0;
+    uint32_t holes = 0, homeless = 0, last_written = 0;
     int status = 0;
     if (p->w->data.size == 0) {
         take_plan(c, p);
@@ -201,12 +201,13 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     }
     for (uint32_t block = range.first; block <= range.last; block++) {
         holes += chunk_crc(c, block) == 0;
+        last_written = chunk_crc(c, block) != 0 ? block : last_written;
         homeless += !chunk_has_place(c, block);
     }
     if (homeless > 0)
         status = store_take_space(s, (uint64_t)homeless * BLOCK_SIZE);
     if (status == 0 && holes <= range.last - range.first)
-        status = intent_cover_overwrite(s, c, range.first);
+        status = intent_cover_overwrite(s, c, (struct block_range){range.first, last_written});
     else if (status == 0 && !fresh)
         status = intent_cover(s, c, true);
     if (status == 0)

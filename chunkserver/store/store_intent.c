@@ -24,6 +24,7 @@ enum {
     INTENT_CRC_AT = INTENT_SIZE - 4,
     SHARD_BITS = 16,
     COPIES_BITS = 4,
+    BLOCK_BITS = 16,
     LOG_SEED = 0x494e544c,       /* a zeroed entry is not a valid one */
     OVERWRITE_SEED = 0x4f564552, /* to release 0.3.0 such an entry is not a valid one */
 };
@@ -34,8 +35,8 @@ static void pack(const struct intent *e, uint8_t at[INTENT_SIZE])
     put_u32(at + 8, e->id.index);
     put_u32(at + 12, e->id.generation);
     put_u64(at + 16, e->generation);
-    put_u32(at + 24,
-            e->is_overwrite ? e->first_block : e->shard | (uint32_t)e->copies << SHARD_BITS);
+    put_u32(at + 24, e->is_overwrite ? e->blocks.first | e->blocks.last << BLOCK_BITS
+                                     : e->shard | (uint32_t)e->copies << SHARD_BITS);
     put_u32(at + INTENT_CRC_AT,
             checksum_crc32(e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, at, INTENT_CRC_AT));
 }
@@ -51,7 +52,7 @@ static bool unpack(const uint8_t at[INTENT_SIZE], struct intent *ret_intent)
         e.copies = (uint8_t)(place >> SHARD_BITS);
     } else if (e.generation != 0 && crc == checksum_crc32(OVERWRITE_SEED, at, INTENT_CRC_AT)) {
         e.is_overwrite = true;
-        e.first_block = place;
+        e.blocks = (struct block_range){place & ((1u << BLOCK_BITS) - 1), place >> BLOCK_BITS};
     } else {
         return false;
     }
@@ -202,19 +203,31 @@ int intent_cover(struct store *s, struct chunk *c, bool durable)
     return is_covered ? 0 : cover(s, c, NULL, durable);
 }
 
-/* The first entry of a generation spares what lies before its block: a log that grows overwrites
- * only its last one. A second entry covers the whole chunk, so that there is no third flush. */
-int intent_cover_overwrite(struct store *s, struct chunk *c, uint32_t first_block)
+/* Each entry costs a flush. So one that follows another reaches further, by twice its length, in
+ * the direction in which the writes have moved. */
+static struct block_range widened(struct block_range old, struct block_range blocks)
+{
+    struct block_range r = range_around(old, blocks);
+    uint32_t more = 2 * (r.last - r.first + 1);
+    if (r.first < old.first)
+        r.first = r.first > more ? r.first - more : 0;
+    if (r.last > old.last)
+        r.last = r.last + more < CHUNK_BLOCK_COUNT ? r.last + more : CHUNK_BLOCK_COUNT - 1;
+    return r;
+}
+
+int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
 {
     bool has_entry = c->overwrite_generation == atomic_load(&s->intents.generation);
-    if (has_entry && first_block >= c->overwrite_block)
+    if (has_entry && blocks.first >= c->overwritten.first && blocks.last <= c->overwritten.last)
         return intent_cover(s, c, true);
-    struct intent e = {
-        .id = c->id, .is_overwrite = true, .first_block = has_entry ? 0 : first_block};
+    struct intent e = {.id = c->id,
+                       .is_overwrite = true,
+                       .blocks = has_entry ? widened(c->overwritten, blocks) : blocks};
     int status = cover(s, c, &e, true);
     if (status == 0) {
         c->overwrite_generation = e.generation;
-        c->overwrite_block = e.first_block;
+        c->overwritten = e.blocks;
     }
     return status;
 }

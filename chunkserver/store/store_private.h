@@ -71,6 +71,16 @@ enum { INTENT_SIZE = 32, INTENT_CAPACITY = 32768, INTENT_HIGH_WATER = INTENT_CAP
 /* More changes than this are not kept in memory for an index that cannot be written. */
 enum { CHANGES_MAX = 4 * INTENT_CAPACITY };
 
+struct block_range {
+    uint32_t first, last; /* both included */
+};
+
+static inline struct block_range range_around(struct block_range a, struct block_range b)
+{
+    return (struct block_range){a.first < b.first ? a.first : b.first,
+                                a.last > b.last ? a.last : b.last};
+}
+
 /* The chunk changes in this generation; or, as an *overwrite*, blocks of it that have bytes do. */
 struct intent {
     struct chunk_id id;
@@ -78,14 +88,14 @@ struct intent {
     bool is_overwrite;
     uint32_t shard; /* with `copies`: not of an overwrite */
     uint8_t copies;
-    uint32_t first_block; /* of an overwrite: no block before it */
+    struct block_range blocks; /* of an overwrite */
 };
 
 /* What the start that made a chunk suspect knew of it. It holds while the version stays. */
 struct suspicion {
     struct chunk_version version;
-    bool was_killed;            /* the kernel has kept all that was written */
-    uint32_t first_overwritten; /* CHUNK_BLOCK_COUNT: no block was */
+    bool was_killed;                /* the kernel has kept all that was written */
+    struct block_range overwritten; /* first > last: no block was */
 };
 
 struct intent_log {
@@ -127,12 +137,12 @@ struct chunk {
     enum chunk_state state;
     int fd; /* -1 unless PRESENT */
     struct chunk_header header;
-    uint8_t *tail;                 /* TAIL_SIZE bytes, NULL while no block that far is written */
-    uint64_t intent_generation;    /* covered by the intent log in this generation */
-    uint64_t overwrite_generation; /* likewise for overwrites, */
-    uint32_t overwrite_block;      /* from this block on */
-    struct block_map *reserved;    /* they have their place, written or not; NULL = none */
-    uint32_t placed_blocks;        /* for which chunk_has_place holds; chunk_set_crcs keeps it */
+    uint8_t *tail;                  /* TAIL_SIZE bytes, NULL while no block that far is written */
+    uint64_t intent_generation;     /* covered by the intent log in this generation */
+    uint64_t overwrite_generation;  /* likewise for overwrites, */
+    struct block_range overwritten; /* of these blocks */
+    struct block_map *reserved;     /* they have their place, written or not; NULL = none */
+    uint32_t placed_blocks;         /* for which chunk_has_place holds; chunk_set_crcs keeps it */
     uint8_t page[HEADER_SIZE];
 
     /* guarded by cache.lock */
@@ -252,8 +262,8 @@ int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);
 
 /* store_intent.c, needs the chunk's write lock */
 int intent_cover(struct store *s, struct chunk *c, bool durable);
-/* The same, durably, before blocks that have bytes are changed; none before `first_block`. */
-int intent_cover_overwrite(struct store *s, struct chunk *c, uint32_t first_block);
+/* The same, durably, before these blocks are changed, of which some have bytes. */
+int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks);
 
 /* store_cache.c */
 enum chunk_access { CHUNK_READ, CHUNK_WRITE };
@@ -290,9 +300,6 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
                 struct chunk_header *ret_header, uint8_t page[HEADER_SIZE], uint8_t **ret_tail);
 
 /* store_blocks.c: writing back what is in memory */
-struct block_range {
-    uint32_t first, last; /* both included */
-};
 int chunk_write_header(struct store *s, struct chunk *c, struct block_range changed);
 /* A block fails its check, or cannot be read: counted, told in `ret_fault`, -ERR_CORRUPT. */
 int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,

@@ -20,7 +20,7 @@ enum { BATCH = 256, DIR_NAME_SIZE = 6 };
 struct recovery {
     struct store *store;
     struct map named;       /* ids in the intent log */
-    struct map overwritten; /* id -> its overwrite in the intent log that begins first */
+    struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
     bool unclean, all_suspect;
     bool kept_all; /* the kernel has lost no write of the last process */
     uint64_t generation_max;
@@ -172,9 +172,9 @@ static void note_suspicion(struct recovery *r, const struct chunk_header *h)
     struct slice key = slice_of(&h->id, sizeof h->id);
     const struct intent *overwrite = map_get_bytes(&r->overwritten, key);
     struct suspicion *n = xmalloc(sizeof *n);
-    *n = (struct suspicion){.version = h->version, .was_killed = r->kept_all};
+    *n = (struct suspicion){h->version, r->kept_all, {0, CHUNK_BLOCK_COUNT - 1}};
     if (!r->all_suspect && r->store->label.logs_overwrites)
-        n->first_overwritten = overwrite ? overwrite->first_block : CHUNK_BLOCK_COUNT;
+        n->overwritten = overwrite ? overwrite->blocks : (struct block_range){1, 0};
     free(map_put_bytes(&r->store->suspicions, key, n));
 }
 
@@ -201,7 +201,8 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
     if (!(c->header.flags & HEADER_SUSPECT) || header_is_lost(&c->header, block))
         return false;
     const struct suspicion *n = suspicion_of(s, &c->id, &c->header.version);
-    return !n || block >= n->first_overwritten || memcmp(data, zeros, BLOCK_SIZE) == 0;
+    return !n || (block >= n->overwritten.first && block <= n->overwritten.last) ||
+           memcmp(data, zeros, BLOCK_SIZE) == 0;
 }
 
 void store_recover_release(struct store *s)
@@ -303,9 +304,11 @@ static int read_log(struct recovery *r, struct intent **ret_intents, uint32_t *r
     for (uint32_t i = 0; status == 0 && i < *ret_count; i++) {
         struct intent *n = &(*ret_intents)[i];
         struct slice key = slice_of(&n->id, sizeof n->id);
-        const struct intent *first = map_get_bytes(&r->overwritten, key);
+        const struct intent *other = map_get_bytes(&r->overwritten, key);
         (void)map_put_bytes(&r->named, key, &yes);
-        if (n->is_overwrite && (!first || n->first_block < first->first_block))
+        if (n->is_overwrite && other)
+            n->blocks = range_around(n->blocks, other->blocks);
+        if (n->is_overwrite)
             (void)map_put_bytes(&r->overwritten, key, n);
         if (n->generation > r->generation_max)
             r->generation_max = n->generation;

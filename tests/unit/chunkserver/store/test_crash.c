@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -296,12 +297,12 @@ static void torn_append_is_cut_off(void)
     }
 }
 
-/* D35: a chunk that was only appended to, one whose end was overwritten, one that was overwritten
+/* D35: a chunk that was only appended to, one that was overwritten once, one that was
  * twice, and a truncated one. Only a block that a write can have torn is taken as it is. */
 static void rot_is_no_torn_write(void)
 {
     enum { CHUNKS = 4 };
-    static const uint32_t first_torn[CHUNKS] = {8, 5, 0, 6};
+    static const uint8_t torn[CHUNKS] = {0x00, 0x20, 0x3f, 0xc0}; /* a bit for each block */
     static const uint8_t zeros[BLOCK_SIZE];
     fill(data, 8 * BLOCK_SIZE, 1);
     for (uint64_t round = 0; round < 2; round++) {
@@ -324,11 +325,30 @@ static void rot_is_no_torn_write(void)
         for (uint32_t i = 0; i < CHUNKS * 8; i++) {
             struct chunk_id id = id_of(first + i / 8);
             CU_ASSERT_EQUAL(store_accept_block(f.store, &id, i % 8),
-                            i % 8 >= first_torn[i / 8] ? 0 : -ERR_REFUSED);
+                            torn[i / 8] >> i % 8 & 1 ? 0 : -ERR_REFUSED);
         }
         overwrite(first, HEADER + 5 * BLOCK_SIZE, zeros, BLOCK_SIZE); /* the disk has missed it */
         CU_ASSERT_EQUAL(store_accept_block(f.store, &appended, 5), 0);
     }
+}
+
+/* D35: bytes that reached the disk without their CRC would make the next torn write look like rot.
+ */
+static void resolved_suspect_has_real_holes(void)
+{
+    struct chunk_id id = id_of(1);
+    struct stat before, after;
+    char path[400];
+    fill(data, 8 * BLOCK_SIZE, 1);
+    CU_ASSERT_EQUAL(put(1, 9 * BLOCK_SIZE, data, BLOCK_SIZE, 1), 0);
+    overwrite(1, HEADER, data, 8 * BLOCK_SIZE);
+    reopen_scanned();
+    file_of(1, path);
+    CU_ASSERT_EQUAL_FATAL(stat(path, &before), 0);
+    CU_ASSERT_EQUAL(store_clear_suspect(f.store, &id), 0);
+    CU_ASSERT(stat(path, &after) == 0 &&
+              before.st_blocks - after.st_blocks == 8 * BLOCK_SIZE / 512);
+    CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
 /* Only what was written since the last checkpoint is suspect after a stop, not all there is. */
@@ -540,6 +560,7 @@ static void random_operations_equal_a_model(void)
     T(bad_label_page_is_written_anew)     \
     T(half_made_chunk_is_none)            \
     T(torn_write_is_suspect)              \
+    T(resolved_suspect_has_real_holes)    \
     T(rot_is_no_torn_write)               \
     T(torn_append_is_cut_off)             \
     T(suspects_are_few)                   \

@@ -363,7 +363,8 @@ static void more_chunks_than_the_cache(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
-/* A fresh file written in sequence costs no flush of the intent log, an old one a single one. */
+/* A fresh file written in sequence costs no flush of the intent log. An old one costs one each time
+ * the overwritten range has tripled (D35). */
 static void intent_log_costs_nothing_per_write(void)
 {
     fill(data, MIB, 8);
@@ -373,11 +374,11 @@ static void intent_log_costs_nothing_per_write(void)
     reopen_clean();
     for (uint32_t i = 0; i < 500; i++)
         CU_ASSERT_EQUAL(put(1, i * BLOCK_SIZE, data, BLOCK_SIZE, i + 100), 0);
-    CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 1);
+    CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 6);
     CU_ASSERT_EQUAL(store_sync_some(f.store, 70000), 0);
     CU_ASSERT_EQUAL(store_counters(f.store).checkpoints, 1);
     CU_ASSERT_EQUAL(put(1, 0, data, BLOCK_SIZE, 700), 0);
-    CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 2);
+    CU_ASSERT_EQUAL(store_counters(f.store).intent_syncs, 7);
 }
 
 static void put_in_shard(uint64_t inode, uint32_t shard, unsigned flags)
