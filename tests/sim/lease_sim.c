@@ -179,7 +179,7 @@ void sim_apply(struct world *w, const struct call *call, struct answer *ret)
     CHECK(w->last + 1 < LOG_MAX);
     struct state *s = &w->log[w->last + 1];
     const struct state *before = &w->log[w->last];
-    if (w->done[call->client][call->process].number == call->number) {
+    if (w->done[call->client][call->process].number >= call->number) { /* R22: also an older one */
         *ret = w->done[call->client][call->process].answer;
         ret->is_repeated = true;
         return;
