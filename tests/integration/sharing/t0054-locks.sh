@@ -7,7 +7,7 @@ cluster_up --meta 3 --chunk 1
 second=$work/second
 mkdir "$second"
 check "a second mount" "$cairn" mount "$D" "$second"
-locks() { timeout 100 python3 "$here/locks.py" "$M" "$second" "$@"; }
+locks() { timeout $((100 + CYCLES / 10)) python3 "$here/locks.py" "$M" "$second" "$@"; }
 mount_pid() { pgrep -f "^cairn-mount .*$second\$"; }
 check "each kind excludes the other mount" locks excludes
 check "who waits is woken, interrupted or killed" locks waits
