@@ -32,13 +32,33 @@ static void attach(struct chain *c, struct op *op, struct op *again)
     op_destroy(c, again);
 }
 
+/* S29: the store has one place for an id. The table that comes first gets it. A write for another
+ * one is refused before it is forwarded, or the members behind would keep what this one lacks. */
+static bool takes_id(struct chain *c, const struct chunk_state *k)
+{
+    struct chunk_state *others[COPIES_MAX + 1] = {NULL};
+    for (uint8_t copies = 1; copies <= COPIES_MAX; copies++) {
+        others[copies] = copies == k->shard->copies ? NULL : chunk_find(c, copies, &k->id);
+        if (k->is_taken || (others[copies] && others[copies]->exists))
+            return false;
+    }
+    for (uint8_t copies = 1; copies <= COPIES_MAX; copies++)
+        if (others[copies])
+            others[copies]->is_taken = true;
+    return true;
+}
+
 static void enqueue(struct chain *c, struct chunk_state *k, struct op *op)
 {
     bool creates = !k->exists && op->kind == CHAIN_WRITE;
+    if (creates && !takes_id(c, k)) {
+        refuse(c, op, -ERR_STALE_HANDLE);
+        return;
+    }
     k->latest = op->version;
     k->exists = op->kind != CHAIN_DELETE;
     if (op->kind == CHAIN_DELETE)
-        tombstone_add(c, &k->id);
+        tombstone_add(c, k->shard->copies, &k->id);
     list_append(&k->pending, &op->node);
     k->pending_count++;
     if (k->shard->pending_count++ == 0)
@@ -89,7 +109,7 @@ static int client_error(struct chain *c, struct chunk_state *k, const struct op 
         return -ERR_NO_SESSION;
     if (op->kind == CHAIN_DELETE)
         return 0;
-    if (tombstone_has(c, &k->id))
+    if (tombstone_has(c, k))
         return -ERR_STALE_HANDLE;
     bool creates = op->kind == CHAIN_WRITE && (op->flags & CHUNK_WRITE_CREATE);
     /* That it is not here would be a read, and a leaving head may be behind the others already. */
@@ -146,7 +166,7 @@ static void accept_peer_sync(struct chain *c, struct chunk_state *k, struct op *
 
 static void accept_peer(struct chain *c, struct chunk_state *k, struct op *op)
 {
-    if (op->kind != CHAIN_DELETE && tombstone_has(c, &k->id) && !pending_find(k, op->version)) {
+    if (op->kind != CHAIN_DELETE && tombstone_has(c, k) && !pending_find(k, op->version)) {
         refuse(c, op, -ERR_STALE_HANDLE);
         return;
     }
@@ -211,8 +231,7 @@ void op_accept(struct chain *c, struct chunk_state *k, struct op *take_op)
     if (take_op->kind == OP_READ)
         read_place(c, k->shard, k, take_op);
     else if (take_op->kind > CHAIN_DELETE) {
-        bool dead =
-            take_op->kind != OP_DELETE_LOCAL && !take_op->absent && tombstone_has(c, &k->id);
+        bool dead = take_op->kind != OP_DELETE_LOCAL && !take_op->absent && tombstone_has(c, k);
         if (dead)
             refuse(c, take_op, -ERR_STALE_HANDLE);
         else

@@ -191,6 +191,7 @@ struct chain_done {
      * a suspect chunk the bytes were read, too: CHAIN_CRC_BAD */
     const uint32_t *crcs;
     uint32_t crc_count;
+    bool is_taken; /* STORE_LOAD: it is absent, and a chunk of another table has its id */
 };
 
 struct chain_event {

@@ -54,6 +54,13 @@ struct op_id {
     struct chunk_version version;
 };
 
+/* The key of chunk states and tombstones. A client names the table of a chunk. If it names a wrong
+ * one, that must not get in the way of the chunk in the right one (S29). */
+struct table_id {
+    struct chunk_id id;
+    uint64_t copies;
+};
+
 /* CHUNK_UNKNOWN -> LOADING -> (RESOLVING ->) READY; back to UNKNOWN when what is in memory may
  * differ from what is stored. */
 enum chunk_load { CHUNK_UNKNOWN, CHUNK_LOADING, CHUNK_RESOLVING, CHUNK_READY };
@@ -65,10 +72,11 @@ struct chunk_state {
     struct list shard_node, lru_node; /* lru: linked only while idle */
     struct list rerun_node;           /* unlocked: to be run at the end of the step */
     enum chunk_load load;
-    bool exists;  /* after the last accepted op */
-    bool suspect; /* as loaded; only an authority resolves it */
-    bool lost;    /* as loaded: it has lost blocks, which a member that returns may still have */
-    bool look;    /* to be loaded although nobody waits for it */
+    bool exists;   /* after the last accepted op */
+    bool is_taken; /* a chunk of another table has its id here, or has had it */
+    bool suspect;  /* as loaded; only an authority resolves it */
+    bool lost;     /* as loaded: it has lost blocks, which a member that returns may still have */
+    bool look;     /* to be loaded although nobody waits for it */
     bool store_busy;
     int64_t store_retry_ms; /* after a failure that must not be answered yet */
     bool reload;            /* set UNKNOWN as soon as the store is idle */
@@ -176,7 +184,7 @@ struct read {
 
 struct tombstone {
     struct list node;
-    struct chunk_id id;
+    struct table_id id;
     int64_t expires_ms;
 };
 
@@ -247,7 +255,7 @@ void work_set_op(struct chain_work *w, const struct op *op);
 void graveyard_empty(struct chain *c);
 
 /* chunk.c */
-struct chunk_state *chunk_find(const struct chain *c, const struct chunk_id *id);
+struct chunk_state *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id);
 /* NULL when all chunks in memory are busy. */
 struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chunk_id *id);
 void chunk_idle_check(struct chain *c, struct chunk_state *k);
@@ -256,8 +264,8 @@ void chunk_free(struct chain *c, struct chunk_state *k);
 const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, uint64_t op);
 void memory_add(struct chunk_state *k, const struct op *op);
 void memory_forget(struct chunk_state *k);
-void tombstone_add(struct chain *c, const struct chunk_id *id);
-bool tombstone_has(struct chain *c, const struct chunk_id *id);
+void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id);
+bool tombstone_has(struct chain *c, const struct chunk_state *k);
 void tombstones_expire(struct chain *c);
 void tombstones_release(struct chain *c);
 

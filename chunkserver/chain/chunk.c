@@ -7,9 +7,14 @@
 
 #include "common/base/banned.h"
 
-struct chunk_state *chunk_find(const struct chain *c, const struct chunk_id *id)
+static struct slice key_of(const struct table_id *id)
 {
-    return map_get_bytes(&c->chunks, chunk_key(id));
+    return slice_of(id, sizeof *id);
+}
+
+struct chunk_state *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id)
+{
+    return map_get_bytes(&c->chunks, key_of(&(struct table_id){*id, copies}));
 }
 
 bool chunk_is_idle(const struct chunk_state *k)
@@ -22,7 +27,7 @@ bool chunk_is_idle(const struct chunk_state *k)
 void chunk_free(struct chain *c, struct chunk_state *k)
 {
     CHECK_OBJ(k, CHUNK_MAGIC);
-    (void)map_remove_bytes(&c->chunks, chunk_key(&k->id));
+    (void)map_remove_bytes(&c->chunks, key_of(&(struct table_id){k->id, k->shard->copies}));
     list_remove(&k->shard_node);
     list_remove(&k->lru_node);
     list_remove(&k->rerun_node);
@@ -40,9 +45,11 @@ void chunk_idle_check(struct chain *c, struct chunk_state *k)
 
 struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chunk_id *id)
 {
-    struct chunk_state *k = chunk_find(c, id);
-    if (k)
+    struct chunk_state *k = chunk_find(c, s->copies, id);
+    if (k && (k->shard == s || !chunk_is_idle(k)))
         return k->shard == s ? k : NULL;
+    if (k) /* one of the two is misplaced (S28) */
+        chunk_free(c, k);
     if (c->chunks.count >= c->options.chunks_max) {
         if (list_empty(&c->idle))
             return NULL;
@@ -64,7 +71,7 @@ struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chu
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && resync_covers(s->members[i].job, id))
             k->mirrored |= member_bit(i);
-    (void)map_put_bytes(&c->chunks, chunk_key(id), k);
+    (void)map_put_bytes(&c->chunks, key_of(&(struct table_id){*id, s->copies}), k);
     return k;
 }
 
@@ -95,28 +102,30 @@ void memory_forget(struct chunk_state *k)
 
 static void tombstone_drop(struct chain *c, struct tombstone *t)
 {
-    (void)map_remove_bytes(&c->tombstones, chunk_key(&t->id));
+    (void)map_remove_bytes(&c->tombstones, key_of(&t->id));
     list_remove(&t->node);
     free(t);
 }
 
-void tombstone_add(struct chain *c, const struct chunk_id *id)
+void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id)
 {
-    struct tombstone *t = map_get_bytes(&c->tombstones, chunk_key(id));
+    const struct table_id key = {*id, copies};
+    struct tombstone *t = map_get_bytes(&c->tombstones, key_of(&key));
     if (t)
         tombstone_drop(c, t);
     while (c->tombstones.count >= c->options.tombstones_max)
         tombstone_drop(c, CONTAINER_OF(c->dead.next, struct tombstone, node));
     t = xcalloc(1, sizeof *t);
-    t->id = *id;
+    t->id = key;
     t->expires_ms = c->now_ms + c->options.tombstone_ms;
     list_append(&c->dead, &t->node);
-    (void)map_put_bytes(&c->tombstones, chunk_key(id), t);
+    (void)map_put_bytes(&c->tombstones, key_of(&key), t);
 }
 
-bool tombstone_has(struct chain *c, const struct chunk_id *id)
+bool tombstone_has(struct chain *c, const struct chunk_state *k)
 {
-    return map_get_bytes(&c->tombstones, chunk_key(id)) != NULL;
+    return map_get_bytes(&c->tombstones, key_of(&(struct table_id){k->id, k->shard->copies})) !=
+           NULL;
 }
 
 void tombstones_expire(struct chain *c)

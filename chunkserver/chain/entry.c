@@ -115,12 +115,12 @@ void entry_delete(struct chain *c, const struct chain_event *event)
     op->id = event->u.delete.id;
     op->absent = event->u.delete.quarantine;
     struct shard *s = shard_find(c, event->u.delete.copies, event->u.delete.shard);
-    struct chunk_state *k = chunk_find(c, &op->id);
+    struct chunk_state *k = chunk_find(c, event->u.delete.copies, &op->id);
     if (k && s && k->shard != s) {
         op_refuse(c, op, 0); /* it lives in another shard: what is to go is not here */
         return;
     }
-    tombstone_add(c, &op->id);
+    tombstone_add(c, event->u.delete.copies, &op->id);
     k = s ? chunk_get(c, s, &op->id) : NULL;
     if (!k) {
         op_refuse(c, op, s ? -ERR_BUSY : -ERR_STALE);

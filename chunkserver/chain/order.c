@@ -66,13 +66,15 @@ void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_
     list_append(&k->arrivals, &take_op->node);
 }
 
-/* A peer knows that the chunk is dead, so it is: ids are never used again. */
+/* A peer knows that the chunk is dead, so it is: ids are never used again. Or its id is taken by a
+ * chunk of another table (S29). The copy stays in the quarantine for a day. */
 void chunk_bury(struct chain *c, struct chunk_state *k)
 {
     struct chain_event none = {0};
     struct op *op = op_create(c, OP_DELETE_LOCAL, &none);
     op->id = k->id;
-    tombstone_add(c, &k->id);
+    op->absent = true;
+    tombstone_add(c, k->shard->copies, &k->id);
     chunk_delete_local(c, k, op);
 }
 
@@ -118,7 +120,7 @@ static void load_if_needed(struct chain *c, struct chunk_state *k)
         return; /* is_replaced */
     k->reload = k->look = false;
     k->load = CHUNK_LOADING;
-    if (proof_asks(k->shard) && !tombstone_has(c, &k->id)) {
+    if (proof_asks(k->shard) && !tombstone_has(c, k)) {
         proof_load(c, k);
         return;
     }
@@ -195,7 +197,7 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
 static void loaded_damaged(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
-    if (k->reload || !shard_is_insync(s) || s->proof.waits || tombstone_has(c, &k->id)) {
+    if (k->reload || !shard_is_insync(s) || s->proof.waits || tombstone_has(c, k)) {
         k->latest = (struct chunk_version){0};
         return;
     }
@@ -232,6 +234,7 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
         return;
     }
     k->exists = done->exists;
+    k->is_taken = done->is_taken;
     k->suspect = done->exists && done->suspect;
     k->lost = done->exists && done->lost;
     k->latest = done->exists ? done->version : (struct chunk_version){0};
@@ -412,6 +415,10 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
     if (!op)
         return;
     op->storing = false;
+    if (done->status == -ERR_STALE_HANDLE) { /* S29: the chunk is at fault, not this member */
+        chunk_bury(c, k);
+        return;
+    }
     if (done->status) {
         store_failed(c, k, done->status);
         return;

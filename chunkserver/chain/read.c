@@ -72,7 +72,7 @@ void read_start(struct chain *c, struct shard *s, struct op *take_op)
     int error = serve_check(c, s);
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
-    struct chunk_state *k = chunk_find(c, &take_op->id);
+    struct chunk_state *k = chunk_find(c, s->copies, &take_op->id);
     bool loads = c->options.has_suspects || proof_asks(s) || (k && k->load == CHUNK_RESOLVING);
     if (!error && loads) {
         k = chunk_get(c, s, &take_op->id);
@@ -109,7 +109,7 @@ static bool is_acknowledged(const struct chunk_state *k, struct chunk_version ve
 
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk ? a->chunk : chunk_find(c, &a->chunk_id);
+    struct chunk_state *k = a->chunk ? a->chunk : chunk_find(c, a->shard->copies, &a->chunk_id);
     int status = done->status;
     if (status && done->damaged && shard_is_insync(a->shard)) {
         k = k ? k : chunk_get(c, a->shard, &a->chunk_id);

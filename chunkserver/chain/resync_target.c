@@ -114,7 +114,7 @@ static void on_witness_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_witness_read *m = event->u.witness_read;
     struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
-    const struct chunk_state *k = chunk_find(c, &m->id);
+    const struct chunk_state *k = chunk_find(c, m->shard.copies, &m->id);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && k && !chunk_store_is_idle(k))
         error = -ERR_BUSY;

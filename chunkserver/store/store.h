@@ -186,6 +186,7 @@ struct store_write {
 /* Writes data, then CRCs, version and length. Whole blocks get the given CRCs, compared with the
  * data first (-ERR_CORRUPT, with the block in `ret_fault`). Blocks covered in part are read,
  * checked and merged (hazard D6): a bad old block refuses the write with -ERR_CORRUPT.
+ * -ERR_STALE_HANDLE: it would create a chunk that is here in another table.
  * -ERR_LOST_CHUNK without STORE_WRITE_CREATE for a missing chunk. -ERR_NO_SPACE below the reserve
  * or from the disk. Every refusal leaves the chunk, its version included, as it was. System calls,
  * steady state: 4 KiB over an existing block: 2 (1 for block 0). New small file: openat and

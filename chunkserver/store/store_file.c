@@ -238,6 +238,8 @@ static int put_away_stray(struct store *s, struct chunk *c, const struct store_w
     if (c->state == CHUNK_ABSENT || !(w->flags & STORE_WRITE_CREATE) ||
         (e.shard == w->shard && e.copies == w->copies))
         return 0;
+    if (e.copies != w->copies) /* S29: nothing here says which of the two is the file's */
+        return -ERR_STALE_HANDLE;
     int status = intent_cover(s, c, false);
     store_file_name(&e, name);
     if (status == 0)

@@ -40,6 +40,7 @@ struct chunkserver_config {
     uint32_t probe_ms;     /* the disk is asked for its label once in this time; 0 = 30 s */
     uint32_t inventory_ms; /* all chunks are offered to the leader once in this time; 0 = 1 h */
     uint32_t doubt_ms;     /* dead is what is called so twice, so far apart; 0 = 10 min */
+    bool takes_any_shard;  /* for tests: a chunk need not be in the shard that the ring gives it */
 };
 
 enum chunkserver_end {

@@ -54,7 +54,8 @@ struct store_action {
     struct chain_work item; /* payload referenced, crcs not valid: see crcs */
     uint32_t *crcs;         /* given with the item */
     uint32_t crc_count;
-    bool checked; /* crcs were compared with the payload at arrival */
+    uint32_t shard_count; /* of the table, which a worker cannot read */
+    bool checked;         /* crcs were compared with the payload at arrival */
     struct store_fault fault;
     /* results */
     struct buf *data;
@@ -389,6 +390,9 @@ bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
 /* There is an answer, or will be none: those who waited are served or refused. */
 void strangers_look_again(struct chunkserver *cs);
 void strangers_drop(struct chunkserver *cs); /* without an answer */
+/* Any thread. The ring puts this chunk into another shard. */
+bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+                            const struct chunk_id *id, uint32_t shard);
 
 /* ---- chain_driver.c ---- */
 

@@ -169,6 +169,8 @@ static int scan(struct repair *r)
 {
     struct store_entry e;
     int status = store_stat(r->cs->store, &r->id, &e);
+    if (status == 0 && e.copies != r->shard.copies) /* S29: its members are others */
+        return -ERR_LOST_CHUNK;
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
         status = store_give_up(r->cs->store, &r->id, &r->is_new);
         /* Without a version no block of another copy can be proved right, so nobody is asked. */

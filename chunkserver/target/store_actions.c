@@ -61,10 +61,21 @@ static int run_write(struct store_action *a)
     return status == -ERR_TARGET_FAILED ? status : 0;
 }
 
+/* The store knows a chunk by its id alone. One in another shard or table is not this one (S29). */
+static int stat_here(const struct store_action *a, struct store_entry *ret_entry)
+{
+    const struct chain_work *w = &a->item;
+    int status = store_stat(a->cs->store, &w->chunk, ret_entry);
+    bool is_elsewhere =
+        status == 0 && (ret_entry->copies != w->copies || ret_entry->shard != w->shard);
+    return is_elsewhere ? -ERR_LOST_CHUNK : status;
+}
+
 static int run_load(struct store_action *a)
 {
-    struct store_entry e;
-    int status = store_stat(a->cs->store, &a->item.chunk, &e);
+    struct store_entry e = {.copies = a->item.copies};
+    int status = stat_here(a, &e);
+    a->action.done.is_taken = status == -ERR_LOST_CHUNK && e.copies != a->item.copies;
     if (status == -ERR_LOST_CHUNK)
         return 0;
     if (status != 0)
@@ -159,7 +170,10 @@ static int run_list(struct store_action *a)
     while (status == 0 && filled < max && count > 0) {
         status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
                             &count);
-        filled += status == 0 ? count : 0;
+        /* S28: a resync passes over what a client has misplaced in an earlier release. */
+        for (uint32_t i = filled, end = filled + count; status == 0 && i < end; i++)
+            if (!strangers_is_misplaced(a->cs, a->shard_count, &rows[i].id, w->shard))
+                rows[filled++] = rows[i];
     }
     a->entries = xcalloc(filled + 1, sizeof *a->entries); /* thousands may wait for the loop */
     for (uint32_t i = 0; i < filled; i++) {
@@ -201,7 +215,7 @@ static int run_crcs(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
     struct store_entry e;
-    int status = store_stat(a->cs->store, &w->chunk, &e);
+    int status = stat_here(a, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
         /* The source asks: nothing of a chunk without header can be used, it is copied again. */
         a->was_damaged = true;
@@ -238,7 +252,10 @@ static int run_delete(struct store_action *a)
 {
     /* What a resync or an inventory removes is kept for a while (D4); what the metadata dropped is
      * not. */
-    int status = store_delete(a->cs->store, &a->item.chunk, a->item.absent);
+    struct store_entry e;
+    int status = stat_here(a, &e);
+    if (status == 0)
+        status = store_delete(a->cs->store, &a->item.chunk, a->item.absent);
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
@@ -291,7 +308,7 @@ static int finish_copy(struct store_action *a, uint32_t length)
     struct store_write create = {
         .id = w->chunk, .shard = w->shard, .copies = w->copies, .flags = STORE_WRITE_CREATE};
     struct store_entry e;
-    int status = store_stat(a->cs->store, &w->chunk, &e);
+    int status = stat_here(a, &e);
     if (status == -ERR_LOST_CHUNK)
         status = store_write(a->cs->store, &create, &a->fault);
     if (status == 0)
@@ -441,6 +458,9 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
         log_warn("chunk.put_away",
                  "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
                  chunk, a->item.copies, a->item.shard);
+    else if (status == -ERR_STALE_HANDLE)
+        log_warn("chunk.refused", "chunk=%s shard=%u-%x: a chunk of another table has this id",
+                 chunk, a->item.copies, a->item.shard);
     else if (status == -ERR_CORRUPT && a->item.kind != CHAIN_WORK_RESYNC_COPY && !a->item.verify)
         log_warn("chunk.corrupt", "chunk=%s block=%u suspect=%d header=%d", chunk, a->fault.block,
                  a->fault.suspect, a->fault.header);
@@ -518,6 +538,7 @@ static struct store_action *action_create(struct chunkserver *cs, const struct c
     list_init(&a->action.node);
     a->cs = cs;
     a->item = *item;
+    a->shard_count = cs->table.shard_count;
     a->item.payload = item->payload ? buf_ref(item->payload) : NULL;
     a->item.crcs = (struct slice){0};
     a->crc_count = (uint32_t)(item->crcs.size / sizeof *a->crcs);

@@ -1,39 +1,58 @@
 /* Who may ask: requests of clients are compared with the allowlist. What comes by a session that
- * is newer than the list waits for the next one, which is asked for at once (S12). */
+ * is newer than the list waits for the next one, which is asked for at once (S12). The shard
+ * that a request names must be the chunk's (S28). */
 #include "chunkserver/target/private.h"
+#include "common/ring/ring.h"
 #include "common/base/banned.h"
 
-static int check(const struct chunkserver *cs, const struct rpc_request *q)
+/* What each request of a client names. */
+struct named {
+    uint64_t session;
+    struct chunk_id id;
+    uint32_t shard;
+    bool writes;
+};
+
+static int read_named(const struct rpc_request *q, struct named *ret)
 {
-    struct msg_chunk_write write;
-    struct msg_chunk_change change;
-    struct msg_chunk_read read;
-    struct msg_chunk_suspect suspect;
-    const struct uuid *client = &q->remote->identity.client;
-    int status;
+#define CASE(message, is_change)                                              \
+    case MSG_##message: {                                                     \
+        struct msg_##message m;                                               \
+        int status = decode_##message(q->body, &m);                           \
+        if (status == 0)                                                      \
+            *ret = (struct named){m.session, m.id, m.shard.shard, is_change}; \
+        return status;                                                        \
+    }
     switch (q->code) {
-    case MSG_chunk_write:
-        status = decode_chunk_write(q->body, &write);
-        return status
-                   ? status
-                   : allowlist_check(&cs->allowlist, write.session, client, write.id.inode, true);
-    case MSG_chunk_change:
-        status = decode_chunk_change(q->body, &change);
-        return status
-                   ? status
-                   : allowlist_check(&cs->allowlist, change.session, client, change.id.inode, true);
-    case MSG_chunk_read:
-        status = decode_chunk_read(q->body, &read);
-        return status ? status
-                      : allowlist_check(&cs->allowlist, read.session, client, read.id.inode, false);
-    case MSG_chunk_suspect:
-        status = decode_chunk_suspect(q->body, &suspect);
-        return status ? status
-                      : allowlist_check(&cs->allowlist, suspect.session, client, suspect.id.inode,
-                                        false);
+        CASE(chunk_write, true)
+        CASE(chunk_change, true)
+        CASE(chunk_read, false)
+        CASE(chunk_suspect, false)
     default:
         return -ERR_NOT_SUPPORTED;
     }
+#undef CASE
+}
+
+bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
+                            const struct chunk_id *id, uint32_t shard)
+{
+    return !cs->config.takes_any_shard &&
+           shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
+}
+
+static int check(const struct chunkserver *cs, const struct rpc_request *q)
+{
+    struct named n;
+    int status = read_named(q, &n);
+    if (status == 0)
+        status = allowlist_check(&cs->allowlist, n.session, &q->remote->identity.client, n.id.inode,
+                                 n.writes);
+    if (status == 0 && cs->table.shard_count == 0)
+        return -ERR_STALE;
+    if (status == 0 && strangers_is_misplaced(cs, cs->table.shard_count, &n.id, n.shard))
+        return -ERR_INVALID;
+    return status;
 }
 
 static void refuse(struct rpc_request *take_request, int status)

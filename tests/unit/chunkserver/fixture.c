@@ -113,6 +113,7 @@ void server_start(unsigned i)
                                         .metaserver_count = 1,
                                         .reserve_per_mille = 1,
                                         .worker_count = 4,
+                                        .takes_any_shard = true,
                                         .stray_grace_ms = f.stray_grace_ms,
                                         .inventory_ms = f.inventory_ms,
                                         .doubt_ms = f.doubt_ms,

@@ -39,6 +39,7 @@ static void config_make(unsigned count)
                                     .metaservers = {rpc_server_address(f.leader.server)},
                                     .metaserver_count = 1,
                                     .reserve_per_mille = 1,
+                                    .takes_any_shard = true,
                                     .worker_count = WORKERS};
     for (unsigned i = 0; i < count; i++) {
         struct daemon_target *t = &config.targets[i];
