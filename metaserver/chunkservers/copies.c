@@ -359,11 +359,11 @@ static void look_at_jobs(struct metaserver *m)
     }
 }
 
-/* Without free space nothing new begins, nor before all clients have told a new leader what they
- * have open. */
+/* Without free space nothing new begins. Nor does it before the clients that are not confined have
+ * told a new leader what they have open; each file's ticket waits for the others. */
 static bool may_begin(struct metaserver *m)
 {
-    return space_refusal(m, MSG_meta_set_copies) == 0 && sessions_have_told(m);
+    return space_refusal(m, MSG_meta_set_copies) == 0 && !sessions_may_write_untold(m, ROOT_INODE);
 }
 
 void copies_hurry(struct copies *c)

@@ -14,12 +14,17 @@ enum { CLAIMS_MAGIC = 0x636c6169, LEADER = 0 /* a session number that nobody has
 
 struct claims {
     uint32_t magic;
-    uint64_t open_to;
+    struct map unknown;  /* session -> struct unknown */
     struct map files;    /* inode -> struct held_file */
     struct map sessions; /* session -> struct list of its holds, until claims_drop */
     struct list answers; /* struct claim */
     struct list waiting; /* all that are not answered */
     struct list recalls; /* struct hold */
+};
+
+struct unknown {
+    uint16_t export_id;
+    bool only_reads;
 };
 
 /* Exists while a session has the file open, holds a delegation on it or waits for one. */
@@ -41,7 +46,7 @@ struct claims *claims_create(uint64_t seed)
 {
     struct claims *c = xcalloc(1, sizeof *c);
     c->magic = CLAIMS_MAGIC;
-    c->open_to = CLAIMS_ALL;
+    map_init(&c->unknown, seed);
     map_init(&c->files, seed);
     map_init(&c->sessions, seed);
     list_init(&c->answers);
@@ -66,6 +71,10 @@ void claims_destroy(struct claims *c)
     cursor = 0;
     while ((e = map_next(&c->sessions, &cursor)))
         free(e->value);
+    cursor = 0;
+    while ((e = map_next(&c->unknown, &cursor)))
+        free(e->value);
+    map_release(&c->unknown);
     map_release(&c->files);
     map_release(&c->sessions);
     c->magic = 0;
@@ -157,7 +166,7 @@ static void ask(struct claims *c, struct hold *h, uint64_t now_ms)
         return;
     h->asked_ms = now_ms;
     list_append(&c->recalls, &h->recall);
-    list_remove(&h->of_session); /* what is asked for stands in front: see asked_since */
+    list_remove(&h->of_session); /* what is asked for stands in front: see claims_wanted_since */
     list_prepend(map_get(&c->sessions, h->session), &h->of_session);
 }
 
@@ -180,9 +189,19 @@ static void answer(struct claims *c, struct claim *claim, uint8_t hold)
     list_append(&c->answers, &claim->node);
 }
 
-static bool may_grant(const struct claims *c, uint64_t session)
+static bool may_conflict(const struct unknown *u, uint64_t inode, uint8_t hold)
 {
-    return c->open_to == CLAIMS_ALL || c->open_to == session;
+    return (u->export_id == 0 || u->export_id == export_of(inode)) &&
+           (!u->only_reads || hold == DELEG_MODE_WRITE);
+}
+
+static bool may_grant(const struct claims *c, uint64_t session, uint64_t inode, uint8_t hold)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; c->unknown.count > 0 && (e = map_next(&c->unknown, &cursor));)
+        if (e->key != session && may_conflict(e->value, inode, hold))
+            return false;
+    return true;
 }
 
 /* L36: the mount has ignored a recall that came while its request waited. So it gets another. */
@@ -205,7 +224,8 @@ static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
         struct claim *claim = CONTAINER_OF(f->waiting.next, struct claim, node);
         if (!is_free(f, claim->session, claim->hold))
             ask_back(c, f, claim->session, claim->hold, now_ms);
-        if (!is_free(f, claim->session, claim->hold) || !may_grant(c, claim->session))
+        if (!is_free(f, claim->session, claim->hold) ||
+            !may_grant(c, claim->session, f->inode, claim->hold))
             return;
         grant(c, f, claim, now_ms);
     }
@@ -291,7 +311,7 @@ static uint8_t take(struct claims *c, uint64_t session, uint64_t inode, uint8_t 
 
 uint8_t claims_take(struct claims *c, uint64_t session, uint64_t inode, uint8_t hold)
 {
-    return take(c, session, inode, hold, may_grant(c, session));
+    return take(c, session, inode, hold, may_grant(c, session, inode, hold));
 }
 
 uint8_t claims_made(struct claims *c, uint64_t session, uint64_t inode)
@@ -353,7 +373,7 @@ int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms)
     if (status == -ERR_BUSY)
         ask_back(c, f, LEADER, DELEG_MODE_READ, now_ms);
     else if (status == 0 && !find(f, LEADER) &&
-             (c->open_to != CLAIMS_ALL || !list_empty(&f->waiting)))
+             (!may_grant(c, LEADER, inode, DELEG_MODE_READ) || !list_empty(&f->waiting)))
         status = -ERR_BUSY;
     if (status == 0)
         get(c, f, LEADER)->hold = DELEG_MODE_READ;
@@ -390,12 +410,24 @@ static void go_on_all(struct claims *c, uint64_t now_ms)
     }
 }
 
-void claims_open(struct claims *c, uint64_t session, uint64_t now_ms)
+void claims_add_unknown(struct claims *c, uint64_t session, uint16_t export_id, bool only_reads)
 {
-    if (c->open_to == session)
-        return;
-    c->open_to = session;
-    go_on_all(c, now_ms);
+    struct unknown *u = xmalloc(sizeof *u);
+    *u = (struct unknown){export_id, only_reads};
+    free(map_put(&c->unknown, session, u));
+}
+
+bool claims_awaits_unknown(const struct claims *c, uint64_t session)
+{
+    const struct unknown *u = map_get(&c->unknown, session);
+    if (u)
+        LIST_EACH(node, &c->waiting)
+        {
+            const struct claim *claim = CONTAINER_OF(node, struct claim, all);
+            if (claim->session != session && may_conflict(u, claim->inode, claim->hold))
+                return true;
+        }
+    return false;
 }
 
 /* It may have the files open all the same. */
@@ -442,15 +474,15 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
         tidy(c, f);
     }
     free(own);
+    free(map_remove(&c->unknown, session));
     go_on_all(c, now_ms);
 }
 
-/* Since when others wait for something that the session was asked for; 0 = nobody does. */
-static uint64_t asked_since(const struct claims *c, uint64_t session)
+uint64_t claims_wanted_since(const struct claims *c, uint64_t session)
 {
     const struct list *own = map_get(&c->sessions, session);
     uint64_t since = 0;
-    if (!own)
+    if (!own || list_empty(&c->waiting))
         return 0;
     LIST_EACH(node, own)
     {
@@ -466,6 +498,8 @@ static uint64_t asked_since(const struct claims *c, uint64_t session)
 
 bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms)
 {
+    if (now_ms >= since_ms + CLAIMS_LONGEST_MS)
+        return true;
     return now_ms >= since_ms + CLAIMS_SLOW_MS && now_ms >= moved_ms + CLAIMS_SLOW_MS;
 }
 
@@ -473,12 +507,13 @@ bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint
                      uint64_t now_ms)
 {
     bool is_silent = now_ms >= heard_ms + CLAIMS_SILENT_MS;
-    uint64_t since = list_empty(&c->waiting) ? 0 : asked_since(c, session);
+    uint64_t since = claims_wanted_since(c, session);
     if (since == 0)
         return false;
     if (is_silent)
         take_back_reads(c, session, now_ms);
-    return asked_since(c, session) != 0 && (is_silent || claims_is_stuck(since, moved_ms, now_ms));
+    bool is_overdue = is_silent || claims_is_stuck(since, moved_ms, now_ms);
+    return is_overdue && claims_wanted_since(c, session) != 0;
 }
 
 void claims_forget(struct claims *c, uint64_t inode)
@@ -489,9 +524,4 @@ void claims_forget(struct claims *c, uint64_t inode)
     LIST_EACH(node, &f->holds)
     take_back(CONTAINER_OF(node, struct hold, of_file));
     tidy(c, f);
-}
-
-bool claims_is_wanted(const struct claims *c)
-{
-    return !list_empty(&c->waiting);
 }

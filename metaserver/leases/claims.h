@@ -21,16 +21,17 @@ struct claims;
 enum {
     CLAIMS_SILENT_MS = 5000, /* a mount stops trusting its delegations after 4 s */
     CLAIMS_SLOW_MS = 30000,
+    CLAIMS_LONGEST_MS = 600000, /* progress is the client's word, so it has an end (S30) */
 };
 
 struct claims *claims_create(uint64_t seed);
 void claims_destroy(struct claims *c); /* NULL is allowed; the caller frees waiting requests */
 
-/* Limits grants, because a new leader does not know what the last one granted. `session` 0: grant
- * nothing yet. A session: grant only to that one, because all others have reported. CLAIMS_ALL:
- * grant to all; this is the normal and the initial state. */
-#define CLAIMS_ALL UINT64_MAX
-void claims_open(struct claims *c, uint64_t session, uint64_t now_ms);
+/* The session may hold delegations of the last leader. Until claims_drop, no other session gets one
+ * that could conflict: of a file in its export, or of any if `export_id` is 0. A session that only
+ * reads holds up only writers (S31). CLAIMS_FORMER stands for sessions that have ended. */
+#define CLAIMS_FORMER UINT64_MAX
+void claims_add_unknown(struct claims *c, uint64_t session, uint16_t export_id, bool only_reads);
 
 /* ---- delegations ---- */
 
@@ -56,12 +57,12 @@ bool claims_next_recall(struct claims *c, uint64_t *ret_session, uint64_t *ret_i
 
 /* ---- open files ---- */
 
-/* Records an open. Grants the mode `hold` at once if claims_open allows it, no other session
- * conflicts and no request waits. Never lowers the session's mode. Returns the mode that it has
+/* Records an open. Grants the mode `hold` at once if no other session conflicts or may do
+ * so, and no request waits. Never lowers the session's mode. Returns the mode that it has
  * now. */
 uint8_t claims_take(struct claims *c, uint64_t session, uint64_t inode, uint8_t hold);
 /* Records that the session has created the file, and has held the write delegation since. An
- * earlier leader cannot have granted the file, so the limit of claims_open does not apply. Returns
+ * earlier leader cannot have granted the file, so unknown sessions do not matter. Returns
  * the session's mode, which is lower if another session has already requested this inode number. */
 uint8_t claims_made(struct claims *c, uint64_t session, uint64_t inode);
 /* Records an open and grants nothing. `writes`: the session may write without a delegation. */
@@ -74,8 +75,8 @@ void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t
 
 /* Gives the leader, as session 0, a read delegation while the file's chunks are copied. Returns 0,
  * also if the leader has it already. -ERR_BUSY: a mount may be writing, and its delegation is
- * recalled; or a request waits; or claims_open limits grants. -ERR_FILE_OPEN: a client that takes
- * no delegations has the file open for writing. */
+ * recalled; or a request waits; or an unknown session may be writing. -ERR_FILE_OPEN: a client that
+ * takes no delegations has the file open for writing. */
 int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms);
 /* True if a session that may be writing is in the way of claims_reserve. */
 bool claims_has_writer(const struct claims *c, uint64_t inode);
@@ -93,15 +94,17 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms);
  * A silent session no longer trusts its cache, so this call revokes its read delegations. Its
  * writes may still be in flight, so a wanted write delegation makes it end. A session that is heard
  * is working, perhaps over a slow link (L18). It gets CLAIMS_SLOW_MS from the recall, and from
- * `moved_ms`, when its writes last made progress. */
+ * `moved_ms`, when its writes last made progress; but CLAIMS_LONGEST_MS at most. */
 bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t moved_ms,
                      uint64_t now_ms);
-/* The CLAIMS_SLOW_MS rule alone, for other things that the leader asked of a session at
+/* That rule alone, for other things that the leader asked of a session at
  * `since_ms`. */
 bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms);
 /* The file is gone. Drops its delegations, unless a request waits for it. */
 void claims_forget(struct claims *c, uint64_t inode);
-/* True if any request waits. */
-bool claims_is_wanted(const struct claims *c);
+/* Since when a request waits for a delegation of this session; 0 = none does. */
+uint64_t claims_wanted_since(const struct claims *c, uint64_t session);
+/* True if a request waits because this session is unknown. */
+bool claims_awaits_unknown(const struct claims *c, uint64_t session);
 
 #endif

@@ -15,7 +15,8 @@ enum {
     SPOT_BITS = 16,
     RECALLS_TOLD_MAX = 65536, /* with one answer; the others follow with the next */
     IDLE_MAX = 250,           /* a client sends them every 20 ms, for 400 ms at most */
-    CLEAN_TICK = 16384,       /* places of the table: some 0.1 ms */
+    OBEY_MS = 10000,    /* nor can it stretch that by few keep-alives, or few recalls in each */
+    CLEAN_TICK = 16384, /* places of the table: some 0.1 ms */
     CLEAN_LEASE = 64,
 };
 
@@ -37,6 +38,8 @@ struct holder {
     struct recalls recalls;
     uint32_t recalls_done, recalls_told; /* so many before `recalls`; so many in all answers */
     unsigned idle;                       /* keep-alives by which none of them was done */
+    uint32_t recalls_due;                /* so many are to be done */
+    uint64_t due_ms;                     /* by then; 0 = none are */
     struct list asked;
 };
 
@@ -193,6 +196,7 @@ static void start_anew(struct leases *l, struct holder *h)
     h->count = 0;
     carried_out(l, h, h->recalls.count);
     h->recalls_done = h->recalls_told = 0;
+    h->due_ms = 0;
     list_remove(&h->asked);
     told(l, h);
 }
@@ -229,6 +233,16 @@ static void offer(struct leases *l, struct holder *h, uint64_t connection)
     h->is_said = false;
 }
 
+/* S30. `done`: of the recalls that it was told and had not done. */
+static bool is_overdue(struct holder *h, uint32_t done, uint64_t now_ms)
+{
+    if (h->due_ms != 0 && done < h->recalls_due - h->recalls_done)
+        return now_ms >= h->due_ms;
+    h->recalls_due = h->recalls_told;
+    h->due_ms = h->recalls_done + done == h->recalls_told ? 0 : now_ms + OBEY_MS;
+    return false;
+}
+
 bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, uint64_t connection,
                      uint64_t now_ms)
 {
@@ -249,7 +263,7 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
     uint32_t done = alive->recalls_done - h->recalls_done;
     h->idle = told > 0 && done == 0 ? h->idle + 1 : 0;
     /* L3: with an older number of recalls it is none of ours; or the client does not obey. */
-    if (!is_offered || done > told || h->idle > IDLE_MAX) {
+    if (!is_offered || done > told || h->idle > IDLE_MAX || is_overdue(h, done, now_ms)) {
         offer(l, h, connection);
         return true;
     }

@@ -121,46 +121,35 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 struct expired {
     struct list node; /* m->expired, the oldest first */
     uint64_t session, until_ms;
-    bool may_hold;
 };
-
-static void open_claims(struct metaserver *m)
-{
-    uint64_t open_to = sessions_unknown(m);
-    LIST_EACH(node, &m->expired)
-    if (CONTAINER_OF(node, struct expired, node)->may_hold)
-        open_to = 0;
-    claims_open(m->claims, open_to, loop_now_ms());
-    leasing_go_on(m);
-}
 
 void delegs_dropped(struct metaserver *m, uint64_t session)
 {
     claims_drop(m->claims, session, loop_now_ms());
-    open_claims(m);
+    leasing_go_on(m);
 }
 
-static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms, bool may_hold)
+static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
     e->until_ms = since_ms + m->options.lease + LEASE_MARGIN_MS;
-    e->may_hold = may_hold;
     list_append(&m->expired, &e->node);
 }
 
-void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold)
+void delegs_expired(struct metaserver *m, uint64_t session)
 {
-    wait_for(m, session, loop_now_ms(), may_hold);
+    wait_for(m, session, loop_now_ms());
 }
 
 /* Nobody told us of the sessions that ended while another one led. */
 void delegs_began(struct metaserver *m)
 {
     bool is_recent = loop_now_ms() < m->session_lost_ms + m->options.lease + LEASE_MARGIN_MS;
-    if (m->session_lost_ms != 0 && is_recent)
-        wait_for(m, 0, m->session_lost_ms, true);
-    open_claims(m);
+    if (m->session_lost_ms == 0 || !is_recent)
+        return;
+    claims_add_unknown(m->claims, CLAIMS_FORMER, 0, false);
+    wait_for(m, CLAIMS_FORMER, m->session_lost_ms);
 }
 
 void delegs_tick(struct metaserver *m)
@@ -172,9 +161,7 @@ void delegs_tick(struct metaserver *m)
             return;
         list_remove(&e->node);
         free(e);
-        if (session != 0)
-            claims_drop(m->claims, session, loop_now_ms());
-        open_claims(m);
+        delegs_dropped(m, session);
     }
 }
 

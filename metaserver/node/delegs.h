@@ -23,8 +23,8 @@ void delegs_dropped(struct metaserver *m, uint64_t session);
 
 /* The session has expired, and may have writes in flight. Its delegations are dropped once no
  * chunkserver accepts these writes. By then each chunkserver has the new allowlist, or has lost its
- * target lease (L16). `may_hold`: the session may hold delegations from an earlier leader. */
-void delegs_expired(struct metaserver *m, uint64_t session, bool may_hold);
+ * target lease (L16). */
+void delegs_expired(struct metaserver *m, uint64_t session);
 /* A new leader has loaded the sessions. Grants wait for any that may have ended just before. */
 void delegs_began(struct metaserver *m);
 void delegs_tick(struct metaserver *m);

@@ -260,8 +260,8 @@ void sessions_answer(struct metaserver *m, uint64_t session);
 void sessions_closed(struct metaserver *m, uint64_t session);
 /* Appends who has the inode open, or may have, but `except`: u64 each, at most FS_HOLDERS_MAX. */
 void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out);
-/* All have said what they have open. */
-bool sessions_have_told(const struct metaserver *m);
+/* True if a session that may write this file has not told this leader what it has open. */
+bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode);
 /* An inode stopped having a name while sessions may hold it: those that turn out not to are
  * released. */
 void sessions_orphaned(struct metaserver *m);
@@ -275,8 +275,9 @@ bool sessions_exists(const struct metaserver *m, uint64_t session);
 /* Fills in what the keep-alives of `info->session` have told. Texts are borrowed from the session.
  */
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info);
-/* Fills in the client whose clock is farthest from ours. */
-void sessions_tell_skew(const struct metaserver *m, struct msg_status_r *status);
+/* Fills in the client whose clock is farthest from ours, and the one that others have waited for
+ * longest. */
+void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status);
 /* Takes the last figures from a session_close, before it is proposed. */
 void sessions_on_close(struct metaserver *m, struct slice body);
 /* What private_inodes.c knows of it; NULL: there is none. */
@@ -294,9 +295,6 @@ void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection);
 /* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
-/* The sessions that may hold delegations from the last leader: CLAIMS_ALL = none, a session = only
- * that one, 0 = several. */
-uint64_t sessions_unknown(const struct metaserver *m);
 
 /* ---- locks.c ---- */
 void locks_on_lock(struct metaserver *m, struct rpc_request *take_request);

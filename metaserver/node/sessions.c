@@ -61,6 +61,9 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     session_figures_init(&s->figures, row, reclaimed);
     (void)map_put(&m->sessions, row->id, s);
     s->may_hold = row->keeps && !reclaimed;
+    if (s->may_hold)
+        claims_add_unknown(m->claims, s->id, export_of(s->root),
+                           (s->rights & CLIENT_READ_ONLY) != 0);
     if (row->keeps)
         leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
@@ -78,14 +81,23 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
     session_figures_fill(&s->figures, info);
 }
 
-void sessions_tell_skew(const struct metaserver *m, struct msg_status_r *status)
+void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status)
 {
     size_t cursor = 0;
     for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
-        const struct session_figures *f = &((const struct session_state *)e->value)->figures;
+        const struct session_state *s = e->value;
+        const struct session_figures *f = &s->figures;
         if (llabs(f->skew_ms) > llabs(status->client_skew_ms)) {
             status->client_skew_ms = f->skew_ms;
             status->skewed_client = slice_str(f->row.name);
+        }
+        uint64_t since_ms = claims_awaits_unknown(m->claims, s->id)
+                                ? m->leader_ready_ms
+                                : claims_wanted_since(m->claims, s->id);
+        if (since_ms != 0 && loop_now_ms() - since_ms > status->awaited_ms) {
+            status->awaited_ms = loop_now_ms() - since_ms;
+            status->awaited_session = s->id;
+            status->awaited_client = slice_str(f->row.name);
         }
     }
 }
@@ -140,7 +152,6 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     if (s->alive)
         rpc_reply_error(s->alive, -ERR_NO_SESSION, NULL, NULL);
     s->alive = NULL;
-    bool may_hold = s->may_hold;
     session_figures_end(&s->figures, is_lost);
     private_ended(m, &s->privates);
     destroy(m, s);
@@ -149,7 +160,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     quotas_session_ended(m, session);
     leasing_go_on(m);
     if (is_lost)
-        delegs_expired(m, session, may_hold);
+        delegs_expired(m, session);
     else
         delegs_dropped(m, session);
 }
@@ -192,25 +203,33 @@ void sessions_closed(struct metaserver *m, uint64_t session)
         s->reconcile = true;
 }
 
+/* It has not told this leader what it has open, and it can reach this file (S31). */
+static bool may_have_untold(const struct session_state *s, uint64_t inode)
+{
+    return !s->reclaimed && (s->root == 0 || export_of(s->root) == export_of(inode));
+}
+
 void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out)
 {
     size_t cursor = 0;
     struct map_entry *e;
     while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX && (e = map_next(&m->sessions, &cursor))) {
         const struct session_state *s = e->value;
-        bool may_have = !s->reclaimed || claims_may_have_open(m->claims, s->id, inode);
+        bool may_have = may_have_untold(s, inode) || claims_may_have_open(m->claims, s->id, inode);
         if (s->id != except && may_have)
             bytes_append(out, &s->id, sizeof s->id);
     }
 }
 
-bool sessions_have_told(const struct metaserver *m)
+bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
 {
     size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));)
-        if (!((const struct session_state *)e->value)->reclaimed)
-            return false;
-    return true;
+    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+        const struct session_state *s = e->value;
+        if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
+            return true;
+    }
+    return false;
 }
 
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request)
@@ -410,30 +429,15 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
     return s && !s->keeps;
 }
 
-uint64_t sessions_unknown(const struct metaserver *m)
-{
-    size_t cursor = 0;
-    struct map_entry *e;
-    uint64_t one = CLAIMS_ALL;
-    while ((e = map_next(&m->sessions, &cursor))) {
-        const struct session_state *s = e->value;
-        if (s->may_hold && one != CLAIMS_ALL)
-            return 0;
-        if (s->may_hold)
-            one = s->id;
-    }
-    return one;
-}
-
 /* L16: its writes may be in flight, so the session must end before others go on. A new leader does
- * not know its delegations, so all wait until it has returned them. */
+ * not know its delegations, so others in its export wait until it has returned them. */
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s)
 {
     uint64_t now = loop_now_ms();
     bool is_silent = now >= s->heard_ms + CLAIMS_SILENT_MS;
     bool is_slow = claims_is_stuck(m->leader_ready_ms, s->moved_ms, now);
     return claims_must_end(m->claims, s->id, s->heard_ms, s->moved_ms, now) ||
-           (s->may_hold && claims_is_wanted(m->claims) && (is_silent || is_slow));
+           ((is_silent || is_slow) && claims_awaits_unknown(m->claims, s->id));
 }
 
 /* A silent mount may be asleep, with unwritten data and locks: it stays (L30). But not one whose
@@ -510,7 +514,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     session_figures_take(&s->figures, &ask, &m->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
-    if (ask.bytes_written != s->bytes_written)
+    if (ask.bytes_written != s->bytes_written && !(s->rights & CLIENT_READ_ONLY))
         s->moved_ms = loop_now_ms();
     s->bytes_written = ask.bytes_written;
     if (s->alive)

@@ -34,9 +34,10 @@ static void give_back(struct metaserver *m, uint64_t inode)
 int tickets_take(struct metaserver *m, uint64_t inode)
 {
     struct ticket *t = map_get(&m->tickets, inode);
-    int status = t && t->is_wanted        ? -ERR_BUSY
-                 : !sessions_have_told(m) ? -ERR_BUSY
-                                          : claims_reserve(m->claims, inode, loop_now_ms());
+    int status = t && t->is_wanted ? -ERR_BUSY
+                 : sessions_may_write_untold(m, inode)
+                     ? -ERR_BUSY
+                     : claims_reserve(m->claims, inode, loop_now_ms());
     leasing_go_on(m); /* it may have to be asked for */
     if (status != 0)
         return status;

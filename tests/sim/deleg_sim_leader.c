@@ -100,19 +100,6 @@ static void go_on(void)
         post((struct message){.mount = mount_of(session), .on = to_recalled}, true);
 }
 
-static void open_claims(void)
-{
-    unsigned unknown = 0;
-    uint64_t one = 0;
-    for (int i = 0; i < MOUNTS; i++)
-        if (sessions[i].is_unknown) {
-            unknown++;
-            one = sessions[i].id;
-        }
-    claims_open(claims, unknown == 0 ? CLAIMS_ALL : unknown == 1 ? one : 0, now_us / 1000);
-    go_on();
-}
-
 static void end_session(int mount)
 {
     struct session *s = &sessions[mount];
@@ -123,7 +110,7 @@ static void end_session(int mount)
     sessions_ended++;
     oracle_lost(mount);
     claims_drop(claims, id, now_us / 1000);
-    open_claims();
+    go_on();
 }
 
 static void on_tick(void *arg, uint64_t number)
@@ -162,7 +149,7 @@ static void alive(const struct message *m)
         s->is_said = true;
         s->is_unknown = false;
         claims_drop(claims, s->id, now_us / 1000);
-        open_claims();
+        go_on();
     }
     post((struct message){.mount = m->mount,
                           .session = s->id,
@@ -250,7 +237,7 @@ void leader_change(void)
     term++;
     last_number += 1000;
     /* Those that wait are lost with their messages. */
-    claims_open(claims, 0, 0);
+    claims_add_unknown(claims, CLAIMS_FORMER, 0, false);
     for (int i = 0; i < MOUNTS; i++) {
         struct session *s = &sessions[i];
         claims_drop(claims, s->id, 0);
@@ -261,7 +248,8 @@ void leader_change(void)
     }
     leader_stop();
     claims = claims_create(last_number);
-    open_claims();
+    for (int i = 0; i < MOUNTS; i++)
+        claims_add_unknown(claims, sessions[i].id, 0, false);
 }
 
 void leader_forget(int mount)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/escape.h"
 #include "tools/cli/text.h"
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
@@ -430,6 +431,19 @@ static void judge_backup(const struct msg_status_r *s, struct health_report *r)
             (unsigned long long)(backup.age_ms / DAY_MS));
 }
 
+static void judge_awaited(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { LONG_MS = 30000, NAME_SIZE = 64 };
+    char name[NAME_SIZE];
+    if (s->awaited_ms > LONG_MS)
+        add(r, HEALTH_WARN,
+            "CLIENT_AWAITED  others have waited %llu s for files of the client %s; to end its "
+            "session: cairn client evict %llu",
+            (unsigned long long)(s->awaited_ms / 1000),
+            escape_text(s->awaited_client, name, sizeof name),
+            (unsigned long long)s->awaited_session);
+}
+
 /* No alarm: nothing can end it, since the number of shards is fixed. Tests make a few disks with a
  * few shards on purpose. */
 static void judge_shard_count(const struct msg_status_r *s, struct health_report *r)
@@ -504,6 +518,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "files, "
             "add a server, or set a shorter time: cairn config set trash_keep");
     judge_backup(s, r);
+    judge_awaited(s, r);
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);
     judge_targets(s, r);

@@ -123,18 +123,55 @@ static void new_leader(void)
 {
     struct claim a, b;
     start();
-    claims_open(c, 0, now_ms);
+    claims_add_unknown(c, B, 0, false);
+    claims_add_unknown(c, C, 0, false);
     ask(&a, A, FILE_1, DELEG_MODE_WRITE);
     ask(&b, B, FILE_2, DELEG_MODE_WRITE);
     CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(claims_made(c, A, FILE_1 + 2), DELEG_MODE_WRITE);
     nobody_answered();
-    claims_open(c, B, now_ms);
+    claims_drop(c, C, now_ms);
     answered(&b, DELEG_MODE_WRITE);
     CU_ASSERT_EQUAL(claims_made(c, A, FILE_2), DELEG_MODE_NONE);
     nobody_answered();
-    claims_open(c, CLAIMS_ALL, now_ms);
+    claims_drop(c, B, now_ms);
     answered(&a, DELEG_MODE_WRITE);
+    stop();
+}
+
+/* S31 */
+static void unknown_session_holds_up_only_its_own(void)
+{
+    const uint64_t inside = (uint64_t)7 << EXPORT_SHIFT | FILE_1;
+    struct claim a, b;
+    start();
+    claims_add_unknown(c, C, 7, true);
+    ask(&a, A, FILE_1, DELEG_MODE_WRITE);
+    answered(&a, DELEG_MODE_WRITE);
+    ask(&b, B, inside, DELEG_MODE_READ);
+    answered(&b, DELEG_MODE_READ);
+    CU_ASSERT_FALSE(claims_awaits_unknown(c, C));
+    ask(&b, B, inside, DELEG_MODE_WRITE);
+    nobody_answered();
+    CU_ASSERT_TRUE(claims_awaits_unknown(c, C));
+    claims_drop(c, C, now_ms);
+    answered(&b, DELEG_MODE_WRITE);
+    stop();
+}
+
+/* S30 */
+static void progress_has_an_end(void)
+{
+    struct claim b;
+    start();
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    ask(&b, B, FILE_1, DELEG_MODE_READ);
+    asked_back(A);
+    uint64_t end_ms = claims_wanted_since(c, A) + CLAIMS_LONGEST_MS;
+    CU_ASSERT_FALSE(claims_must_end(c, A, end_ms - 1, end_ms - 1, end_ms - 1));
+    CU_ASSERT_TRUE(claims_must_end(c, A, end_ms, end_ms, end_ms));
+    claims_drop(c, A, end_ms);
+    answered(&b, DELEG_MODE_READ);
     stop();
 }
 
@@ -254,13 +291,16 @@ static void asked_while_it_waits(void)
     stop();
 }
 
-CU_TestInfo tests_claims[] = {{"turns", turns},
-                              {"opens", opens},
-                              {"asked_again", asked_again},
-                              {"dropped_before_the_answer", dropped_before_the_answer},
-                              {"silent_or_slow", silent_or_slow},
-                              {"new_leader", new_leader},
-                              {"who_has_it_open", who_has_it_open},
-                              {"asked_while_it_waits", asked_while_it_waits},
-                              {"reserved", reserved},
-                              CU_TEST_INFO_NULL};
+CU_TestInfo tests_claims[] = {
+    {"turns", turns},
+    {"opens", opens},
+    {"asked_again", asked_again},
+    {"dropped_before_the_answer", dropped_before_the_answer},
+    {"silent_or_slow", silent_or_slow},
+    {"new_leader", new_leader},
+    {"unknown_session_holds_up_only_its_own", unknown_session_holds_up_only_its_own},
+    {"progress_has_an_end", progress_has_an_end},
+    {"who_has_it_open", who_has_it_open},
+    {"asked_while_it_waits", asked_while_it_waits},
+    {"reserved", reserved},
+    CU_TEST_INFO_NULL};

@@ -187,6 +187,26 @@ static void slow_recalls(void)
     stop();
 }
 
+/* S30: it is never silent for long, and does one recall with each keep-alive. */
+static void recalls_cannot_be_stretched(void)
+{
+    start_joined();
+    struct leases_change change = change_of(A, &x);
+    CU_ASSERT_TRUE(lease(B, X));
+    for (unsigned i = 0; i < 100; i++)
+        leases_recall_contents(l, B, Y);
+    CU_ASSERT_FALSE(leases_begin(l, &change));
+    uint64_t end_ms = now_ms + 30000;
+    hear(B);
+    for (clients[B].recalls_done = 1; now_ms < end_ms; clients[B].recalls_done++) {
+        now_ms += LEASES_SILENT_MS / 2;
+        (void)say(B);
+        leases_tick(l, now_ms);
+    }
+    CU_ASSERT_PTR_EQUAL(leases_next_ready(l), &change);
+    stop();
+}
+
 /* L15: what was read may be older than a change that has ended since. */
 static void late_answers(void)
 {
@@ -340,6 +360,7 @@ static CU_TestInfo tests[] = {{"own_is_free", own_is_free},
                               {"others_give_back", others_give_back},
                               {"crossing", crossing},
                               {"slow_recalls", slow_recalls},
+                              {"recalls_cannot_be_stretched", recalls_cannot_be_stretched},
                               {"late_answers", late_answers},
                               {"changes_of_two", changes_of_two},
                               {"names_take_turns", names_take_turns},
