@@ -156,6 +156,13 @@ static int judge(struct metaserver *m, const struct rpc_request *request, struct
     return status;
 }
 
+bool clients_know(void *arg, const struct uuid *client)
+{
+    struct metaserver *m = arg;
+    struct fs_client row;
+    return m->driver && fs_find_client(meta_view(m), client, &row) == 0;
+}
+
 bool clients_admit(struct metaserver *m, struct rpc_request *request)
 {
     struct err_text why = {""};

@@ -74,6 +74,8 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request);
 void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request);
 
 /* ---- clients.c ---- */
+/* As rpc_server_options.knows; `arg` is the metaserver. */
+bool clients_know(void *arg, const struct uuid *client);
 /* S8: what a key opens that is not a server's. False when the request was refused. */
 bool clients_admit(struct metaserver *m, struct rpc_request *request);
 /* The key that a join line is for. `server`: ours. -ERR_REFUSED: of a client that is gone. */

@@ -249,6 +249,7 @@ static int start_server(struct metaserver *m, struct err_text *why)
         .event = meta_server_event,
         .table_version = table_version,
         .find = find_member,
+        .knows = clients_know,
         .arg = m,
     };
     return rpc_server_create(m->loop, &options, &m->server, why);

@@ -148,6 +148,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
         return;
     }
     leasing_asked(m, take_request);
+    rpc_request_expect(take_request, queries_reply_bytes(take_request));
     /* Without the commit a helper's snapshot could be older than the request. */
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         /* An open also changes what the leader knows of holders, at the same moment. */
@@ -364,7 +365,7 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(take_request, -ERR_NO_SESSION, NULL, NULL);
         return;
     }
-    if (quotas_admit(m, take_request))
+    if (limits_admit(m, take_request) && quotas_admit(m, take_request))
         dispatch_leader(m, take_request);
 }
 

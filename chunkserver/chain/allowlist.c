@@ -46,6 +46,15 @@ bool allowlist_have(const struct allowlist *g, uint64_t session)
     return session >= ALLOWLIST_SERVERS || map_get(&g->by_session, session) != NULL;
 }
 
+bool allowlist_has_client(const struct allowlist *g, const struct uuid *client)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&g->by_session, &cursor));)
+        if (memcmp(&((const struct rec_allowed *)e->value)->owner, client, sizeof *client) == 0)
+            return true;
+    return false;
+}
+
 int allowlist_check(const struct allowlist *g, uint64_t session, const struct uuid *client,
                     uint64_t inode, bool writes)
 {

@@ -269,6 +269,7 @@ static int network_start(struct chunkserver *cs, struct err_text *why)
                                         .event = server_event,
                                         .table_version = server_table_version,
                                         .find = peers_find,
+                                        .knows = strangers_know,
                                         .arg = cs,
                                         .request_bytes_max = cs->config.request_bytes_max};
     struct err_text reason = {""};

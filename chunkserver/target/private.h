@@ -336,6 +336,7 @@ struct chunkserver {
     struct loop_timer tick;
     struct list pendings;
     struct allowlist allowlist;
+    uint64_t damaged_write_ms;     /* when one was logged last */
     struct rpc_request *strangers; /* linked by their `user` */
     uint64_t space_bytes_pending;
     uint32_t target;
@@ -390,6 +391,8 @@ bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
 /* There is an answer, or will be none: those who waited are served or refused. */
 void strangers_look_again(struct chunkserver *cs);
 void strangers_drop(struct chunkserver *cs); /* without an answer */
+/* As rpc_server_options.knows: the client has a session. `arg` is the chunkserver. */
+bool strangers_know(void *arg, const struct uuid *client);
 /* Any thread. The ring puts this chunk into another shard. */
 bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard);

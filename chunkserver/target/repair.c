@@ -63,12 +63,13 @@ static bool is_put_off(int status)
 static void repair_log(const struct repair *r, int status)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
+    bool is_absent = r->kind == REPAIR_SUSPECT && status == -ERR_LOST_CHUNK; /* a client's word */
     chunk_id_format(&r->id, chunk);
     if (r->is_new && r->lost > 0) {
         metric_add(&r->cs->metrics.blocks_unrepaired, r->lost);
         log_error("chunk.lost", "chunk=%s shard=%u-%x blocks=%u: no server has them", chunk,
                   r->shard.copies, r->shard.shard, r->lost);
-    } else if (r->lost > 0 || is_put_off(status)) {
+    } else if (r->lost > 0 || is_put_off(status) || is_absent) {
         log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
     } else if (status != 0) {
         metric_add(&r->cs->metrics.blocks_unrepaired, 1);

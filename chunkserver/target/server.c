@@ -324,6 +324,16 @@ static bool may_meet_loss(const struct pending *p)
            chain.member[0] == p->cs->target && chunkserver_has_lease(p->cs);
 }
 
+/* One line a second, or a client could fill the log's disk. */
+static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
+{
+    metric_add(&cs->metrics.damaged_requests, 1);
+    if (loop_now_ms() < cs->damaged_write_ms + 1000)
+        return;
+    cs->damaged_write_ms = loop_now_ms();
+    log_warn("write.damaged", "from=%s", q->remote->address);
+}
+
 /* The client's bytes are good, or are refused before the core hears of them. */
 static void checked(struct pending *p, int status)
 {
@@ -333,10 +343,8 @@ static void checked(struct pending *p, int status)
     if (status == 0)
         status = event_decode(p->rpc, &m, &e);
     if (status != 0) {
-        if (status == -ERR_CORRUPT) {
-            metric_add(&cs->metrics.damaged_requests, 1);
-            log_warn("write.damaged", "from=%s", p->rpc->remote->address);
-        }
+        if (status == -ERR_CORRUPT)
+            note_damaged(cs, p->rpc);
         pending_reply(p, status, (struct chunk_version){0}, NULL);
         return;
     }
@@ -447,6 +455,8 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(q, status, NULL, NULL);
         return;
     }
+    if (e.kind == CHAIN_EVENT_READ) /* the CRCs alone of a whole chunk are less than the most */
+        rpc_request_expect(q, m.read.length < READ_SIZE_MAX ? m.read.length : READ_SIZE_MAX);
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)
         write_start(p, &m.write);

@@ -55,6 +55,12 @@ static int check(const struct chunkserver *cs, const struct rpc_request *q)
     return status;
 }
 
+bool strangers_know(void *arg, const struct uuid *client)
+{
+    const struct chunkserver *cs = arg;
+    return allowlist_has_client(&cs->allowlist, client);
+}
+
 static void refuse(struct rpc_request *take_request, int status)
 {
     rpc_reply_error(
@@ -66,6 +72,7 @@ bool strangers_admit(struct chunkserver *cs, struct rpc_request *q)
 {
     int status = q->remote->identity.role == ROLE_CLIENT ? check(cs, q) : 0;
     if (status == -ERR_BUSY && chunkserver_has_lease(cs)) {
+        rpc_request_expect(q, READ_SIZE_MAX); /* those that wait are served all at once */
         q->user = cs->strangers;
         cs->strangers = q;
         heartbeat_soon(cs);

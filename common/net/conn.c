@@ -188,6 +188,8 @@ static void flush(struct conn *conn)
         return;
     loop_watch_write(&conn->watch, wants_room(conn, conn->queue.bytes > 0));
     update_output_pressure(conn);
+    if (conn->owner->sent)
+        conn->owner->sent(conn->arg);
     if (conn->is_closing && !has_output(conn))
         conn_close(conn, conn->close_status, conn->close_why);
 }

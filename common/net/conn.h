@@ -40,6 +40,8 @@ struct conn_owner {
     void (*closed)(void *arg, int status, const char *why);
     /* Is somebody still waiting for an answer? Then the idle time-out does not count. NULL: no. */
     bool (*is_busy)(void *arg);
+    /* Queued bytes may have left. It must not close the connection. May be NULL. */
+    void (*sent)(void *arg);
 };
 
 struct conn_options {

@@ -266,7 +266,7 @@ static void on_closed(void *arg, int status, const char *why)
     peer_down(arg, status, why);
 }
 
-static const struct conn_owner peer_conn_owner = {NULL, on_message, on_closed, NULL};
+static const struct conn_owner peer_conn_owner = {.message = on_message, .closed = on_closed};
 
 /* ---- connecting ---- */
 

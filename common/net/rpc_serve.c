@@ -19,7 +19,10 @@ enum {
     BODY_SPACE_MIN = 512,     /* most metadata requests */
     BODY_SPACE_KEPT = 4096,   /* larger ones are given back */
     CLIENT_CONNECTIONS_MAX = 256,
-    CLIENT_PART = 4, /* of the memory for requests, at most */
+    CLIENT_PART = 4,      /* of the memory for requests, at most */
+    REQUEST_BYTES = 1024, /* what a request takes beside its frame */
+    PING_MAX = 65 << 10,  /* a race of routes sends 64 KiB */
+    KNOWN_MS = 100,
 };
 
 /* ---- sending ---- */
@@ -30,6 +33,7 @@ static void send_frame(struct rpc_session *session, struct frame_header header, 
     const struct rpc_server_options *o = &session->server->options;
     header.table_version = o->table_version ? o->table_version(o->arg) : 0;
     conn_send(session->conn, &header, body, payload, payload_count);
+    rpc_session_count_queued(session, conn_queued_bytes(session->conn));
 }
 
 /* `header`: request and is_leased. */
@@ -261,7 +265,8 @@ static void wake_waiting(const struct rpc_server *server, struct rpc_budget *bud
 {
     if (list_empty(&budget->waiting) || server->is_quiet)
         return;
-    if (budget->bytes > budget->bytes_max - budget->bytes_max / 4)
+    uint64_t most = budget->bytes_max - budget->bytes_max / 4;
+    if (budget->bytes > most || budget->reply_bytes > 2 * most)
         return;
     LIST_EACH(node, &budget->waiting)
     {
@@ -279,11 +284,49 @@ void rpc_session_return(const struct rpc_session *session, uint64_t bytes)
     }
 }
 
+/* Only a client's own budget counts replies. Else a few stalled peers would stop all others. */
+static void count_replies(const struct rpc_session *session, uint64_t before, uint64_t now)
+{
+    struct rpc_budget *budget = session->budget;
+    if (!budget->whole)
+        return;
+    budget->reply_bytes += now - before;
+    if (now < before)
+        wake_waiting(session->server, budget);
+}
+
+void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes)
+{
+    count_replies(session, session->queued_bytes, bytes);
+    session->queued_bytes = bytes;
+}
+
+static bool is_known(const struct rpc_server *server, struct rpc_budget *budget)
+{
+    const struct rpc_server_options *o = &server->options;
+    if (!budget->whole || !o->knows)
+        return true;
+    if (loop_tick_ms(server->loop) >= budget->known_ms + KNOWN_MS) {
+        budget->is_known = o->knows(o->arg, &budget->client);
+        budget->known_ms = loop_tick_ms(server->loop);
+    }
+    return budget->is_known;
+}
+
+/* P9: the key of a removed client still passes the handshake. */
+static bool has_room(const struct rpc_server *server, struct rpc_budget *budget, uint64_t size)
+{
+    if (!is_known(server, budget))
+        return budget->bytes == 0 && budget->reply_bytes == 0;
+    return (budget->bytes == 0 || budget->bytes + size <= budget->bytes_max) &&
+           budget->reply_bytes <= 2 * budget->bytes_max;
+}
+
 /* Where there is no room for so much: in what this client may hold, or in all; NULL = there is. */
 static struct rpc_budget *find_full(const struct rpc_session *session, uint64_t size)
 {
     struct rpc_budget *budget = session->budget;
-    while (budget && (budget->bytes == 0 || budget->bytes + size <= budget->bytes_max))
+    while (budget && has_room(session->server, budget, size))
         budget = budget->whole;
     return budget;
 }
@@ -297,6 +340,8 @@ static int admit(void *arg, const struct frame_header *header)
         if (header->code != MSG_hello || header->body_size > HELLO_BODY_MAX ||
             header->payload_size > 0)
             return -ERR_PROTOCOL;
+    } else if (header->code == MSG_ping && size > PING_MAX) {
+        return -ERR_PROTOCOL;
     } else if (session->request_count >= session->budget->requests_per_connection) {
         session->is_full = true;
         return -ERR_BUSY;
@@ -424,6 +469,8 @@ static void on_request(struct rpc_session *session, struct conn_message *message
                                            .received_ms = loop_tick_ms(server->loop),
                                            .remote = &session->remote};
     message->payload = NULL;
+    request->reply_bytes = 0;
+    rpc_request_expect(&request->public, 0);
     session->request_count++;
     server->request_count++;
     if (may_ask(session, header->code))
@@ -459,7 +506,14 @@ static bool is_busy(void *arg)
     return session->request_count > 0;
 }
 
-const struct conn_owner rpc_session_owner = {admit, on_message, rpc_session_on_closed, is_busy};
+static void on_sent(void *arg)
+{
+    struct rpc_session *session = arg;
+    rpc_session_count_queued(session, conn_queued_bytes(session->conn));
+}
+
+const struct conn_owner rpc_session_owner = {admit, on_message, rpc_session_on_closed, is_busy,
+                                             on_sent};
 
 /* ---- answers ---- */
 
@@ -471,12 +525,20 @@ static struct rpc_request_memory *memory_of(struct rpc_request *request)
     return memory;
 }
 
+void rpc_request_expect(struct rpc_request *request, uint32_t reply_bytes)
+{
+    struct rpc_request_memory *memory = memory_of(request);
+    count_replies(memory->session, memory->reply_bytes, REQUEST_BYTES + reply_bytes);
+    memory->reply_bytes = REQUEST_BYTES + reply_bytes;
+}
+
 void rpc_request_drop(struct rpc_request *take_request)
 {
     struct rpc_request_memory *request = memory_of(take_request);
     struct rpc_session *session = request->session;
     struct rpc_server *server = session->server;
     uint64_t bytes = request->bytes;
+    count_replies(session, request->reply_bytes, 0);
     buf_unref(request->public.payload);
     buf_unref(request->body_owner);
     give_back_memory(server, request);

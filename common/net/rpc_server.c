@@ -73,6 +73,7 @@ static void detach(struct rpc_session *session)
     struct rpc_server *server = session->server;
     relay_forget(session->relay);
     rpc_session_return(session, conn_admitted(session->conn));
+    rpc_session_count_queued(session, 0);
     loop_timer_stop(&session->hello_timer);
     loop_defer_cancel(&session->disconnect);
     list_remove(&session->node);

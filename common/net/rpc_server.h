@@ -8,7 +8,8 @@
  * Back-pressure: a connection with too many requests under way, or whose replies are not drained,
  * is not read until it has caught up; when all requests together hold too many bytes, no
  * connection is read until some are answered. A client with a key of its own may use a quarter of
- * that. Nothing is dropped and nothing grows without limit.
+ * that, and twice as much for its replies; one that the server does not know gets one request at a
+ * time. Nothing is dropped and nothing grows without limit.
  *
  * Chunkservers have limits of their own. A client's write is held until the next server of its
  * chain has it; if that one took nothing because it is full of clients' writes, too, both would
@@ -82,6 +83,9 @@ struct rpc_server_options {
     /* Where another server of this cluster is, of the kind that this one is: connections are
      * relayed to it (relay.h). 0, or -ERR_NO_ENTRY. NULL: this server does not relay. */
     int (*find)(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
+    /* False for a client that was removed, or of which this server has not heard yet. Asked up to
+     * ten times a second for each. NULL: all are known. */
+    bool (*knows)(void *arg, const struct uuid *client);
     void *arg; /* of these functions */
 
     enum net_encrypt encrypt;
@@ -121,6 +125,10 @@ void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
 void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
 
 /* ---- answers ---- */
+
+/* The reply may have so many bytes. They count for its client from now on, or a few bytes of
+ * requests could take gigabytes (S21). A later call replaces the number. */
+void rpc_request_expect(struct rpc_request *request, uint32_t reply_bytes);
 
 /* Frees the request. `body` is copied; of the payload's parts references are taken (the caller
  * keeps its own). Sent at the end of this iteration, together with all other replies to that peer.

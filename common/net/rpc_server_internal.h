@@ -24,6 +24,9 @@ struct rpc_budget {
     struct list node;         /* of server->clients */
     struct uuid client;
     unsigned session_count; /* the last one frees it */
+    uint64_t reply_bytes;   /* expected or queued */
+    bool is_known;          /* as options.knows said */
+    uint64_t known_ms;      /* then */
 };
 
 /* One connection. Outlives its conn while requests of it are with the handlers. */
@@ -45,6 +48,7 @@ struct rpc_session {
     bool is_client; /* counted in client_count */
     bool is_full;   /* paused for its number of requests */
     unsigned request_count;
+    uint64_t queued_bytes; /* of its replies, as the budget has counted them */
 };
 
 struct rpc_request_memory {
@@ -52,6 +56,7 @@ struct rpc_request_memory {
     uint32_t magic;
     struct rpc_session *session;
     uint64_t request_id, bytes;
+    uint32_t reply_bytes; /* rpc_request_expect */
     struct buf *body_owner;
     struct rpc_request_memory *next_free;
     uint8_t *space; /* for a body that came without a block of its own; kept for the next */
@@ -89,6 +94,8 @@ extern const struct conn_owner rpc_session_owner;
 void rpc_session_release(struct rpc_session *session);
 /* Of its frames and requests: others may need them. */
 void rpc_session_return(const struct rpc_session *session, uint64_t bytes);
+/* Its connection has so many bytes of replies queued now. */
+void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes);
 /* Answers to what is dealt with here. */
 void rpc_session_error(struct rpc_session *session, uint64_t request_id, int status,
                        const char *detail);

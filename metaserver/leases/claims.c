@@ -16,7 +16,7 @@ struct claims {
     uint32_t magic;
     struct map unknown;  /* session -> struct unknown */
     struct map files;    /* inode -> struct held_file */
-    struct map sessions; /* session -> struct list of its holds, until claims_drop */
+    struct map sessions; /* session -> struct holder, until claims_drop */
     struct list answers; /* struct claim */
     struct list waiting; /* all that are not answered */
     struct list recalls; /* struct hold */
@@ -33,9 +33,15 @@ struct held_file {
     struct list holds, waiting; /* struct hold; struct claim, in order */
 };
 
+struct holder {
+    struct list holds;
+    uint32_t count;
+};
+
 struct hold {
     struct list of_file, of_session, recall;
     struct held_file *file;
+    struct holder *holder;
     uint64_t session;
     uint64_t asked_ms; /* when it was recalled; 0 = not since its last request */
     uint8_t hold;      /* DELEG_MODE_NONE: it only has the file open */
@@ -118,24 +124,26 @@ static struct hold *find(const struct held_file *f, uint64_t session)
 static struct hold *get(struct claims *c, struct held_file *f, uint64_t session)
 {
     struct hold *h = find(f, session);
-    struct list *own = map_get(&c->sessions, session);
+    struct holder *own = map_get(&c->sessions, session);
     if (h)
         return h;
     if (!own) {
-        own = xmalloc(sizeof *own);
-        list_init(own);
+        own = xcalloc(1, sizeof *own);
+        list_init(&own->holds);
         (void)map_put(&c->sessions, session, own);
     }
     h = xcalloc(1, sizeof *h);
-    *h = (struct hold){.file = f, .session = session};
+    *h = (struct hold){.file = f, .holder = own, .session = session};
+    own->count++;
     list_init(&h->recall);
     list_append(&f->holds, &h->of_file);
-    list_append(own, &h->of_session);
+    list_append(&own->holds, &h->of_session);
     return h;
 }
 
 static void take_back(struct hold *h)
 {
+    h->holder->count--;
     list_remove(&h->of_file);
     list_remove(&h->of_session);
     list_remove(&h->recall);
@@ -167,7 +175,7 @@ static void ask(struct claims *c, struct hold *h, uint64_t now_ms)
     h->asked_ms = now_ms;
     list_append(&c->recalls, &h->recall);
     list_remove(&h->of_session); /* what is asked for stands in front: see claims_wanted_since */
-    list_prepend(map_get(&c->sessions, h->session), &h->of_session);
+    list_prepend(&h->holder->holds, &h->of_session);
 }
 
 static void ask_back(struct claims *c, struct held_file *f, uint64_t session, uint8_t hold,
@@ -325,6 +333,12 @@ void claims_opened(struct claims *c, uint64_t session, uint64_t inode, bool writ
     own->writes = own->writes || writes;
 }
 
+uint32_t claims_count(const struct claims *c, uint64_t session)
+{
+    const struct holder *own = map_get(&c->sessions, session);
+    return own ? own->count : 0;
+}
+
 bool claims_may_have_open(const struct claims *c, uint64_t session, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);
@@ -433,9 +447,9 @@ bool claims_awaits_unknown(const struct claims *c, uint64_t session)
 /* It may have the files open all the same. */
 static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
 {
-    struct list *own = map_get(&c->sessions, session);
+    struct holder *own = map_get(&c->sessions, session);
     if (own)
-        LIST_EACH(node, own)
+        LIST_EACH(node, &own->holds)
         {
             struct hold *h = CONTAINER_OF(node, struct hold, of_session);
             if (h->hold != DELEG_MODE_READ)
@@ -444,7 +458,7 @@ static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
             h->asked_ms = 0;
             list_remove(&h->recall);
             list_remove(&h->of_session);
-            list_append(own, &h->of_session);
+            list_append(&own->holds, &h->of_session);
         }
     go_on_all(c, now_ms);
 }
@@ -466,9 +480,9 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
         answer(c, claim, DELEG_MODE_NONE);
         tidy(c, f);
     }
-    struct list *own = map_remove(&c->sessions, session);
-    while (own && !list_empty(own)) {
-        struct hold *h = CONTAINER_OF(own->next, struct hold, of_session);
+    struct holder *own = map_remove(&c->sessions, session);
+    while (own && !list_empty(&own->holds)) {
+        struct hold *h = CONTAINER_OF(own->holds.next, struct hold, of_session);
         struct held_file *f = h->file;
         take_back(h);
         tidy(c, f);
@@ -480,11 +494,11 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
 
 uint64_t claims_wanted_since(const struct claims *c, uint64_t session)
 {
-    const struct list *own = map_get(&c->sessions, session);
+    const struct holder *own = map_get(&c->sessions, session);
     uint64_t since = 0;
     if (!own || list_empty(&c->waiting))
         return 0;
-    LIST_EACH(node, own)
+    LIST_EACH(node, &own->holds)
     {
         const struct hold *h = CONTAINER_OF(node, struct hold, of_session);
         if (h->asked_ms == 0)

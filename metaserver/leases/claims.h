@@ -67,6 +67,8 @@ uint8_t claims_take(struct claims *c, uint64_t session, uint64_t inode, uint8_t 
 uint8_t claims_made(struct claims *c, uint64_t session, uint64_t inode);
 /* Records an open and grants nothing. `writes`: the session may write without a delegation. */
 void claims_opened(struct claims *c, uint64_t session, uint64_t inode, bool writes);
+/* The number of files that the session has open or holds. */
+uint32_t claims_count(const struct claims *c, uint64_t session);
 bool claims_may_have_open(const struct claims *c, uint64_t session, uint64_t inode);
 /* The file has lost its last name. Asks all sessions except `session` whether they have it open. */
 void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t now_ms);

@@ -294,6 +294,16 @@ uint64_t leases_said(const struct leases *l, uint64_t session, uint64_t connecti
     return h && h->is_said && h->connection == connection ? h->number : 0;
 }
 
+void leases_renumber(struct leases *l, uint64_t session)
+{
+    struct holder *h = find(l, session);
+    if (!h || !h->is_said)
+        return;
+    offer(l, h, h->connection);
+    if (list_empty(&h->asked))
+        list_append(&l->asked, &h->asked);
+}
+
 void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode)
 {
     struct holder *h = find(l, session);
@@ -469,9 +479,7 @@ static void make_room(struct leases *l)
     if (!largest)
         return;
     l->largest = largest->session;
-    offer(l, largest, largest->connection);
-    if (list_empty(&largest->asked))
-        list_append(&l->asked, &largest->asked);
+    leases_renumber(l, largest->session);
 }
 
 bool leases_grant(struct leases *l, const struct leases_answer *answer, uint64_t now_ms)

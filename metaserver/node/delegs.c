@@ -31,6 +31,13 @@ static bool may_claim(const struct metaserver *m, const struct rpc_request *requ
            (ask->hold == DELEG_MODE_NONE && sessions_is_tool(m, ask->caller.session));
 }
 
+bool delegs_may_exist(struct metaserver *m, uint64_t inode)
+{
+    struct wire_attr attr;
+    return private_is_of(m, private_session(m, inode), inode) ||
+           fs_get_attr(meta_view(m), inode, &attr) != -ERR_NO_ENTRY;
+}
+
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_claim ask;
@@ -72,12 +79,17 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     bool is_refused = decode_meta_claim(request->body, &ask) != 0 ||
                       ask.hold != take_claim->claim.hold || !may_claim(m, request, &ask);
     request->hold = take_claim->claim.hold;
+    uint64_t inode = take_claim->claim.inode;
     list_remove(&take_claim->node);
     free(take_claim);
     leasing_asked(m, request);
     int status = is_refused
                      ? -ERR_BUSY
                      : fs_query(m->fs, meta_view(m), request->code, request->body, &code, &out);
+    if (status == -ERR_STALE_HANDLE && !delegs_may_exist(m, inode)) {
+        claims_forget(m->claims, inode);
+        request->hold = DELEG_MODE_NONE;
+    }
     leasing_told(request, status, code, bytes_slice(&out), &told);
     leasing_answer(m, request, bytes_slice(&told));
     if (status != 0)

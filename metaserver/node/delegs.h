@@ -18,6 +18,8 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
  * session has held the write delegation since. Lowers request->hold to the weakest mode that the
  * session has on any of these files. */
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode);
+/* False if the inode is gone or was never made. A private one may be on its way. */
+bool delegs_may_exist(struct metaserver *m, uint64_t inode);
 /* The session holds no delegation any more: it has said so, or has ended. */
 void delegs_dropped(struct metaserver *m, uint64_t session);
 

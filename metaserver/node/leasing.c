@@ -333,9 +333,13 @@ static void leasing_made(struct metaserver *m, struct rpc_request *request)
                                    .connection = request->remote->connection,
                                    .inodes = inodes,
                                    .since = LEASES_IN_ORDER};
-    while (answer.count < MANY_MAX && rec_change_next(&changes, &change))
-        if ((inodes[answer.count] = made_by(&change)) != 0)
-            answer.count++;
+    while (answer.count < MANY_MAX && rec_change_next(&changes, &change)) {
+        uint64_t made = made_by(&change);
+        if (made != 0 && !sessions_can_reach(m, answer.session, made))
+            return; /* S23: a create that finds its name taken does not check its number */
+        if (made != 0)
+            inodes[answer.count++] = made;
+    }
     request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
 }
 

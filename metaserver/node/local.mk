@@ -16,6 +16,9 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/queries.h \
     %D%/session_figures.c %D%/session_figures.h \
     %D%/quotas.c %D%/quotas.h \
+    %D%/limits.c \
+    %D%/session_files.c \
+    %D%/session_state.h \
     %D%/sessions.c \
     %D%/space.c \
     %D%/state_hash.c \

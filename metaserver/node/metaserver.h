@@ -237,7 +237,11 @@ void meta_begin_results(struct metaserver *m, uint64_t first);
 struct meta_results *meta_results_create(void);
 void meta_results_destroy(struct meta_results *r); /* NULL is allowed */
 
-/* ---- sessions.c ---- */
+/* ---- limits.c ---- */
+/* On a ready leader. False: the request would take more than its client may, and is answered. */
+bool limits_admit(struct metaserver *m, struct rpc_request *request);
+
+/* ---- sessions.c, session_files.c ---- */
 void sessions_start(struct metaserver *m); /* a new term as leader */
 void sessions_stop(struct metaserver *m);
 void sessions_tick(struct metaserver *m);
@@ -272,6 +276,8 @@ bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inod
  * by the operation itself. */
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request);
 bool sessions_exists(const struct metaserver *m, uint64_t session);
+/* False if the inode is outside the session's export. */
+bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t inode);
 /* Fills in what the keep-alives of `info->session` have told. Texts are borrowed from the session.
  */
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info);
@@ -293,6 +299,9 @@ void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under
  * an older one. */
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection);
+/* False: its client has too many files open or held. The client's largest session is then asked to
+ * return what it only caches, and ends if the number goes on to grow. */
+bool sessions_may_open_more(struct metaserver *m, uint64_t session);
 /* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 

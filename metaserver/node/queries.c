@@ -298,6 +298,18 @@ static void append(struct block *b, const struct query_answer *answer)
     b->items[b->count++].answer = *answer;
 }
 
+uint32_t queries_reply_bytes(const struct rpc_request *request)
+{
+    enum { SLOT_BYTES = 32, OTHER_BYTES = 4096 };
+    struct msg_meta_readdir list;
+    struct msg_meta_chunks chunks;
+    if (request->code == MSG_meta_readdir && decode_meta_readdir(request->body, &list) == 0)
+        return list.bytes_max < FS_READDIR_BYTES_MAX ? list.bytes_max : FS_READDIR_BYTES_MAX;
+    if (request->code == MSG_meta_chunks && decode_meta_chunks(request->body, &chunks) == 0)
+        return SLOT_BYTES * (chunks.count_max < FS_CHUNKS_MAX ? chunks.count_max : FS_CHUNKS_MAX);
+    return request->code == MSG_meta_xattrs ? XATTR_ALL_MAX : OTHER_BYTES;
+}
+
 bool queries_takes(uint16_t code)
 {
     return code == MSG_meta_lookup || code == MSG_meta_getattr || code == MSG_meta_readlink ||

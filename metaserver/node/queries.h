@@ -66,6 +66,8 @@ void queries_close(struct queries *q);
 /* True for what may be asked here: lookup, getattr, readlink, readdir, chunks. The others need what
  * only the loop knows. */
 bool queries_takes(uint16_t code);
+/* About the most that the reply to this query can hold. */
+uint32_t queries_reply_bytes(const struct rpc_request *request);
 /* The answer comes at the end of this iteration or later, never from inside. */
 void queries_add(struct queries *q, struct rpc_request *take_request, uint64_t term,
                  uint64_t moment);

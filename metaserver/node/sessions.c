@@ -1,8 +1,5 @@
-/* Who lives: the leader's volatile knowledge of clients. Who has what open is in claims.h.
- *
- * Opening needs no log entry. A new leader does not know who has what open until each session has
- * told its whole set (reclaim); until then a session counts as a holder of every inode, so nothing
- * that is open is ever freed; what it turns out not to hold is released afterwards. */
+/* Who lives: the leader's volatile knowledge of clients. session_files.c knows what they have open.
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,39 +11,12 @@
 #include "metaserver/node/private_inodes.h"
 #include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
-#include "metaserver/node/session_figures.h"
+#include "metaserver/node/session_state.h"
 
 enum {
-    RECONCILE_MAX = 1024,
     ALIVE_HELD_MS = 1000,  /* of the 4 s that a client believes what it keeps */
     COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
 };
-
-struct session_state {
-    uint64_t id;
-    struct uuid owner;
-    uint8_t rights;
-    uint64_t root, heard_ms;
-    uint64_t bytes_written, moved_ms; /* as it said last, and when that number changed */
-    uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
-    uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
-    bool keeps;                       /* a mount: it gets metadata leases and delegations */
-    bool reclaimed;                   /* it has said what it has open */
-    bool reconcile;                   /* orphans that it does not have open are to be released */
-    bool expiring;
-    bool may_hold;               /* contents of files, which the last leader granted */
-    uint64_t said;               /* the lease number of its delegations */
-    struct uuid key;             /* mark of the newest one that it has */
-    struct rpc_request *alive;   /* its keep-alive, to be answered with the next recall; or NULL */
-    struct program_info program; /* of its last keep-alive */
-    struct private_block privates;
-    struct session_figures figures;
-};
-
-static struct session_state *find(const struct metaserver *m, uint64_t id)
-{
-    return map_get(&m->sessions, id);
-}
 
 static struct session_state *add(struct metaserver *m, const struct fs_session *row, bool reclaimed)
 {
@@ -73,7 +43,7 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
 
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info)
 {
-    const struct session_state *s = find(m, info->session);
+    const struct session_state *s = session_find(m, info->session);
     if (!s)
         return;
     info->release = slice_str(s->program.release);
@@ -139,7 +109,7 @@ void sessions_stop(struct metaserver *m)
 void sessions_begun(struct metaserver *m, uint64_t session)
 {
     struct fs_session row;
-    if (!find(m, session) && fs_next_session(meta_view(m), session - 1, &row) == 0 &&
+    if (!session_find(m, session) && fs_next_session(meta_view(m), session - 1, &row) == 0 &&
         row.id == session)
         (void)add(m, &row, true);
 }
@@ -180,7 +150,7 @@ void sessions_client_ended(struct metaserver *m, const struct uuid *client)
 
 void sessions_heard(struct metaserver *m, uint64_t session)
 {
-    struct session_state *s = find(m, session);
+    struct session_state *s = session_find(m, session);
 
     if (s)
         s->heard_ms = loop_now_ms();
@@ -196,42 +166,6 @@ void sessions_disconnected(struct metaserver *m, uint64_t connection)
     }
 }
 
-void sessions_closed(struct metaserver *m, uint64_t session)
-{
-    struct session_state *s = find(m, session);
-    if (s)
-        s->reconcile = true;
-}
-
-/* It has not told this leader what it has open, and it can reach this file (S31). */
-static bool may_have_untold(const struct session_state *s, uint64_t inode)
-{
-    return !s->reclaimed && (s->root == 0 || export_of(s->root) == export_of(inode));
-}
-
-void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out)
-{
-    size_t cursor = 0;
-    struct map_entry *e;
-    while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX && (e = map_next(&m->sessions, &cursor))) {
-        const struct session_state *s = e->value;
-        bool may_have = may_have_untold(s, inode) || claims_may_have_open(m->claims, s->id, inode);
-        if (s->id != except && may_have)
-            bytes_append(out, &s->id, sizeof s->id);
-    }
-}
-
-bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
-{
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
-        const struct session_state *s = e->value;
-        if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
-            return true;
-    }
-    return false;
-}
-
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request)
 {
     const struct uuid *sender = &request->remote->identity.client;
@@ -241,15 +175,16 @@ bool sessions_may_use(const struct metaserver *m, const struct rpc_request *requ
                memcmp(&open.owner, sender, sizeof *sender) == 0;
     if (!msg_names_session(request->code) || request->body.size < sizeof(uint64_t))
         return true;
-    const struct session_state *s = find(m, load_u64(request->body.data));
+    const struct session_state *s = session_find(m, load_u64(request->body.data));
     return !s || memcmp(&s->owner, sender, sizeof *sender) == 0;
 }
 
 bool sessions_rights(const struct metaserver *m, const struct rpc_request *request,
                      uint8_t *ret_rights, uint64_t *ret_root)
 {
-    const struct session_state *s =
-        request->body.size < sizeof(uint64_t) ? NULL : find(m, load_u64(request->body.data));
+    const struct session_state *s = request->body.size < sizeof(uint64_t)
+                                        ? NULL
+                                        : session_find(m, load_u64(request->body.data));
     if (!s)
         return false;
     *ret_rights = s->rights;
@@ -259,76 +194,26 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
 
 bool sessions_exists(const struct metaserver *m, uint64_t session)
 {
-    return find(m, session) != NULL;
+    return session_find(m, session) != NULL;
 }
 
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session)
 {
-    struct session_state *s = find(m, session);
+    struct session_state *s = session_find(m, session);
     return s ? &s->privates : NULL;
 }
 
-void sessions_orphaned(struct metaserver *m)
-{
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&m->sessions, &cursor)))
-        ((struct session_state *)e->value)->reconcile = true;
-}
-
-bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode)
-{
-    struct bytes body = {0};
-    if (!fs_lacks_hold(meta_view(m), session, inode))
-        return false;
-    encode_orphan_hold(&body, &(struct msg_orphan_hold){.session = session, .inode = inode});
-    meta_propose_command(m, MSG_orphan_hold, bytes_slice(&body), NULL, NULL);
-    bytes_release(&body);
-    return true;
-}
-
-/* ---- releasing what is not held ---- */
-
-static void *as_arg(uint64_t session)
-{
-    return (void *)(uintptr_t)session;
-}
-
-static void on_released(struct metaserver *m, void *arg, int status)
-{
-    struct session_state *s = find(m, (uintptr_t)arg);
-    if (s && status != 0)
-        s->reconcile = true;
-}
+/* ---- the end of a session ---- */
 
 /* Refused, not lost: the next tick asks again. */
 static void on_expired(struct metaserver *m, void *arg, int status)
 {
-    struct session_state *s = find(m, (uintptr_t)arg);
+    struct session_state *s = session_find(m, (uintptr_t)arg);
     if (s && status != 0)
         s->expiring = false;
 }
 
-static void release_unheld(struct metaserver *m, struct session_state *s)
-{
-    struct rec_inode_ref refs[RECONCILE_MAX];
-    unsigned gone = 0;
-    uint64_t inode = 0;
-    while (gone < RECONCILE_MAX && fs_next_hold(meta_view(m), s->id, inode, &inode) == 0)
-        if (!claims_may_have_open(m->claims, s->id, inode))
-            refs[gone++] = (struct rec_inode_ref){.inode = inode};
-    s->reconcile = gone == RECONCILE_MAX;
-    if (gone == 0)
-        return;
-    struct bytes body = {0};
-    struct msg_orphan_release command = {.session = s->id,
-                                         .inodes = {.count = gone, .items = refs}};
-    encode_orphan_release(&body, &command);
-    meta_propose_command(m, MSG_orphan_release, bytes_slice(&body), on_released, as_arg(s->id));
-    bytes_release(&body);
-}
-
-static void expire(struct metaserver *m, struct session_state *s)
+void session_expire(struct metaserver *m, struct session_state *s)
 {
     struct bytes body = {0};
     struct msg_session_expire command = {.session = s->id};
@@ -336,7 +221,8 @@ static void expire(struct metaserver *m, struct session_state *s)
     log_info("session.expired", "session=%llu silent_ms=%llu", (unsigned long long)s->id,
              (unsigned long long)(loop_now_ms() - s->heard_ms));
     encode_session_expire(&body, &command);
-    meta_propose_command(m, MSG_session_expire, bytes_slice(&body), on_expired, as_arg(s->id));
+    meta_propose_command(m, MSG_session_expire, bytes_slice(&body), on_expired,
+                         session_as_arg(s->id));
     bytes_release(&body);
 }
 
@@ -359,11 +245,11 @@ unsigned sessions_behind(const struct metaserver *m)
 
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
-    struct session_state *s = find(m, session);
+    struct session_state *s = session_find(m, session);
     uint64_t now = loop_now_ms();
     bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, s->moved_ms, now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
-        expire(m, s);
+        session_expire(m, s);
 }
 
 /* It has not said yet what it has, to this leader or since it got another number. */
@@ -401,7 +287,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
 
 void sessions_answer(struct metaserver *m, uint64_t session)
 {
-    struct session_state *s = find(m, session);
+    struct session_state *s = session_find(m, session);
     if (s && s->alive)
         answer_alive(m, s);
 }
@@ -419,13 +305,13 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
 
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)
 {
-    const struct session_state *s = find(m, session);
+    const struct session_state *s = session_find(m, session);
     return s && s->said != 0 && s->said == leases_said(m->leases, session, connection);
 }
 
 bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 {
-    const struct session_state *s = find(m, session);
+    const struct session_state *s = session_find(m, session);
     return s && !s->keeps;
 }
 
@@ -460,9 +346,9 @@ void sessions_tick(struct metaserver *m)
     while ((e = map_next(&m->sessions, &cursor))) {
         struct session_state *s = e->value;
         if (s->reconcile && s->reclaimed)
-            release_unheld(m, s);
+            session_release_unheld(m, s);
         if (!s->expiring && (is_given_up(s, now) || is_in_others_way(m, s)))
-            expire(m, s);
+            session_expire(m, s);
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);
     }
@@ -472,29 +358,6 @@ void sessions_tick(struct metaserver *m)
 }
 
 /* ---- requests ---- */
-
-/* With a set the client says that it holds no delegation. Under a new number that is true, and all
- * that we knew is void. Else the set only adds: what was opened since it was made stays. */
-static void take_set(struct metaserver *m, struct session_state *s,
-                     const struct msg_session_alive *ask, uint64_t said)
-{
-    struct slice cursor = ask->open.raw;
-    struct rec_inode_ref ref;
-    if (s->may_hold || said != s->said) {
-        s->may_hold = false;
-        s->said = said;
-        delegs_dropped(m, s->id);
-    }
-    while (rec_inode_ref_next(&cursor, &ref)) {
-        bool writes = !s->keeps && ref.writers > 0;
-        claims_opened(m->claims, s->id, ref.inode, writes);
-        (void)sessions_hold_trashed(m, s->id, ref.inode);
-        if (writes)
-            tickets_wanted(m, ref.inode);
-    }
-    s->reclaimed = true;
-    s->reconcile = true;
-}
 
 /* L1: before, another one may lead, and change what this client goes on to believe; or have been
  * where this one has not. */
@@ -510,7 +373,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct session_state *s = find(m, ask.session);
+    struct session_state *s = session_find(m, ask.session);
     session_figures_take(&s->figures, &ask, &m->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
@@ -527,7 +390,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     bool is_due = leases_on_alive(m->leases, &ask, connection, loop_now_ms());
     uint64_t said = leases_said(m->leases, s->id, connection);
     if (ask.reclaim && (said != 0 || ask.leased == 0))
-        take_set(m, s, &ask, said);
+        session_take_set(m, s, &ask, said);
     /* Also while it still writes out its delegated files. A client that lists these files does not
      * wait for that (L18). Nor does one that must change one of them to return a delegation
      * (L24). */
@@ -551,7 +414,8 @@ void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)
 void sessions_on_close(struct metaserver *m, struct slice body)
 {
     struct msg_session_close ask;
-    struct session_state *s = decode_session_close(body, &ask) == 0 ? find(m, ask.session) : NULL;
+    struct session_state *s =
+        decode_session_close(body, &ask) == 0 ? session_find(m, ask.session) : NULL;
     if (s)
         session_figures_take_load(&s->figures, &ask.load, &m->client_load);
 }

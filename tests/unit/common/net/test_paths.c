@@ -65,7 +65,7 @@ static void on_closed(void *arg, int status, const char *why)
 /* B1: what the other end has not taken when a caller gives up is thrown away by the kernel, too. */
 static void given_up_is_aborted(void)
 {
-    static const struct conn_owner owner = {NULL, on_message, on_closed, NULL};
+    static const struct conn_owner owner = {.message = on_message, .closed = on_closed};
     struct sock_address address;
     struct conn_options options = {.owner = &owner, .aborts = true};
     int listener, fd, reader;

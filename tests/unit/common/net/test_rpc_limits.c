@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/net/tls.h"
 #include "tests/unit/common/net/fixture.h"
 
 /* A reader that does not read: the server stops taking its requests once the replies pile up,
@@ -167,6 +168,44 @@ static void connections_in_all(void)
         rpc_peer_destroy(peers[i]);
 }
 
+static bool is_known;
+
+static bool knows(void *arg, const struct uuid *client)
+{
+    (void)arg, (void)client;
+    return is_known;
+}
+
+/* P9: a removed client. A new one looks the same, until the server has heard of it. */
+static void unknown_client_gets_one_request_at_a_time(void)
+{
+    enum { CALLS = 400 };
+    struct outcome o = {0};
+    struct uuid id = key_client_make();
+    struct key key = key_of_client(tls_key(f.tls), &id);
+    struct rpc_identity who = f.client_identity;
+    struct rpc_peer *peers[2];
+    who.tls = tls_create(&key);
+    is_known = false;
+    fixture_serve(&(struct rpc_server_options){.knows = knows});
+    for (unsigned i = 0; i < 2; i++)
+        peers[i] = fixture_peer_with((struct rpc_peer_options){.identity = &who});
+    for (unsigned i = 0; i < CALLS; i++)
+        (void)rpc_call(peers[i % 2], &(struct rpc_call_options){.code = CODE_HOLD}, on_outcome, &o);
+    CU_ASSERT(wait_for(&f.held_count, 1));
+    run_for_ms(150);
+    CU_ASSERT_EQUAL_FATAL(f.held_count, 1);
+    is_known = true;
+    f.held_count = 0;
+    rpc_reply(f.held[0], CODE_HOLD, slice_of(NULL, 0), NULL, 0);
+    CU_ASSERT(wait_for(&f.held_count, CALLS - 1));
+    for (; f.held_count > 0; f.held_count--)
+        rpc_request_drop(f.held[f.held_count - 1]);
+    for (unsigned i = 0; i < 2; i++)
+        rpc_peer_destroy(peers[i]);
+    tls_destroy(who.tls);
+}
+
 /* S21: clients cannot lock a server out. The one that is too many is told why, and gets the next
  * free place. */
 static void clients_leave_a_tenth(void)
@@ -215,14 +254,15 @@ static void idle_connections_are_closed(void)
     rpc_peer_destroy(idle);
 }
 
-#define TESTS(T)                            \
-    T(chunkservers_do_not_wait_for_clients) \
-    T(a_reader_that_does_not_read)          \
-    T(requests_per_connection)              \
-    T(request_bytes_in_all)                 \
-    T(limits_of_the_caller)                 \
-    T(connections_in_all)                   \
-    T(clients_leave_a_tenth)                \
+#define TESTS(T)                                 \
+    T(chunkservers_do_not_wait_for_clients)      \
+    T(a_reader_that_does_not_read)               \
+    T(requests_per_connection)                   \
+    T(request_bytes_in_all)                      \
+    T(limits_of_the_caller)                      \
+    T(connections_in_all)                        \
+    T(clients_leave_a_tenth)                     \
+    T(unknown_client_gets_one_request_at_a_time) \
     T(idle_connections_are_closed)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

@@ -1,0 +1,121 @@
+/* Limits on what a client makes the metaservers keep (S32). clients.c says who may ask; this file
+ * says how much.
+ *
+ * The leader checks before it proposes. The state machine does not, because it must give an old log
+ * entry its old result (R29). So requests that are under way together can pass a limit a little. */
+#include "metaserver/fs/job.h"
+#include "metaserver/leases/claims.h"
+#include "metaserver/node/metaserver.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ENTRY_MAX = 2 << 20, /* bytes: a commit of 120,000 chunks, which are 7 TiB */
+    BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
+};
+
+/* ---- chunks ---- */
+
+static bool adds_beyond(const struct msg_meta_commit *commit, uint64_t size)
+{
+    struct rec_chunk_slot slot;
+    for (struct slice at = commit->added.raw; rec_chunk_slot_next(&at, &slot);)
+        if ((uint64_t)slot.index * CHUNK_SIZE >= size)
+            return true;
+    return false;
+}
+
+/* A quota counts the size of a file, and not its chunks. */
+static int check_commit(struct metaserver *m, struct slice body, struct err_text *why)
+{
+    struct msg_meta_commit commit;
+    uint64_t size = 0;
+    uint32_t chunk_count = 0;
+    if (decode_meta_commit(body, &commit) != 0 || !adds_beyond(&commit, commit.size_min))
+        return 0;
+    (void)fs_get_extent(meta_view(m), commit.inode, &size, &chunk_count);
+    size = commit.size_min > size ? commit.size_min : size;
+    if (adds_beyond(&commit, size) &&
+        (uint64_t)chunk_count + commit.added.count > size / CHUNK_SIZE + BEYOND_MAX)
+        return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks beyond its end",
+                       BEYOND_MAX);
+    return 0;
+}
+
+static int check_entry(struct metaserver *m, const struct rpc_request *request,
+                       struct err_text *why)
+{
+    struct slice changes = msg_changes(request->code, request->body);
+    struct rec_change change;
+    if (request->body.size > ENTRY_MAX)
+        return err_set(ERR_FILE_TOO_BIG, why, "one change has at most %d MiB", ENTRY_MAX >> 20);
+    int status = request->code == MSG_meta_commit ? check_commit(m, request->body, why) : 0;
+    while (status == 0 && rec_change_next(&changes, &change))
+        status = change.code == MSG_meta_commit ? check_commit(m, change.body, why) : 0;
+    return status;
+}
+
+/* ---- open files ---- */
+
+/* A file that the session has already is no new one. That lets it return its delegations. */
+static int check_open(struct metaserver *m, uint64_t session, uint64_t inode, struct err_text *why)
+{
+    if (claims_may_have_open(m->claims, session, inode) || sessions_may_open_more(m, session))
+        return 0;
+    return err_set(ERR_BUSY, why, "this client has too many files open");
+}
+
+static int check_opens(struct metaserver *m, const struct rpc_request *request,
+                       struct err_text *why)
+{
+    struct msg_meta_open open;
+    struct msg_meta_claim claim;
+    if (request->code == MSG_meta_open && decode_meta_open(request->body, &open) == 0)
+        return check_open(m, open.caller.session, open.inode, why);
+    if (request->code == MSG_meta_claim && decode_meta_claim(request->body, &claim) == 0 &&
+        (claim.is_open || claim.hold != DELEG_MODE_NONE))
+        return check_open(m, claim.caller.session, claim.inode, why);
+    /* A create is not refused: the mount may have to send it before it can return anything. */
+    if ((request->code == MSG_meta_create || request->code == MSG_meta_many) &&
+        request->body.size >= sizeof(uint64_t))
+        (void)sessions_may_open_more(m, load_u64(request->body.data));
+    return 0;
+}
+
+/* ---- jobs ---- */
+
+/* A client states its uid. So root of a host without admin rights gets only half of the places that
+ * drains need, too. */
+static int check_job(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+{
+    struct msg_job_start ask;
+    struct fs_client client;
+    unsigned count, taken = 0;
+    if (!request->remote->has_client_key || decode_job_start(request->body, &ask) != 0 ||
+        ask.uid != 0 ||
+        fs_find_client(meta_view(m), &request->remote->identity.client, &client) != 0 ||
+        (client.rights & CLIENT_ADMIN))
+        return 0;
+    if (meta_is_proposed(m, MSG_job_start))
+        return -ERR_BUSY;
+    const struct job *jobs = fs_jobs(m->fs, &count);
+    for (unsigned i = 0; i < count; i++)
+        taken += job_is_running(&jobs[i]) && jobs[i].of_copies.uid == 0;
+    return taken < JOBS_OF_ADMIN_MAX / 2
+               ? 0
+               : err_set(ERR_REFUSED, why, "too many jobs run; wait for one: cairn job ls");
+}
+
+bool limits_admit(struct metaserver *m, struct rpc_request *request)
+{
+    struct err_text why = {""};
+    if (request->remote->identity.role != ROLE_CLIENT && !request->remote->has_client_key)
+        return true;
+    int status = fs_is_command(request->code) ? check_entry(m, request, &why) : 0;
+    if (status == 0)
+        status = request->code == MSG_job_start ? check_job(m, request, &why)
+                                                : check_opens(m, request, &why);
+    if (status != 0)
+        rpc_reply_error(request, status, why.text, NULL);
+    return status == 0;
+}

@@ -1,0 +1,181 @@
+/* What sessions have open. The table is in claims.h; this file fills it and asks it.
+ *
+ * Opening needs no log entry. A new leader does not know who has what open until each session has
+ * told its whole set (reclaim); until then a session counts as a holder of every inode, so nothing
+ * that is open is ever freed; what it turns out not to hold is released afterwards. */
+#include <string.h>
+
+#include "metaserver/node/delegs.h"
+#include "metaserver/node/leasing.h"
+#include "metaserver/node/session_state.h"
+
+#include "common/base/banned.h"
+
+enum {
+    RECONCILE_MAX = 1024,
+    FILES_MAX = 1000000, /* open or held, in all sessions of a client: 200 MiB of the leader */
+    FILES_STEP = 256,
+};
+
+void sessions_closed(struct metaserver *m, uint64_t session)
+{
+    struct session_state *s = session_find(m, session);
+    if (s)
+        s->reconcile = true;
+}
+
+static bool can_reach(const struct session_state *s, uint64_t inode)
+{
+    return s->root == 0 || export_of(s->root) == export_of(inode);
+}
+
+bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    const struct session_state *s = session_find(m, session);
+    return s && can_reach(s, inode);
+}
+
+/* It has not told this leader what it has open (S31). */
+static bool may_have_untold(const struct session_state *s, uint64_t inode)
+{
+    return !s->reclaimed && can_reach(s, inode);
+}
+
+void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out)
+{
+    size_t cursor = 0;
+    struct map_entry *e;
+    while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX && (e = map_next(&m->sessions, &cursor))) {
+        const struct session_state *s = e->value;
+        bool may_have = may_have_untold(s, inode) || claims_may_have_open(m->claims, s->id, inode);
+        if (s->id != except && may_have)
+            bytes_append(out, &s->id, sizeof s->id);
+    }
+}
+
+bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+        const struct session_state *s = e->value;
+        if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
+            return true;
+    }
+    return false;
+}
+
+void sessions_orphaned(struct metaserver *m)
+{
+    size_t cursor = 0;
+    struct map_entry *e;
+    while ((e = map_next(&m->sessions, &cursor)))
+        ((struct session_state *)e->value)->reconcile = true;
+}
+
+bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    struct bytes body = {0};
+    if (!fs_lacks_hold(meta_view(m), session, inode))
+        return false;
+    encode_orphan_hold(&body, &(struct msg_orphan_hold){.session = session, .inode = inode});
+    meta_propose_command(m, MSG_orphan_hold, bytes_slice(&body), NULL, NULL);
+    bytes_release(&body);
+    return true;
+}
+
+/* ---- releasing what is not held ---- */
+
+static void on_released(struct metaserver *m, void *arg, int status)
+{
+    struct session_state *s = session_find(m, (uintptr_t)arg);
+    if (s && status != 0)
+        s->reconcile = true;
+}
+
+void session_release_unheld(struct metaserver *m, struct session_state *s)
+{
+    struct rec_inode_ref refs[RECONCILE_MAX];
+    unsigned gone = 0;
+    uint64_t inode = 0;
+    while (gone < RECONCILE_MAX && fs_next_hold(meta_view(m), s->id, inode, &inode) == 0)
+        if (!claims_may_have_open(m->claims, s->id, inode))
+            refs[gone++] = (struct rec_inode_ref){.inode = inode};
+    s->reconcile = gone == RECONCILE_MAX;
+    if (gone == 0)
+        return;
+    struct bytes body = {0};
+    struct msg_orphan_release command = {.session = s->id,
+                                         .inodes = {.count = gone, .items = refs}};
+    encode_orphan_release(&body, &command);
+    meta_propose_command(m, MSG_orphan_release, bytes_slice(&body), on_released,
+                         session_as_arg(s->id));
+    bytes_release(&body);
+}
+
+/* ---- how many files a client may have open (S32) ---- */
+
+/* Each session with a server's key counts for itself. */
+static uint64_t files_of_client(const struct metaserver *m, struct session_state *s,
+                                struct session_state **ret_largest)
+{
+    uint64_t count = 0;
+    size_t cursor = 0;
+    *ret_largest = s;
+    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+        struct session_state *other = e->value;
+        if (other != s &&
+            !(uuid_is_custom(&s->owner) && memcmp(&other->owner, &s->owner, sizeof s->owner) == 0))
+            continue;
+        count += claims_count(m->claims, other->id);
+        if (claims_count(m->claims, other->id) > claims_count(m->claims, (*ret_largest)->id))
+            *ret_largest = other;
+    }
+    return count;
+}
+
+bool sessions_may_open_more(struct metaserver *m, uint64_t session)
+{
+    struct session_state *largest, *s = session_find(m, session);
+    if (!s || claims_count(m->claims, session) < s->files_allowed)
+        return true;
+    uint64_t count = files_of_client(m, s, &largest);
+    if (count < FILES_MAX) {
+        s->files_allowed = claims_count(m->claims, session) + FILES_STEP;
+        return true;
+    }
+    leases_renumber(m->leases, largest->id);
+    leasing_go_on(m);
+    if (count > FILES_MAX + FILES_MAX / 8 && !largest->expiring)
+        session_expire(m, largest);
+    return false;
+}
+
+/* ---- the set of a keep-alive ---- */
+
+/* With a set the client says that it holds no delegation. Under a new number that is true, and all
+ * that we knew is void. Else the set only adds: what was opened since it was made stays. */
+void session_take_set(struct metaserver *m, struct session_state *s,
+                      const struct msg_session_alive *ask, uint64_t said)
+{
+    struct slice cursor = ask->open.raw;
+    struct rec_inode_ref ref;
+    if (s->may_hold || said != s->said) {
+        s->may_hold = false;
+        s->said = said;
+        s->files_allowed = 0;
+        delegs_dropped(m, s->id);
+    }
+    while (rec_inode_ref_next(&cursor, &ref)) {
+        bool writes = !s->keeps && ref.writers > 0;
+        if (!delegs_may_exist(m, ref.inode))
+            continue;
+        if (!sessions_may_open_more(m, s->id))
+            return; /* it is asked for the set again */
+        claims_opened(m->claims, s->id, ref.inode, writes);
+        (void)sessions_hold_trashed(m, s->id, ref.inode);
+        if (writes)
+            tickets_wanted(m, ref.inode);
+    }
+    s->reclaimed = true;
+    s->reconcile = true;
+}
