@@ -19,3 +19,8 @@ check_PROGRAMS += %D%/meta/names-check
 check_PROGRAMS += %D%/security/who-may
 %C%_security_who_may_SOURCES = %D%/security/who_may.c
 %C%_security_who_may_LDADD = $(CLIENT_LIBS)
+# Of t0125 and t0126: a client with a good key and bad intentions.
+check_PROGRAMS += %D%/security/hostile
+%C%_security_hostile_SOURCES = %D%/security/hostile.h %D%/security/hostile.c %D%/security/hostile_aimed.c \
+    %D%/security/hostile_random.c %D%/security/hostile_values.c
+%C%_security_hostile_LDADD = $(CLIENT_LIBS)

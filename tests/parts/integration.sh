@@ -11,7 +11,7 @@ for script in $(for number in $longest $few t0; do ls tests/integration/*/"$numb
         directory=$asan needs=build/asan
     elif [ "$check" = quick ] || [ "$check/$subject" = full/packages ]; then
         continue
-    elif [ "$check" = soak ]; then
+    elif [ "$check" = soak ] || [ "$name" = t0125-hostile ]; then
         directory=$asan needs="build/asan-tests build/release-tests"
     else
         directory=$release needs=build/release-tests

@@ -1,12 +1,14 @@
-# The long forms: many seeds and rounds, on the release build. Sourced by check.sh.
+# The long forms: many seeds and rounds, on the release build unless SANITIZED=1. Sourced by check.sh.
 # A row is a program of the build, or the name of a script in tests/integration, and its environment.
 while read -r name settings; do
     case $name in
     t0*) path=$(echo tests/integration/*/"$name.sh") command=(tests/lib/own_network.sh bash "$path") ;;
     *) path=$name command=("$release/$name") ;;
     esac
+    directory=$release needs=build/release-tests
+    [[ $settings != *SANITIZED=1* ]] || directory=$asan needs=build/asan-tests
     # shellcheck disable=SC2086 # a word for each setting
-    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 build/release-tests env "CAIRN_ASAN=$release" $settings "${command[@]}"
+    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs env "CAIRN_ASAN=$directory" $settings "${command[@]}"
 done << 'TABLE'
 t0001-files                  SIZE_MIB=4096
 t0002-leader                 KILLS=10
@@ -45,6 +47,7 @@ t0070-backup                 NAMES=1000000
 t0075-catch-up               STATE_KIB=1400
 t0081-web-garbage            LENGTH=600
 t0101-database-flips         FLIPS=1000
+t0125-hostile                REQUESTS=1000000 SANITIZED=1
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000

@@ -1,0 +1,247 @@
+/* Attacks that a lot would seldom make. Each has worked against release 0.3.0. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "tests/integration/security/hostile.h"
+
+static struct actor *tenant(const char *name, uint8_t rights, bool keeps)
+{
+    struct actor *a = actor_create(name, rights, name);
+    CHECK(actor_begin(a, keeps) == 0);
+    return a;
+}
+
+static struct wire_attr create(struct actor *a, uint64_t parent, unsigned number)
+{
+    char name[16];
+    struct slice body;
+    struct msg_meta_open_r r;
+    (void)snprintf(name, sizeof name, "%u", number);
+    CHECK(ASK(a, NULL, &body, meta_create, .caller = actor_caller(a), .parent = parent,
+              .name = slice_str(name), .mode = 0666) == 0);
+    CHECK(decode_meta_open_r(body, &r) == 0);
+    return r.attr;
+}
+
+static bool expect(const char *what, int status, int wanted)
+{
+    (void)printf("%s: %s\n", what, status ? err_name(status) : "done");
+    return status == wanted;
+}
+
+/* ---- S28, S29: a chunk in two shards, and in two tables ---- */
+
+static int make_chunk(struct actor *a, const struct chunk_id *id, uint8_t copies,
+                      const struct chunk_id *as)
+{
+    struct wire_shardref shard;
+    const char *head = head_of(as, copies, &shard);
+    int status;
+    CHECK(head != NULL);
+    do
+        status = ASK(a, head, NULL, chunk_write, .id = *id, .shard = shard, .session = a->session,
+                     .op = ++a->sequence, .flags = CHUNK_WRITE_CREATE);
+    while (status == -ERR_NO_LEASE);
+    return status;
+}
+
+/* The cluster has at most four chunkservers, and tables for one, two and three copies. */
+bool attack_shards(uint64_t count)
+{
+    struct actor *a = tenant("shards", 0, false);
+    unsigned misplaced = 0, twice = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct chunk_id id = {a->root + 1000, i, 1}, other = {id.inode + 1, i, 1};
+        struct wire_shardref own, others;
+        CHECK(head_of(&id, 2, &own) && head_of(&other, 2, &others));
+        misplaced += own.shard != others.shard && make_chunk(a, &id, 2, &other) != -ERR_INVALID;
+        CHECK(make_chunk(a, &id, 2, &id) == 0);
+        twice += make_chunk(a, &id, 3, &id) != -ERR_STALE_HANDLE;
+        (void)make_chunk(a, &id, 1, &id);       /* it succeeds where the two chains do not meet */
+        CHECK(make_chunk(a, &id, 2, &id) == 0); /* the first one is unharmed */
+    }
+    (void)printf("not refused: %u in a wrong shard, %u in a second table\n", misplaced, twice);
+    return misplaced + twice == 0;
+}
+
+/* ---- S32: what the leader keeps ---- */
+
+static int commit(struct actor *a, const struct wire_attr *file, uint32_t first, uint32_t count,
+                  uint64_t size)
+{
+    struct rec_chunk_slot *slots = xcalloc(count, sizeof *slots);
+    for (uint32_t i = 0; i < count; i++)
+        slots[i] =
+            (struct rec_chunk_slot){.index = first + i, .generation = file->chunk_generation};
+    int status = ASK(a, NULL, NULL, meta_commit, .caller = actor_caller(a), .inode = file->inode,
+                     .size_min = size, .added = {.count = count, .items = slots});
+    free(slots);
+    return status;
+}
+
+bool attack_chunks(uint64_t count)
+{
+    enum { MANY = 200000, STEP = 1024 };
+    struct actor *a = tenant("chunks", 0, false);
+    struct wire_attr file = create(a, a->root, 0);
+    int status = 0;
+    (void)count;
+    bool is_right = expect("a long commit", commit(a, &file, 0, MANY, (uint64_t)MANY * CHUNK_SIZE),
+                           -ERR_FILE_TOO_BIG);
+    is_right &= expect("chunks beyond the end", commit(a, &file, 0, STEP, 0), 0);
+    for (uint32_t first = STEP; status == 0 && first < MANY; first += STEP)
+        status = commit(a, &file, first, STEP, 0);
+    is_right &= expect("more and more of them", status, -ERR_FILE_TOO_BIG);
+    return is_right && ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a),
+                           .inode = file.inode, .valid = SETATTR_SIZE) == 0;
+}
+
+static void send_set(struct actor *a, const struct rec_inode_ref *refs, uint32_t count)
+{
+    struct bytes body = {0};
+    encode_session_alive(
+        &body, &(struct msg_session_alive){
+                   .session = a->session, .reclaim = 1, .open = {.count = count, .items = refs}});
+    CHECK(rpc_peer_send(actor_peer(a, ROLE_CLIENT, leader_address()),
+                        &(struct rpc_call_options){.code = MSG_session_alive,
+                                                   .body = bytes_slice(&body)}) == 0);
+    bytes_release(&body);
+}
+
+static int open_file(struct actor *a, uint64_t inode)
+{
+    return ASK(a, NULL, NULL, meta_open, .caller = {.session = a->session}, .inode = inode,
+               .flags = OPEN_READ);
+}
+
+/* Files that do not exist count for nothing. Then many sessions say that they have the same ones
+ * open. */
+bool attack_opens(uint64_t count)
+{
+    enum { FALSE_FILES = 1 << 20, FILES = 5000, SESSIONS = 240 };
+    struct actor *a = tenant("opens", 0, false);
+    struct rec_inode_ref *refs = xcalloc(FALSE_FILES, sizeof *refs);
+    uint64_t last = create(a, a->root, FILES).inode;
+    int status = 0;
+    (void)count;
+    for (uint32_t i = 0; i < FALSE_FILES; i++)
+        refs[i].inode = a->root + (1 << 30) + i;
+    CHECK(actor_begin(a, false) == 0);
+    send_set(a, refs, FALSE_FILES);
+    bool is_right = expect("an open after a million false ones", open_file(a, last), 0);
+    for (uint32_t i = 0; i < FILES; i++)
+        refs[i].inode = create(a, a->root, i).inode;
+    for (unsigned i = 0; status == 0 && i < SESSIONS; i++) {
+        CHECK(actor_begin(a, false) == 0);
+        send_set(a, refs, FILES);
+        status = open_file(a, last);
+    }
+    return expect("an open after a million true ones", status, -ERR_BUSY) && is_right;
+}
+
+/* Its files are open for writing, so its jobs never end. */
+bool attack_jobs(uint64_t count)
+{
+    struct actor *a = tenant("jobs", 0, false);
+    unsigned started = 0;
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t inode = create(a, a->root, i).inode;
+        CHECK(ASK(a, NULL, NULL, meta_open, .caller = {.session = a->session}, .inode = inode,
+                  .flags = OPEN_WRITE) == 0);
+        started += ASK(a, NULL, NULL, job_start, .kind = JOB_COPIES, .inode = inode, .copies = 3,
+                       .by = slice_str("root"), .path = slice_str("/")) == 0;
+    }
+    (void)printf("%u jobs run as root's\n", started);
+    return started > 0 && started <= 8;
+}
+
+/* ---- S21: replies that it never reads ---- */
+
+static void ignore(void *arg, struct rpc_reply *reply)
+{
+    (void)arg, (void)reply;
+}
+
+static void on_ping(void *arg, struct rpc_reply *reply)
+{
+    *(int *)arg = reply->status;
+    loop_stop(world.loop);
+}
+
+static void on_sent(void *arg)
+{
+    (void)arg;
+    loop_stop(world.loop);
+}
+
+static int ping(struct rpc_peer *peer, uint32_t size)
+{
+    int status = 1;
+    struct net_slice payload = {.buf = buf_create(size), .size = size};
+    (void)rpc_call(
+        peer, &(struct rpc_call_options){.code = MSG_ping, .payload = &payload, .payload_count = 1},
+        on_ping, &status);
+    while (status == 1)
+        loop_run(world.loop);
+    return status;
+}
+
+/* On each of `count` connections it asks for 4 GiB of a hole. Then it stands still, while the
+ * caller looks at the chunkserver's memory. */
+bool attack_replies(uint64_t count)
+{
+    enum { READ_SIZE = 4 << 20, READS = 1024 };
+    struct actor *a = tenant("replies", 0, false);
+    struct chunk_id id = {create(a, a->root, 0).inode, 0, 1};
+    struct wire_shardref shard;
+    struct bytes body = {0};
+    struct loop_timer sent;
+    const char *head = head_of(&id, 2, &shard);
+    CHECK(make_chunk(a, &id, 2, &id) == 0);
+    CHECK(ASK(a, head, NULL, chunk_change, .id = id, .shard = shard, .session = a->session,
+              .op = ++a->sequence, .kind = CHANGE_TRUNCATE, .length = READ_SIZE) == 0);
+    if (!expect("a long ping", ping(actor_peer(a, ROLE_CLIENT, head), READ_SIZE), -ERR_CLOSED))
+        return false;
+    struct rpc_peer **peers = xcalloc(count, sizeof(struct rpc_peer *));
+    for (unsigned i = 0; i < count; i++) {
+        peers[i] = rpc_peer_create(
+            world.loop, &(struct rpc_peer_options){.address = head, .identity = &a->roles[0]});
+        CHECK(ping(peers[i], 1) == 0);
+    }
+    encode_chunk_read(&body,
+                      &(struct msg_chunk_read){
+                          .id = id, .shard = shard, .length = READ_SIZE, .session = a->session});
+    for (unsigned i = 0; i < count * READS; i++)
+        (void)rpc_call(
+            peers[i % count],
+            &(struct rpc_call_options){.code = MSG_chunk_read, .body = bytes_slice(&body)}, ignore,
+            NULL);
+    loop_timer_init(&sent, world.loop, on_sent, NULL);
+    loop_timer_start_ms(&sent, 1);
+    loop_run(world.loop);
+    (void)printf("waiting\n");
+    return pause() < 0;
+}
+
+/* ---- S30, S31: it never says what it has open, and claims progress ---- */
+
+/* One session that may write, and one that only reads. It runs until it is killed. */
+bool attack_silence(uint64_t count)
+{
+    struct actor *both[] = {tenant("silent", 0, true),
+                            tenant("silent-reader", CLIENT_READ_ONLY, true)};
+    (void)printf("waiting\n");
+    for (;; count++) {
+        struct actor *a = both[count % 2];
+        if (a->session != 0 && ASK(a, NULL, NULL, session_alive, .session = a->session,
+                                   .bytes_written = count) == -ERR_NO_SESSION) {
+            (void)printf("the session of %s has ended\n", a->name);
+            a->session = 0;
+        }
+        (void)usleep(100000);
+    }
+}

@@ -1,0 +1,53 @@
+#!/bin/bash
+# P8, S21, S28 to S32: what a client in an export of its own has been able to do to all others.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0126-tenant
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+few_shards 16 --meta 1 --chunk 4
+cluster_up
+exec < /dev/null
+hostile() { "$build/tests/integration/security/hostile" "$D" "$@"; }
+wants() { [[ " ${ATTACKS:-$1} " = *" $1 "* ]]; }
+# begins ATTACK...: one that goes on until it is killed.
+begins() {
+    "$build/tests/integration/security/hostile" "$D" "$@" > "$work/attack.out" 2>&1 &
+    attacker=$!
+    wait_for 60 grep -q waiting "$work/attack.out"
+}
+peak_mib() { for pid in $(cat "$D/$1"?/pid); do awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status"; done | sort -n | tail -1; }
+works() { echo "$1" >> "$M/old" && sync "$M/old" && drop_pages "$M" && grep -q "$1" "$M/old"; }
+check "a file outside the exports" works first
+
+if wants shards; then
+    for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file"; done
+    check "a chunk in two shards or two tables is refused" hostile shards 100
+    check "no copy was out of sync" eval '! grep -E "table.update.* (syncing|offline)=[1-9]" "$D"/c?/log'
+    check "a drain brings two chunks of one id together, and ends" timeout 120 "$cairn" server drain c3 --wait
+    check "they have met" grep -q chunk.refused "$D"/c?/log
+    check "all shards have their copies" wait_for 30 all_copies
+    check "the server comes back" "$cairn" server activate c3
+fi
+wants chunks && check "a file's chunks are limited" hostile chunks
+wants opens && check "so are a client's open files" hostile opens
+wants jobs && check "and its jobs, whatever its uid" hostile jobs 16
+
+if wants replies; then
+    check "it asks for 64 GiB, and reads nothing" begins replies 16
+    check "others are served" works second
+    check "no chunkserver has taken 400 MiB" test "$(peak_mib c)" -lt 400
+    kill $attacker
+fi
+
+if wants silence; then
+    check "two tenants have sessions" begins silence
+    for export in silent silent-reader; do "$cairn" cp "$0" "cairn:/$export/file" > /dev/null 2>&1; done
+    "$cairn" dev kill m1 > /dev/null && "$cairn" dev start m1 > /dev/null
+    check "they tell the new leader nothing, and hold up no file outside" timeout 25 sh -c 'echo third >> "$0" && sync "$0"' "$M/old"
+    for export in silent silent-reader; do sh -c 'echo a > "$0" && sync "$0"' "$M/$export/file" & done
+    check "the progress of a reader counts for nothing" wait_for 60 grep -q 'silent-reader has ended' "$work/attack.out"
+    check "health names the writer" wait_for 20 eval '"$cairn" health | grep "CLIENT_AWAITED.* client silent;"'
+    check "which still has its session" eval '! grep "silent has ended" "$work/attack.out"'
+    kill $attacker
+fi
+wait
+check "the cluster works" works last
