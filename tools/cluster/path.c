@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "tools/cluster/follow.h"
 
 int place_join(const char *dir, const char *name, char ret_path[PATH_MAX])
 {
@@ -62,33 +63,38 @@ struct mount_id {
     uint32_t major, minor;
 };
 
-static bool mount_of(const char *path, struct mount_id *ret)
+static int mount_of(const char *path, struct mount_id *ret)
 {
     struct statx x = {0};
-    if (statx(AT_FDCWD, path, 0, STATX_INO | STATX_MNT_ID, &x) != 0)
-        return false;
+    int fd = follow_open(path, O_PATH);
+    if (fd < 0)
+        return fd;
+    int status =
+        statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_MNT_ID, &x) == 0 ? 0 : err_from_errno(errno);
+    (void)close(fd);
     *ret = (struct mount_id){.mount = x.stx_mask & STATX_MNT_ID ? x.stx_mnt_id : 0,
                              .inode = x.stx_ino,
                              .major = x.stx_dev_major,
                              .minor = x.stx_dev_minor};
-    return true;
+    return status;
 }
 
 /* The part of an absolute path behind the root of its mount, which is the root of the cluster. */
 static int strip_mount(const char *real, char ret_path[PATH_MAX])
 {
     char above[PATH_MAX];
-    struct mount_id here, there;
+    struct mount_id here = {0}, there = {0};
     size_t root = strlen(real);
     (void)snprintf(above, sizeof above, "%s", real);
-    if (!mount_of(real, &here))
-        return err_from_errno(errno);
+    int status = mount_of(real, &here);
+    if (status != 0)
+        return status;
     for (;;) {
         char *slash = strrchr(above, '/');
         if (!slash)
             break;
         *slash = '\0';
-        if (!mount_of(*above ? above : "/", &there) || there.mount != here.mount ||
+        if (mount_of(*above ? above : "/", &there) != 0 || there.mount != here.mount ||
             there.major != here.major || there.minor != here.minor)
             break;
         here.inode = there.inode;
@@ -102,13 +108,13 @@ static int strip_mount(const char *real, char ret_path[PATH_MAX])
 
 /* The directory that holds the last name, which may be missing yet, or a link that is meant itself.
  */
-static bool dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
-                   char ret_real[PATH_MAX])
+static int dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
+                  char ret_real[PATH_MAX])
 {
     if (place_split(text, dir, ret_name) != 0)
-        return false;
+        return -ERR_INVALID;
     bool is_bare = *ret_name == dir; /* there is nothing in front of the name */
-    return realpath(is_bare ? "." : *dir ? dir : "/", ret_real) != NULL;
+    return follow_real(is_bare ? "." : *dir ? dir : "/", ret_real);
 }
 
 int place_parse(const char *text, struct place *ret_place)
@@ -125,25 +131,26 @@ int place_parse(const char *text, struct place *ret_place)
         return -ERR_NAME_TOO_LONG;
     /* The root of the mount, and names like "..", have no directory inside that could tell. */
     bool is_there = lstat(text, &st) == 0;
-    if (is_there && !S_ISLNK(st.st_mode) && realpath(text, real) &&
+    if (is_there && !S_ISLNK(st.st_mode) && follow_real(text, real) == 0 &&
         cluster_of_path(real, ret_place->cluster) == 0) {
         ret_place->is_remote = true;
         return strip_mount(real, ret_place->path);
     }
     /* Links, devices and what may not be read have no attributes to tell. */
-    if (!dir_of(text, &name, dir, real) || cluster_of_path(real, ret_place->cluster) != 0 ||
+    int status = dir_of(text, &name, dir, real);
+    if (status == -ERR_ACCESS && geteuid() == 0) /* a link that root does not follow */
+        return status;
+    if (status != 0 || cluster_of_path(real, ret_place->cluster) != 0 ||
         (is_there && (stat(real, &above) != 0 || above.st_dev != st.st_dev))) {
         *ret_place->cluster = '\0';
         return 0;
     }
     ret_place->is_remote = true;
-    int status = strip_mount(real, inside);
+    status = strip_mount(real, inside);
     return status == 0 ? place_join(inside, name, ret_place->path) : status;
 }
 
 /* ---- links in the cluster ---- */
-
-enum { LINKS_MAX = 40 }; /* as the kernel */
 
 static int link_meaning(struct blocking_client *b, const char *cluster, const char *link,
                         uint64_t inode, char ret_path[PATH_MAX])
@@ -175,9 +182,14 @@ int place_follow(struct blocking_client *b, const char *cluster, const char *pat
 {
     char at[PATH_MAX], next[PATH_MAX];
     struct wire_attr attr;
+    uint32_t link_uid = 0; /* of the last link that was not root's */
     (void)snprintf(at, sizeof at, "%s", path);
     for (int links = 0; links <= LINKS_MAX; links++) {
         int status = blocking_resolve(b, caller_self(), at, &attr);
+        if (status == 0 && (!S_ISLNK(attr.mode) || attr.uid != 0)) {
+            status = follow_check(path, link_uid, attr.uid);
+            link_uid = attr.uid;
+        }
         if (status == 0 && !S_ISLNK(attr.mode)) {
             (void)snprintf(ret_path, PATH_MAX, "%s", at);
             *ret_attr = attr;

@@ -13,7 +13,7 @@ struct place {
 };
 
 /* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
- * links in the directories of a mounted path are followed by the kernel. -ERR_CROSS_DEVICE: only a
+ * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: only a
  * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not
  * known. */
 int place_parse(const char *text, struct place *ret_place);
@@ -27,7 +27,8 @@ int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name)
 /* Appends "/name"; -ERR_NAME_TOO_LONG. */
 int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
 /* What a path in the cluster means when links at its end are followed. An absolute link is followed
- * where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. */
+ * where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. -ERR_ACCESS: see follow.h.
+ */
 int place_follow(struct blocking_client *b, const char *cluster, const char *path,
                  char ret_path[PATH_MAX], struct wire_attr *ret_attr);
 /* All places that the words from `first` on name, on the heap, and the one cluster that the remote

@@ -395,7 +395,10 @@ static int move(struct blocking_client *b, const char *cluster, const char *from
     int status = parent_of(b, from, from_dir, &from_name, &from_parent);
     if (status != 0)
         return status;
-    if (place_follow(b, cluster, to, real, &there) == 0 && S_ISDIR(there.mode)) {
+    int followed = place_follow(b, cluster, to, real, &there);
+    if (followed == -ERR_ACCESS)
+        return followed;
+    if (followed == 0 && S_ISDIR(there.mode)) {
         status = place_join(real, from_name, inside);
         to = inside;
     } else if (wants_dir) { /* else one file after the other would be moved onto this name */

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/cluster/follow.h"
+
 #include "common/base/banned.h"
 
 /* "/a/." is "/a" for whoever reads it in a message. */
@@ -28,6 +30,8 @@ static int find_remote(const struct ends *e, const char *path, bool follows, str
     const char *name = "";
     struct wire_attr attr = {0}, dir = {0};
     int status = follows ? place_follow(e->client, e->cluster, path, real, &attr) : -ERR_NO_ENTRY;
+    if (status == -ERR_ACCESS)
+        return status;
     if (!follows || status != 0) {
         (void)snprintf(real, sizeof real, "%s", path);
         status = blocking_resolve(e->client, caller_self(), path, &attr);
@@ -62,7 +66,10 @@ static int find_local(const char *path, bool follows, struct end *end)
     if (result != 0 && errno != ENOENT)
         return err_from_errno(errno);
     end->mode = result == 0 ? st.st_mode : 0;
-    if (result == 0 && follows && realpath(path, real)) /* what a pipe points to is no path */
+    int status = result == 0 && follows ? follow_real(path, real) : -ERR_NO_ENTRY;
+    if (status == -ERR_ACCESS)
+        return status;
+    if (status == 0) /* what a pipe points to is no path */
         path = real;
     if (place_split(path, end->dir, &name) != 0) {
         take_path(end->dir, path);
@@ -86,7 +93,7 @@ int ends_find(const struct ends *e, const char *word, const struct place *place,
     follows = follows || place_wants_dir(word);
     /* A link on this machine to what is in a mount: it is the cluster's, and may lie in the other
      * side. */
-    if (follows && !place->is_remote && realpath(place->path, real) &&
+    if (follows && !place->is_remote && follow_real(place->path, real) == 0 &&
         place_parse(real, &behind) == 0 && behind.is_remote &&
         strcmp(behind.cluster, e->cluster) == 0)
         place = &behind;

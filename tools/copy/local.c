@@ -15,6 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "tools/cluster/follow.h"
 #include "tools/copy/local_dirs.h"
 
 enum {
@@ -393,9 +394,9 @@ void side_local_init(struct side *side, struct tasks *tasks, const struct client
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir)
 {
     struct stat st;
-    int fd = open(*path ? path : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = follow_open(*path ? path : ".", O_RDONLY | O_DIRECTORY);
     if (fd < 0)
-        return err_from_errno(errno);
+        return fd;
     CHECK(fstat(fd, &st) == 0);
     *ret_dir = dir_new(side, NULL, path);
     (*ret_dir)->device = st.st_dev;

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/cluster/follow.h"
+
 #include "common/base/banned.h"
 
 /* ---- pipes and devices ---- */
@@ -38,11 +40,11 @@ static int plan_stream(struct plan *p, bool in, const struct end *from, const st
                              p->a->words[in]);
     if (!in && from->mode == 0)
         return complain(-ERR_NO_ENTRY, "%s", p->a->words[0]);
-    int fd = strcmp(word, "-") != 0 ? open(word, (in ? O_RDONLY : O_WRONLY) | O_CLOEXEC)
+    int fd = strcmp(word, "-") != 0 ? follow_open(word, in ? O_RDONLY : O_WRONLY)
              : in                   ? STDIN_FILENO
                                     : STDOUT_FILENO;
     if (fd < 0)
-        return complain(err_from_errno(errno), "%s", word);
+        return complain(fd, "%s", word);
     *(in ? &p->run.stream_from : &p->run.stream_to) = fd;
     p->run.tops[p->run.count++] = (struct run_top){.from = *from, .to = *to};
     return EXIT_GOOD;

@@ -143,7 +143,8 @@ bool side_is_in_mount(struct dir *d);
 /* It keeps up to `open_max` directories open. */
 void side_local_init(struct side *side, struct tasks *tasks, const struct client_caller *who,
                      unsigned open_max);
-/* The top of what is copied; follows links. "" is the working directory. */
+/* The top of what is copied; follows links as tools/cluster/follow.h says. "" is the working
+ * directory. */
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir);
 void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,
                        const struct client_caller *who);

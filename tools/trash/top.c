@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/api/trash_ioctl.h"
+#include "tools/cluster/follow.h"
 
 #include "common/base/banned.h"
 
@@ -34,12 +35,15 @@ static int open_in_mount(struct trash_top *t, const char *path, int flags)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct statx x = {0};
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags), status = 0;
+    struct stat st;
+    if (flags == O_NOFOLLOW && lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
+        return -ERR_NOT_DIR;
+    int fd = follow_open(path, O_RDONLY | O_DIRECTORY);
     if (fd < 0)
-        return errno == ELOOP || errno == ENOTDIR ? -ERR_NOT_DIR : err_from_errno(errno);
-    if (statx(fd, "", AT_EMPTY_PATH, STATX_INO, &x) != 0 || !realpath(path, t->path))
-        status = err_from_errno(errno);
-    else if (cluster_of_path(t->path, cluster) != 0)
+        return fd == -ERR_LOOP ? -ERR_NOT_DIR : fd;
+    int status = statx(fd, "", AT_EMPTY_PATH, STATX_INO, &x) == 0 ? follow_real(path, t->path)
+                                                                  : err_from_errno(errno);
+    if (status == 0 && cluster_of_path(t->path, cluster) != 0)
         status = -ERR_CROSS_DEVICE;
     if (status != 0) {
         (void)close(fd);
