@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "client/api/client.h"
+#include "common/base/dir.h"
 
 #include "common/base/banned.h"
 
@@ -87,11 +87,10 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, struct err_text *why)
 {
     struct client_cluster cluster = {0};
-    struct stat st;
     int status;
     if (text == NULL || *text == 0)
         return err_set(ERR_CONFIG, why, "no cluster was named");
-    bool is_dir = strchr(text, '/') || (stat(text, &st) == 0 && S_ISDIR(st.st_mode));
+    bool is_dir = dir_is_meant(text);
     if (is_dir)
         status = read_dir(text, &cluster, why);
     else

@@ -304,7 +304,7 @@ int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PAT
 void options_resolve_cluster(struct options *o, char space[OPTIONS_PATH_SIZE])
 {
     struct stat st;
-    char *real = realpath(o->cluster, NULL);
+    char *real = dir_is_meant(o->cluster) ? realpath(o->cluster, NULL) : NULL;
     if (real && strlen(real) < OPTIONS_PATH_SIZE && stat(real, &st) == 0 && S_ISDIR(st.st_mode)) {
         memcpy(space, real, strlen(real) + 1);
         o->cluster = space;

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/base/banned.h"
@@ -84,4 +85,46 @@ bool dir_has_cairn(const char *path)
 {
     char type[32];
     return dir_mount_type(path, type, sizeof type) && strcmp(type, "fuse.cairn") == 0;
+}
+
+/* "36 25 0:41 / /mnt rw shared:1 - fuse.cairn SOURCE rw,user_id=0,group_id=0". The kernel escapes
+ * spaces within a field. */
+static bool is_cairn_line(const char *line, const char *device, uid_t *ret_owner)
+{
+    static const char type[] = " - fuse.cairn ", option[] = ",user_id=";
+    const char *second = strchr(line, ' '), *third = second ? strchr(second + 1, ' ') : NULL;
+    const char *rest = strstr(line, " - ");
+    if (!third || strncmp(third, device, strlen(device)) != 0 || !rest ||
+        strncmp(rest, type, sizeof type - 1) != 0)
+        return false;
+    const char *options = strchr(rest + sizeof type - 1, ' ');
+    const char *owner = options ? strstr(options, option) : NULL;
+    if (owner)
+        *ret_owner = (uid_t)strtoul(owner + sizeof option - 1, NULL, 10);
+    return owner != NULL;
+}
+
+bool dir_is_in_cairn(int fd, uid_t *ret_owner)
+{
+    char device[32], *line = NULL;
+    size_t capacity = 0;
+    struct stat st;
+    bool is_found = false;
+    FILE *mounts = fstat(fd, &st) == 0 ? fopen("/proc/self/mountinfo", "re") : NULL;
+    if (!mounts)
+        return false;
+    (void)snprintf(device, sizeof device, " %u:%u ", major(st.st_dev), minor(st.st_dev));
+    while (!is_found && getline(&line, &capacity, mounts) > 0)
+        is_found = is_cairn_line(line, device, ret_owner);
+    free(line);
+    (void)fclose(mounts);
+    return is_found;
+}
+
+bool dir_is_meant(const char *word)
+{
+    struct stat st;
+    return strchr(word, '/') ||
+           (lstat(word, &st) == 0 && (st.st_uid == 0 || st.st_uid == geteuid()) &&
+            stat(word, &st) == 0 && S_ISDIR(st.st_mode));
 }

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 #include "common/base/err.h"
 
@@ -23,5 +24,13 @@ int dir_put_file(const char *path, const char *text, struct err_text *why);
 bool dir_mount_type(const char *path, char *ret_type, size_t size);
 /* Whether a mount of ours is there, dead or alive. */
 bool dir_has_cairn(const char *path);
+/* Whether an open file lies in a mount of that type, and who has mounted it. Any user can give a
+ * FUSE mount of his own that type. */
+bool dir_is_in_cairn(int fd, uid_t *ret_owner);
+
+/* Whether a word that may also be a network address means a directory. With a "/" it does. Else the
+ * name in the working directory must be root's or the caller's: other users may write there (S40).
+ */
+bool dir_is_meant(const char *word);
 
 #endif

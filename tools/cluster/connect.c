@@ -1,6 +1,8 @@
 /* Which cluster a command means, and a client for it. */
+#define _GNU_SOURCE /* O_PATH */
 #include "tools/cluster/connect.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,15 +10,29 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "common/base/dir.h"
 #include "tools/cli/wait_notice.h"
+#include "tools/cluster/follow.h"
+
+int cluster_of_fd(int fd, char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    char path[FD_PATH_SIZE], text[CLUSTER_TEXT_MAX];
+    uid_t owner;
+    ssize_t size = getxattr(fd_path(fd, path), "user.cairn.cluster", text, sizeof text - 1);
+    if (size <= 0 || !dir_is_in_cairn(fd, &owner) || (owner != 0 && owner != geteuid()))
+        return -ERR_NO_ENTRY;
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", (int)size, text);
+    return 0;
+}
 
 int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX])
 {
-    ssize_t size = getxattr(path, "user.cairn.cluster", ret_cluster, CLUSTER_TEXT_MAX - 1);
-    if (size <= 0)
+    int fd = follow_open(path, O_PATH);
+    if (fd < 0)
         return -ERR_NO_ENTRY;
-    ret_cluster[size] = '\0';
-    return 0;
+    int status = cluster_of_fd(fd, ret_cluster);
+    (void)close(fd);
+    return status;
 }
 
 bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
@@ -36,7 +52,8 @@ bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
         return cluster_of_path(".", ret_cluster) == 0 ||
                access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
     }
-    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", realpath(named, real) ? real : named);
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s",
+                   dir_is_meant(named) && realpath(named, real) ? real : named);
     return true;
 }
 

@@ -14,8 +14,10 @@ enum { CLUSTER_TEXT_MAX = 4200, ADMIN_DEADLINE_MS = 10000 };
 bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
 /* The same; prints what to do and returns an exit code when there is none. */
 int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
-/* The cluster of the mount that holds `path`; -ERR_NO_ENTRY when it is in none. */
+/* The cluster of the mount that holds `path`; -ERR_NO_ENTRY when it is in none. Only mounts of
+ * root and of the caller count: another user's could name any cluster (S40). */
 int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX]);
+int cluster_of_fd(int fd, char ret_cluster[CLUSTER_TEXT_MAX]);
 
 /* Connects within 10 s, or says why not. With a session, to work on files. */
 int connect_to(const char *cluster, struct blocking_client **ret_client);

@@ -15,6 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "tools/cluster/connect.h"
 #include "tools/cluster/follow.h"
 #include "tools/copy/local_dirs.h"
 
@@ -348,8 +349,9 @@ bool side_is_in_mount(struct dir *d)
 {
     if (d->side->client || (d->parent && d->parent->device == d->device))
         return false;
+    char cluster[CLUSTER_TEXT_MAX];
     int fd = local_fd(d);
-    return fd >= 0 && fgetxattr(fd, "user.cairn.cluster", NULL, 0) > 0;
+    return fd >= 0 && cluster_of_fd(fd, cluster) == 0;
 }
 
 /* ---- */

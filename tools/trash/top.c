@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/api/trash_ioctl.h"
+#include "common/base/dir.h"
 #include "tools/cluster/follow.h"
 
 #include "common/base/banned.h"
@@ -33,7 +34,7 @@ static int open_in_cluster(struct trash_top *t, const char *path)
 /* -ERR_CROSS_DEVICE: it is not in a mount of Cairn. */
 static int open_in_mount(struct trash_top *t, const char *path, int flags)
 {
-    char cluster[CLUSTER_TEXT_MAX];
+    uid_t owner; /* anybody: the requests go to that mount only */
     struct statx x = {0};
     struct stat st;
     if (flags == O_NOFOLLOW && lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
@@ -43,7 +44,7 @@ static int open_in_mount(struct trash_top *t, const char *path, int flags)
         return fd == -ERR_LOOP ? -ERR_NOT_DIR : fd;
     int status = statx(fd, "", AT_EMPTY_PATH, STATX_INO, &x) == 0 ? follow_real(path, t->path)
                                                                   : err_from_errno(errno);
-    if (status == 0 && cluster_of_path(t->path, cluster) != 0)
+    if (status == 0 && !dir_is_in_cairn(fd, &owner))
         status = -ERR_CROSS_DEVICE;
     if (status != 0) {
         (void)close(fd);

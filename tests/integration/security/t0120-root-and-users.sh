@@ -38,4 +38,26 @@ check "a link to the user's own directory is followed" "$cairn" cp cairn:/other 
 check "also in the cluster" "$cairn" cp "$work/other" cairn:/home/mine
 check "both have the file" cmp "$home/own/other" "$M/home/own/other"
 
+# ---- S40: which cluster is meant ----
+# No command may read the list of metaservers in $home/his: it says "not an address".
+user mkdir "$home/his" "$home/project" "$home/fuse"
+echo 'his /cluster' | user tee "$home/his/metaservers" > /dev/null
+user touch "$home/project/file"
+user setfattr -n user.cairn.cluster -v "$home/his" "$home/project"
+is_misled() { (cd "$1" && env -u CAIRN_CLUSTER timeout 20 "$cairn" ls cairn:/ 2>&1 | grep -F "$home/his"); }
+not() { ! "$@"; }
+check "an attribute of a local directory names no cluster" not is_misled "$home/project"
+check "that directory is copied" "$cairn" sync "$home/project" cairn:/project
+check "with its file" test -e "$M/project/file"
+
+address=$(grep -v '^#' "$D/metaservers")
+user cp -r "$home/his" "$home/$address"
+check "a directory that is named like an address is not meant" env -C "$home" CAIRN_KEY_FILE="$D/key" "$cairn" ls --cluster "$address" cairn:/
+
+python3 "$here/false_mount.py" "$home/fuse" 1234 "$home/his" & false_mount=$!
+check "a user's mount has the type of Cairn" wait_for 20 getfattr -n user.cairn.cluster "$home/fuse"
+check "and names no cluster" not is_misled "$home/fuse"
+umount "$home/fuse"; wait $false_mount
+check "root's mount does" env -C "$M" -u CAIRN_CLUSTER "$cairn" ls cairn:/etc
+
 check "cluster stops" cluster_down
