@@ -2,6 +2,7 @@
 #include "client/core/meta_op.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/ops/open_ahead.h"
 #include "client/ops/write_behind.h"
@@ -36,6 +37,14 @@ void client_readlink(struct client *c, const struct client_caller *who, uint64_t
 
 /* ---- readdir ---- */
 
+/* S43: a program would take any other name for a path. */
+static bool is_one_name(struct slice name)
+{
+    return name.size > 0 && name.size <= NAME_LENGTH_MAX && !memchr(name.data, '/', name.size) &&
+           !memchr(name.data, 0, name.size) && !slice_equal(name, slice_str(".")) &&
+           !slice_equal(name, slice_str(".."));
+}
+
 static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r,
                           struct client_dirent *entries)
 {
@@ -43,7 +52,8 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
     struct slice cursor = r->entries.raw;
     struct rec_dirent record;
     for (unsigned i = 0; i < r->entries.count; i++) {
-        if (!rec_dirent_next(&cursor, &record) || record.attr.inode == 0)
+        if (!rec_dirent_next(&cursor, &record) || record.attr.inode == 0 ||
+            !is_one_name(record.name))
             return -ERR_PROTOCOL;
         const struct wire_attr *newer = NULL;
         if (!write_behind_is_newer(op, record.attr.inode))

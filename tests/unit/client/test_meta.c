@@ -206,6 +206,20 @@ static void readdir_in_batches(void)
     CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_lookup], 0);
 }
 
+/* S43: a false cluster cannot lead a copy out of its target. */
+static void listed_names_are_no_paths(void)
+{
+    static const char *const names[] = {"", ".", "..", "../a", "/a", "..."};
+    for (unsigned i = 0; i < sizeof names / sizeof *names; i++) {
+        uint64_t cookie = 0;
+        uint64_t dir =
+            fake_meta_make(fx.meta, ROOT_INODE, (char[]){(char)('a' + i), 0}, S_IFDIR | 0755);
+        (void)fake_meta_make(fx.meta, dir, names[i], S_IFREG | 0644);
+        client_readdir(fx.client, &root, dir, cookie, 8192, on_entries, &cookie);
+        CU_ASSERT_EQUAL(fx_wait(), strcmp(names[i], "...") == 0 ? 0 : -ERR_PROTOCOL);
+    }
+}
+
 /* D11: a failed write-back is reported by each handle that was open until it syncs, and not by
  * later ones. */
 static void errors_are_sticky(void)
@@ -380,6 +394,7 @@ static void reads_are_noted(void)
     T(unlinked_open_files)                \
     T(opens_wait_for_own_removals)        \
     T(truncate_by_open)                   \
+    T(listed_names_are_no_paths)          \
     T(readdir_in_batches)                 \
     T(errors_are_sticky)                  \
     T(reads_are_noted)                    \
