@@ -134,8 +134,7 @@ static int cluster_look(struct dir *d, const char *name, struct entry *ret_entry
     return wait_for_entry(d->side, &a, ret_entry);
 }
 
-static int cluster_enter(struct dir *d, const char *name, const struct entry *entry,
-                         struct dir **ret_dir)
+static int cluster_enter(struct dir *d, const char *name, struct entry *entry, struct dir **ret_dir)
 {
     if (!S_ISDIR(entry->mode))
         return -ERR_NOT_DIR;

@@ -142,6 +142,12 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
         copy_fail(c, top->to, top->target, status);
         return status;
     }
+    uint32_t mode = top->from ? from.mode : to.mode;
+    if (top->mode != 0 && mode != 0 && S_ISDIR(mode) != S_ISDIR(top->mode)) { /* `rm` without -r */
+        copy_fail(c, top->from ? top->from : top->to, top->from ? top->name : top->target,
+                  -ERR_STALE_HANDLE);
+        return -ERR_STALE_HANDLE;
+    }
     struct job *j = job_new(p, top->from ? top->name : top->target, top->target, &from, &to);
     if (top->mark) {
         j->mark = xstrdup(top->mark);

@@ -137,6 +137,7 @@ void copy_release(struct bulk_copy *c);
 struct copy_top {
     struct dir *from, *to; /* held until the copy is released */
     const char *name, *target, *mark;
+    uint32_t mode; /* of what is copied or removed, when the command was checked; 0 = any */
 };
 /* In a task. Returns when all is done, or c->over is set and nothing is under way any more: 0, or
  * -ERR_REFUSED when too much would have been removed. */

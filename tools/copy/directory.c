@@ -96,7 +96,7 @@ static int open_target(struct bulk_copy *c, struct job *j, struct pair *p)
         status = open_for_owner(to, j->target, &j->to);
     }
     p->now = j->to;
-    return status == 0 ? ops->enter(to, j->target, &j->to, &p->to) : status;
+    return status == 0 ? ops->enter(to, j->target, &p->now, &p->to) : status;
 }
 
 static int open_both(struct bulk_copy *c, struct job *j, struct pair *p)
@@ -104,7 +104,7 @@ static int open_both(struct bulk_copy *c, struct job *j, struct pair *p)
     struct dir *from = j->in->from;
     int status = 0;
     if (from && j->from.mode != 0)
-        status = *j->name ? from->side->ops->enter(from, j->name, &j->from, &p->from) : 0;
+        status = *j->name ? from->side->ops->enter(from, j->name, &p->like, &p->from) : 0;
     if (status != 0)
         c->source_failed = true;
     if (from && !*j->name)

@@ -277,6 +277,10 @@ void copy_name(struct bulk_copy *c, struct job *take_job)
         status = j->in->from->side->ops->read_link(j->in->from, j->name, &j->from, &text);
     if (status == 0 && j->to.mode != 0)
         status = keep_old(c, j, bytes_slice(&text), &is_kept);
+    if (is_kept && status == -ERR_STALE_HANDLE) { /* it is not the file that was compared */
+        is_kept = false;
+        status = 0;
+    }
     j->has_arrived = is_kept;
     if (status == 0 && is_kept) {
         c->counts.unchanged++;

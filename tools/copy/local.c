@@ -61,6 +61,37 @@ static const char *proc_path(int fd, const char *name, char path[PROC_PATH_SIZE]
     return path;
 }
 
+/* S41: whoever may write to the directory can put something else under a name at any time. Returns
+ * an O_PATH descriptor of the file that `entry` describes, or -ERR_STALE_HANDLE. Kind and owner
+ * are compared because a new file may get the inode number of a removed one. */
+static int open_same(struct dir *d, const char *name, const struct entry *entry)
+{
+    struct stat st;
+    int at = local_fd(d);
+    int fd = at < 0 ? at : openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return at < 0 ? at : err_from_errno(errno);
+    if (fstat(fd, &st) == 0 && st.st_dev == entry->device && st.st_ino == entry->inode &&
+        (st.st_mode & S_IFMT) == (entry->mode & S_IFMT) && st.st_uid == entry->uid)
+        return fd;
+    (void)close(fd);
+    return -ERR_STALE_HANDLE;
+}
+
+/* Returns a descriptor for close_node, or a negated err. The task must not wait in between. */
+static int open_node(const struct node *node)
+{
+    return node->file   ? node->file->fd
+           : node->name ? open_same(node->dir, node->name, &node->entry)
+                        : local_fd(node->dir);
+}
+
+static void close_node(const struct node *node, int fd)
+{
+    if (!node->file && node->name)
+        (void)close(fd);
+}
+
 /* ---- lists ---- */
 
 struct listing {
@@ -117,16 +148,15 @@ static int local_look(struct dir *d, const char *name, struct entry *ret_entry)
     return status;
 }
 
-static int local_enter(struct dir *d, const char *name, const struct entry *entry,
-                       struct dir **ret_dir)
+static int local_enter(struct dir *d, const char *name, struct entry *entry, struct dir **ret_dir)
 {
     struct stat st;
-    (void)entry;
     int at = local_fd(d);
     int fd = at < 0 ? at : openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return at < 0 ? at : errno == ELOOP ? -ERR_NOT_DIR : err_from_errno(errno);
     CHECK(fstat(fd, &st) == 0);
+    local_entry(&st, entry);
     *ret_dir = dir_new(d->side, d, name);
     (*ret_dir)->device = st.st_dev;
     (*ret_dir)->inode = st.st_ino;
@@ -153,19 +183,26 @@ static int local_make(struct dir *d, const char *name, const struct entry *like,
     } else {
         result = mknodat(fd, name, (like->mode & S_IFMT) | 0600, like->rdev);
     }
-    return result == 0 ? local_look(d, name, ret_made) : err_from_errno(errno);
+    int status = result == 0 ? local_look(d, name, ret_made) : err_from_errno(errno);
+    /* S41: no call makes these and opens them, so the name may be another file's already. */
+    if (status == 0 &&
+        ((ret_made->mode & S_IFMT) != (like->mode & S_IFMT) ||
+         (!S_ISDIR(like->mode) && (ret_made->nlink > 1 || ret_made->rdev != like->rdev))))
+        status = -ERR_STALE_HANDLE;
+    return status;
 }
 
 static int local_link(struct dir *d, const char *name, struct dir *of_dir, const char *of_name,
                       const struct entry *of)
 {
-    (void)of;
-    int at = local_fd(of_dir);
-    int from = at < 0 ? at : fcntl(at, F_DUPFD_CLOEXEC, 0); /* the next local_fd may close `at` */
+    char path[FD_PATH_SIZE];
+    int from = open_same(of_dir, of_name, of);
     if (from < 0)
-        return at < 0 ? at : err_from_errno(errno);
+        return from;
     int to = local_fd(d);
-    int status = to < 0 ? to : local_status(linkat(from, of_name, to, name, 0));
+    int status =
+        to < 0 ? to
+               : local_status(linkat(AT_FDCWD, fd_path(from, path), to, name, AT_SYMLINK_FOLLOW));
     (void)close(from);
     return status;
 }
@@ -190,16 +227,15 @@ static int local_remove(struct dir *d, const char *name, bool is_dir)
 static int local_read_link(struct dir *d, const char *name, const struct entry *entry,
                            struct bytes *text)
 {
-    (void)entry;
-    int fd = local_fd(d);
+    int fd = open_same(d, name, entry);
     if (fd < 0)
         return fd;
     bytes_reserve(text, LINK_SIZE);
-    ssize_t size = readlinkat(fd, name, (char *)text->data + text->size, LINK_SIZE);
-    if (size < 0)
-        return err_from_errno(errno);
-    text->size += (size_t)size;
-    return 0;
+    ssize_t size = readlinkat(fd, "", (char *)text->data + text->size, LINK_SIZE);
+    int status = size < 0 ? err_from_errno(errno) : 0;
+    text->size += size < 0 ? 0 : (size_t)size;
+    (void)close(fd);
+    return status;
 }
 
 /* ---- attributes ---- */
@@ -224,16 +260,18 @@ static int set_by_fd(int fd, const struct entry *as, unsigned what, uint32_t mod
     return local_status(result);
 }
 
-static int set_by_name(int fd, const char *name, const struct entry *as, unsigned what,
-                       uint32_t mode, const struct timespec times[2])
+/* For an O_PATH descriptor. */
+static int set_by_path(int fd, const struct entry *as, unsigned what, uint32_t mode,
+                       const struct timespec times[2])
 {
+    char path[FD_PATH_SIZE];
     int result = 0;
     if (what & ENTRY_OWNER)
-        result = fchownat(fd, name, as->uid, as->gid, AT_SYMLINK_NOFOLLOW);
+        result = fchownat(fd, "", as->uid, as->gid, AT_EMPTY_PATH);
     if (result == 0 && (what & ENTRY_MODE) && !S_ISLNK(as->mode))
-        result = fchmodat(fd, name, mode, 0);
+        result = chmod(fd_path(fd, path), mode);
     if (result == 0 && (what & ENTRY_TIMES))
-        result = utimensat(fd, name, times, AT_SYMLINK_NOFOLLOW);
+        result = utimensat(AT_FDCWD, fd_path(fd, path), times, 0);
     return local_status(result);
 }
 
@@ -248,14 +286,17 @@ static int local_set(struct node *node, const struct entry *as, unsigned what)
         like.gid = now->gid;
     }
     uint32_t mode = entry_mode(as, like.uid, like.gid, node->dir->side->is_root);
-    int fd = node->file ? node->file->fd : local_fd(node->dir);
-    int status = fd < 0 ? fd
-                 : node->file || !node->name
-                     ? set_by_fd(fd, &like, what, mode, times)
-                     : set_by_name(fd, node->name, &like, what, mode, times);
+    struct stat st;
+    int fd = open_node(node);
+    if (fd < 0)
+        return fd;
+    int status =
+        (node->file || !node->name ? set_by_fd : set_by_path)(fd, &like, what, mode, times);
+    if ((what & ENTRY_OWNER) && fstat(fd, &st) == 0) /* some file systems only pretend to set it */
+        now->uid = st.st_uid;
+    close_node(node, fd);
     if (status != 0)
         return status;
-    now->uid = like.uid;
     now->gid = like.gid;
     if (what & ENTRY_MODE)
         now->mode = (now->mode & S_IFMT) | mode;
@@ -266,83 +307,68 @@ static int local_set(struct node *node, const struct entry *as, unsigned what)
 
 /* ---- extended attributes ---- */
 
-/* A path for files that cannot be opened, links above all; the l... functions do not follow it. */
-static int xattr_path(const struct node *node, char path[PROC_PATH_SIZE])
-{
-    int fd = node->file ? node->file->fd : local_fd(node->dir);
-    if (fd < 0)
-        return fd;
-    /* "." is the file behind the descriptor only where that is a directory. */
-    if (node->file)
-        (void)snprintf(path, PROC_PATH_SIZE, "/proc/self/fd/%d", fd);
-    else
-        (void)proc_path(fd, node->name ? node->name : ".", path);
-    return 0;
-}
-
 /* What a file system without them answers. */
 static bool has_none(int error)
 {
     return error == ENOTSUP || error == ENODATA || error == ENOSYS;
 }
 
-static ssize_t get_value(const struct node *node, const char *path, const char *name, void *value,
-                         size_t size)
-{
-    return node->file ? getxattr(path, name, value, size) : lgetxattr(path, name, value, size);
-}
-
-static int add_value(const struct node *node, const char *path, const char *name,
-                     struct xattrs *ret_xattrs)
+static int add_value(const char *path, const char *name, bool is_root, struct xattrs *ret_xattrs)
 {
     for (;;) {
-        ssize_t size = get_value(node, path, name, NULL, 0);
+        ssize_t size = getxattr(path, name, NULL, 0);
         char *value = size < 0 ? NULL : malloc((size_t)size + 1);
-        ssize_t got = value ? get_value(node, path, name, value, (size_t)size + 1) : size;
+        ssize_t got = value ? getxattr(path, name, value, (size_t)size + 1) : size;
         int error = got < 0 ? errno : 0;
         if (got >= 0)
-            xattrs_add(ret_xattrs, name, slice_of(value, (size_t)got), node->dir->side->is_root);
+            xattrs_add(ret_xattrs, name, slice_of(value, (size_t)got), is_root);
         free(value);
         if (error != ERANGE) /* it has just grown */
             return error == 0 || has_none(error) ? 0 : err_from_errno(error);
     }
 }
 
-static int local_xattrs(const struct node *node, struct xattrs *ret_xattrs)
+static int add_values(const char *path, bool is_root, struct xattrs *ret_xattrs)
 {
-    char path[PROC_PATH_SIZE], *list = NULL;
-    int status = xattr_path(node, path);
-    if (status != 0)
-        return status;
+    char *list = NULL;
     ssize_t size, got = 0;
     do {
         free(list);
-        size = node->file ? listxattr(path, NULL, 0) : llistxattr(path, NULL, 0);
+        size = listxattr(path, NULL, 0);
         if (size <= 0)
             return size == 0 || has_none(errno) ? 0 : err_from_errno(errno);
         list = xmalloc((size_t)size);
-        got =
-            node->file ? listxattr(path, list, (size_t)size) : llistxattr(path, list, (size_t)size);
+        got = listxattr(path, list, (size_t)size);
     } while (got < 0 && errno == ERANGE);
-    status = got < 0 ? err_from_errno(errno) : 0;
+    int status = got < 0 ? err_from_errno(errno) : 0;
     for (const char *name = list; status == 0 && name < list + got; name += strlen(name) + 1)
-        status = add_value(node, path, name, ret_xattrs);
+        status = add_value(path, name, is_root, ret_xattrs);
     free(list);
+    return status;
+}
+
+static int local_xattrs(const struct node *node, struct xattrs *ret_xattrs)
+{
+    char path[FD_PATH_SIZE];
+    int fd = open_node(node);
+    if (fd < 0)
+        return fd;
+    int status = add_values(fd_path(fd, path), node->dir->side->is_root, ret_xattrs);
+    close_node(node, fd);
     return status;
 }
 
 static int local_set_xattr(const struct node *node, const char *name, struct slice value)
 {
-    char path[PROC_PATH_SIZE];
-    int result, status = xattr_path(node, path);
-    if (status != 0)
-        return status;
-    if (value.data)
-        result = node->file ? setxattr(path, name, value.data, value.size, 0)
-                            : lsetxattr(path, name, value.data, value.size, 0);
-    else
-        result = node->file ? removexattr(path, name) : lremovexattr(path, name);
-    return result == 0 || (!value.data && has_none(errno)) ? 0 : err_from_errno(errno);
+    char path[FD_PATH_SIZE];
+    int fd = open_node(node);
+    if (fd < 0)
+        return fd;
+    int result = value.data ? setxattr(fd_path(fd, path), name, value.data, value.size, 0)
+                            : removexattr(fd_path(fd, path), name);
+    int status = result == 0 || (!value.data && has_none(errno)) ? 0 : err_from_errno(errno);
+    close_node(node, fd);
+    return status;
 }
 
 bool side_is_in_mount(struct dir *d)

@@ -30,7 +30,8 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
 {
     (void)entry;
     int at = local_fd(d);
-    int fd = at < 0 ? at : openat(at, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd =
+        at < 0 ? at : openat(at, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd < 0)
         return at < 0 ? at : err_from_errno(errno);
     *ret_file = file_new(d->side, fd, ret_now);

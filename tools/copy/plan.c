@@ -19,6 +19,17 @@ static bool is_stream(const char *word, const struct end *end)
                                       !S_ISDIR(end->mode) && !S_ISLNK(end->mode));
 }
 
+/* S41: a file may have taken its name. Returns a descriptor, or a negated err. */
+static int open_stream(const char *word, bool in)
+{
+    struct stat st;
+    int fd = follow_open(word, in ? O_RDONLY : O_WRONLY);
+    if (fd < 0 || (fstat(fd, &st) == 0 && !S_ISREG(st.st_mode)))
+        return fd;
+    (void)close(fd);
+    return -ERR_STALE_HANDLE;
+}
+
 /* One side is a stream: `in`, the source; else the target. */
 static int plan_stream(struct plan *p, bool in, const struct end *from, const struct end *to)
 {
@@ -40,9 +51,7 @@ static int plan_stream(struct plan *p, bool in, const struct end *from, const st
                              p->a->words[in]);
     if (!in && from->mode == 0)
         return complain(-ERR_NO_ENTRY, "%s", p->a->words[0]);
-    int fd = strcmp(word, "-") != 0 ? follow_open(word, in ? O_RDONLY : O_WRONLY)
-             : in                   ? STDIN_FILENO
-                                    : STDOUT_FILENO;
+    int fd = strcmp(word, "-") != 0 ? open_stream(word, in) : in ? STDIN_FILENO : STDOUT_FILENO;
     if (fd < 0)
         return complain(fd, "%s", word);
     *(in ? &p->run.stream_from : &p->run.stream_to) = fd;

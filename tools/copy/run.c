@@ -120,6 +120,7 @@ static int copy_tops(struct running *r, struct copy_top *tops)
             status = open_end(r, &top->to, &tops[i].to);
         tops[i].name = top->from.name;
         tops[i].target = top->to.name;
+        tops[i].mode = run->removes ? top->to.mode : top->from.mode;
         tops[i].mark = *top->mark ? top->mark : NULL;
     }
     if (status != 0)
@@ -182,6 +183,8 @@ static const char *reason(int status)
         return "checksum mismatch on every copy; see: cairn damage ls";
     case ERR_LOST_CHUNK:
         return "a chunk is missing or short on every copy; see: cairn damage ls";
+    case ERR_STALE_HANDLE:
+        return "it was removed or replaced meanwhile";
     case ERR_NOT_EMPTY:
         return "some of its contents could not be removed";
     default:

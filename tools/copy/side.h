@@ -2,7 +2,9 @@
  * that each may be the source and the target.
  *
  * All functions run in a task (task.h) and may wait. They return 0 or a negated err. Names are
- * single ones, never paths, and links are never followed. */
+ * single ones, never paths, and links are never followed. An operation that gets a name with
+ * its entry works on that file, or fails with -ERR_STALE_HANDLE: a user may have put another one
+ * under the name (S41). Only `open` and `enter` may take the other one, and then tell its entry. */
 #ifndef CAIRN_TOOLS_COPY_SIDE_H
 #define CAIRN_TOOLS_COPY_SIDE_H
 
@@ -78,8 +80,9 @@ struct node {
 struct side_ops {
     int (*list)(struct dir *d, struct names *ret_names);
     int (*look)(struct dir *d, const char *name, struct entry *ret_entry);
-    /* -ERR_NOT_DIR for anything but a directory, also for a link to one. */
-    int (*enter)(struct dir *d, const char *name, const struct entry *entry, struct dir **ret_dir);
+    /* -ERR_NOT_DIR for anything but a directory, also for a link to one. `entry` becomes that of
+     * the directory that was opened. */
+    int (*enter)(struct dir *d, const char *name, struct entry *entry, struct dir **ret_dir);
     void (*leave)(struct dir *d);
 
     /* New names. What exists is never overwritten: -ERR_EXISTS. Directories are made for their

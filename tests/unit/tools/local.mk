@@ -1,10 +1,11 @@
 # Unit tests of tools: what can be judged without a cluster.
 check_PROGRAMS += %D%/test-tools
 %C%_test_tools_SOURCES = \
+    %D%/copy_bench.c %D%/copy_bench.h \
     %D%/fake_leader.c %D%/fake_leader.h \
     %D%/main.c \
     %D%/test_command.c \
-    %D%/test_copy_filter.c %D%/test_copy_rules.c %D%/test_copy_tree.c \
+    %D%/test_copy_filter.c %D%/test_copy_races.c %D%/test_copy_rules.c %D%/test_copy_tree.c \
     %D%/test_dev_cluster.c \
     %D%/test_examine.c \
     %D%/test_figures.c \

@@ -5,6 +5,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"tools/command", NULL, NULL, NULL, NULL, tests_command},
                              {"tools/copy/filter", NULL, NULL, NULL, NULL, tests_copy_filter},
+                             {"tools/copy/races", NULL, NULL, NULL, NULL, tests_copy_races},
                              {"tools/copy/rules", NULL, NULL, NULL, NULL, tests_copy_rules},
                              {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
                              {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},

@@ -2,9 +2,7 @@
  * descriptors, links, what mirrors remove and refuse. What needs a cluster is in tests/integration.
  */
 #define _GNU_SOURCE
-#include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,92 +10,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tests/unit/tools/copy_bench.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/copy/copy.h"
-
-static char top[] = "/tmp/cairn-copy-XXXXXX";
-static char here[4096];
-
-struct bench {
-    struct loop *loop;
-    struct tasks *tasks;
-    struct side side;
-    struct bulk_copy copy;
-    int status;
-};
-
-static void stop(void *arg)
-{
-    struct bench *b = arg;
-    loop_stop(b->loop);
-}
-
-static void run_main(void *arg)
-{
-    struct bench *b = arg;
-    struct copy_top one = {.name = "from", .target = "to"};
-    CHECK(side_local_top(&b->side, ".", &one.from) == 0);
-    one.to = one.from;
-    b->status = copy_run(&b->copy, &one, 1);
-    dir_drop(one.from);
-    loop_post(b->loop, stop, b);
-}
-
-/* Copies ./from to ./to. */
-static struct copy_counts copy_with(const struct copy_options *options, unsigned open_max,
-                                    int *ret_status)
-{
-    struct bench b = {.loop = loop_create()};
-    b.tasks = tasks_create(b.loop, 4);
-    const struct client_caller who = {.uid = geteuid(), .gid = getegid()};
-    struct shares shares;
-    CHECK(shares_divide(0, &shares, NULL) == 0);
-    side_local_init(&b.side, b.tasks, &who, open_max ? open_max : shares.dirs);
-    copy_init(&b.copy, b.tasks, options, &shares);
-    task_start(b.tasks, run_main, &b);
-    loop_run(b.loop);
-    loop_adopt(b.loop);
-    tasks_destroy(b.tasks);
-    copy_release(&b.copy);
-    loop_destroy(b.loop);
-    *ret_status = b.status;
-    return b.copy.counts;
-}
-
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *ftw)
-{
-    (void)st, (void)kind, (void)ftw;
-    return remove(path);
-}
-
-static void begin(void)
-{
-    CHECK(getcwd(here, sizeof here) != NULL);
-    memcpy(top + sizeof top - 7, "XXXXXX", 6);
-    CHECK(mkdtemp(top) && chdir(top) == 0 && mkdir("from", 0755) == 0);
-}
-
-static void end(void)
-{
-    CHECK(chdir(here) == 0 && nftw(top, remove_one, 50, FTW_DEPTH | FTW_PHYS) == 0);
-}
-
-static void write_file(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "we");
-    CHECK(file && fputs(text, file) >= 0 && fclose(file) == 0);
-}
-
-static bool holds(const char *path, const char *text)
-{
-    char got[100] = "";
-    FILE *file = fopen(path, "re");
-    size_t size = file ? fread(got, 1, sizeof got - 1, file) : 0;
-    if (file)
-        (void)fclose(file);
-    got[size] = '\0';
-    return file && strcmp(got, text) == 0;
-}
 
 static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF};
 static const struct copy_options mirror = {.at_once = 8, .max_delete = COPY_HALF, .mirrors = true};
@@ -107,14 +21,14 @@ static void trees_are_deeper_than_descriptors(void)
 {
     enum { LEVELS = 300 };
     int status;
-    begin();
+    bench_begin();
     CHECK(chdir("from") == 0);
     for (unsigned i = 0; i < LEVELS; i++) {
         write_file("file", "text");
         CHECK(mkdir("x", 0755) == 0 && mkdir("y", 0755) == 0 && chdir("x") == 0);
     }
     write_file("bottom", "text");
-    CHECK(chdir(top) == 0);
+    CHECK(chdir(bench_top) == 0);
     struct copy_counts n = copy_with(&plain, 8, &status);
     CU_ASSERT_EQUAL(status, 0);
     CU_ASSERT_EQUAL(n.copied, LEVELS + 1);
@@ -123,11 +37,11 @@ static void trees_are_deeper_than_descriptors(void)
     for (unsigned i = 0; i < LEVELS; i++)
         CHECK(chdir("x") == 0);
     CU_ASSERT_TRUE(holds("bottom", "text"));
-    CHECK(chdir(top) == 0);
+    CHECK(chdir(bench_top) == 0);
     n = copy_with(&plain, 8, &status);
     CU_ASSERT_EQUAL(n.copied, 0);
     CU_ASSERT_EQUAL(n.unchanged, LEVELS + 1);
-    end();
+    bench_end();
 }
 
 /* Names of one file stay names of one file; what only the target links gets a file of its own. */
@@ -135,7 +49,7 @@ static void names_of_one_file(void)
 {
     int status;
     struct stat a, b, c;
-    begin();
+    bench_begin();
     CHECK(mkdir("from/d", 0755) == 0 && mkdir("to", 0755) == 0 && mkdir("to/d", 0755) == 0);
     write_file("from/a", "text");
     CHECK(link("from/a", "from/d/b") == 0);
@@ -150,7 +64,7 @@ static void names_of_one_file(void)
     CU_ASSERT_EQUAL(a.st_ino, b.st_ino);
     CU_ASSERT_NOT_EQUAL(a.st_ino, c.st_ino);
     CU_ASSERT_EQUAL(a.st_nlink, 2);
-    end();
+    bench_end();
 }
 
 /* The way to one name of a file takes all descriptors, and closes the directory of the other. */
@@ -160,7 +74,7 @@ static void names_far_from_each_other(void)
     char paths[2][64] = {"from/a", "from/b"};
     struct stat st;
     int status;
-    begin();
+    bench_begin();
     for (unsigned i = 0; i < 2; i++) {
         for (size_t end = strlen(paths[i]), level = 0; level < LEVELS; level++, end += 2) {
             CHECK(mkdir(paths[i], 0755) == 0);
@@ -173,7 +87,7 @@ static void names_far_from_each_other(void)
     CHECK(rename("from", "old") == 0 && rename("to", "from") == 0);
     for (unsigned i = 0; i < 2; i++)
         CU_ASSERT_TRUE(stat(paths[i], &st) == 0 && st.st_nlink == 2);
-    end();
+    bench_end();
 }
 
 /* A link where the source has a directory is not followed: an error for a copy, replaced by a
@@ -182,7 +96,7 @@ static void names_far_from_each_other(void)
 static void links_in_the_way(void)
 {
     int status;
-    begin();
+    bench_begin();
     CHECK(mkdir("from/d", 0755) == 0 && mkdir("to", 0755) == 0 && mkdir("else", 0755) == 0);
     write_file("from/d/f", "text");
     CHECK(symlink("../else", "to/d") == 0);
@@ -191,7 +105,7 @@ static void links_in_the_way(void)
     CU_ASSERT_EQUAL(copy_with(&mirror, 0, &status).failed, 0);
     CU_ASSERT_EQUAL(access("else/f", F_OK), -1);
     CU_ASSERT_TRUE(holds("to/d/f", "text"));
-    end();
+    bench_end();
 }
 
 /* A mirror takes away what the source does not have, at the end, and not if it is most of it. */
@@ -199,7 +113,7 @@ static void mirrors_remove_little(void)
 {
     int status;
     struct copy_options options = mirror;
-    begin();
+    bench_begin();
     CHECK(mkdir("to", 0755) == 0 && mkdir("to/old", 0755) == 0 && mkdir("to/f1", 0755) == 0);
     write_file("to/old/1", "text");
     write_file("to/old/2", "text");
@@ -223,7 +137,7 @@ static void mirrors_remove_little(void)
     CU_ASSERT_EQUAL(n.failed, 0);
     CU_ASSERT_EQUAL(access("to/old", F_OK), -1);
     CU_ASSERT_TRUE(holds("to/f1", "text")); /* a file in the place of a directory */
-    end();
+    bench_end();
 }
 
 /* What a mirror's patterns leave out stays at the target. */
@@ -231,7 +145,7 @@ static void mirrors_keep_what_is_left_out(void)
 {
     int status;
     struct copy_options options = mirror;
-    begin();
+    bench_begin();
     CHECK(mkdir("to", 0755) == 0);
     write_file("from/a", "text");
     write_file("from/a.tmp", "text");
@@ -251,7 +165,7 @@ static void mirrors_keep_what_is_left_out(void)
     CU_ASSERT_EQUAL(access("to/b.tmp", F_OK), -1);
     CU_ASSERT_EQUAL(access("to/gone", F_OK), -1);
     filter_release(&options.filter);
-    end();
+    bench_end();
 }
 
 #define TESTS(T)                         \

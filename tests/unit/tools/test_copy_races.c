@@ -1,0 +1,200 @@
+/* S41: a user exchanges names while a copy runs. He does so just before the n-th operation of the
+ * side, for each n. The copy may fail, but never changes a file outside, or mixes two files. */
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "tests/unit/tools/copy_bench.h"
+#include "tests/unit/tools/test_tools.h"
+
+static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF};
+
+/* ---- the user ---- */
+
+static const struct side_ops *real;
+static const char *victim; /* he exchanges this name with ./bait */
+static int steps_left;     /* until then */
+
+static void step(void)
+{
+    if (steps_left-- == 0)
+        (void)renameat2(AT_FDCWD, victim, AT_FDCWD, "bait", RENAME_EXCHANGE);
+}
+
+#define STEP(name, parameters, ...)     \
+    static int step_##name parameters   \
+    {                                   \
+        step();                         \
+        return real->name(__VA_ARGS__); \
+    }
+STEP(look, (struct dir * d, const char *n, struct entry *e), d, n, e)
+STEP(enter, (struct dir * d, const char *n, struct entry *e, struct dir **r), d, n, e, r)
+STEP(link, (struct dir * d, const char *n, struct dir *o, const char *m, const struct entry *e), d,
+     n, o, m, e)
+STEP(set, (struct node * n, const struct entry *e, unsigned what), n, e, what)
+STEP(xattrs, (const struct node *n, struct xattrs *x), n, x)
+STEP(set_xattr, (const struct node *n, const char *name, struct slice v), n, name, v)
+
+/* The test is about names, and many rounds must not wait for the disk. */
+static int settle_nothing(struct side_file *const *files, unsigned count)
+{
+    (void)files, (void)count;
+    return 0;
+}
+
+static int settle_no_names(struct dir *d, bool all)
+{
+    (void)d, (void)all;
+    return 0;
+}
+
+static void let_user_in(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.look = step_look;
+    ops.enter = step_enter;
+    ops.link = step_link;
+    ops.set = step_set;
+    ops.xattrs = step_xattrs;
+    ops.set_xattr = step_set_xattr;
+    ops.settle = settle_nothing;
+    ops.settle_names = settle_no_names;
+    side->ops = &ops;
+}
+
+static void at_each_step(const char *name, void (*prepare)(void), void (*judge)(void))
+{
+    int status, n = 0;
+    do {
+        bench_begin();
+        CHECK(mkdir("to", 0755) == 0);
+        write_file("outside", "secret");
+        CHECK(chmod("outside", 0600) == 0);
+        prepare();
+        victim = name;
+        steps_left = n++;
+        bench_prepare = let_user_in;
+        (void)copy_with(&plain, 0, &status);
+        judge();
+        bench_end();
+    } while (steps_left < 0);
+    CU_ASSERT(n > 3);
+}
+
+static void write_old(const char *path, mode_t mode)
+{
+    write_file(path, "text");
+    CHECK(chmod(path, mode) == 0 &&
+          utimensat(AT_FDCWD, path, (struct timespec[]){{1, 0}, {1, 0}}, 0) == 0);
+}
+
+/* ---- at the target ---- */
+
+static void outside_is_unchanged(void)
+{
+    struct stat st;
+    CHECK(stat("outside", &st) == 0);
+    CU_ASSERT_EQUAL(st.st_mode, S_IFREG | 0600);
+    CU_ASSERT(st.st_mtime > 1 && getxattr("outside", "user.a", NULL, 0) < 0);
+}
+
+static void unchanged_file(void)
+{
+    write_old("from/f", 0666);
+    (void)setxattr("from/f", "user.a", "1", 1, 0); /* not every /tmp has them */
+    write_old("to/f", 0644);
+}
+
+static void file_and_symbolic_link(void)
+{
+    unchanged_file();
+    CHECK(symlink("../outside", "bait") == 0);
+}
+
+static void file_and_hard_link(void)
+{
+    unchanged_file();
+    CHECK(link("outside", "bait") == 0);
+}
+
+static void pipe_and_hard_link(void)
+{
+    CHECK(mkfifo("from/f", 0644) == 0 && link("outside", "bait") == 0);
+}
+
+static void attributes_reach_no_other_file(void)
+{
+    at_each_step("to/f", file_and_symbolic_link, outside_is_unchanged);
+    at_each_step("to/f", file_and_hard_link, outside_is_unchanged);
+    at_each_step("to/f", pipe_and_hard_link, outside_is_unchanged);
+}
+
+static void two_names(void)
+{
+    write_old("from/f", 0644);
+    CHECK(link("from/f", "from/g") == 0);
+    write_file("bait", "forged");
+}
+
+static void second_name_is_true(void)
+{
+    CU_ASSERT_TRUE(holds("to/g", "text"));
+}
+
+static void links_are_of_no_other_file(void)
+{
+    at_each_step("to/f", two_names, second_name_is_true);
+}
+
+/* ---- at the source ---- */
+
+static void open_and_closed_directory(void)
+{
+    CHECK(mkdir("from/d", 0755) == 0 && chmod("from/d", 0755) == 0 && mkdir("bait", 0700) == 0);
+    write_file("bait/f", "secret");
+}
+
+static void secret_is_closed(void)
+{
+    struct stat st;
+    CU_ASSERT(access("to/d/f", F_OK) != 0 || (stat("to/d", &st) == 0 && (st.st_mode & 077) == 0));
+}
+
+static void directories_keep_their_own_mode(void)
+{
+    at_each_step("from/d", open_and_closed_directory, secret_is_closed);
+}
+
+static void file_for_the_top(void)
+{
+    CHECK(rmdir("to") == 0);
+    write_file("bait", "text");
+}
+
+static void top_is_no_file(void)
+{
+    CU_ASSERT_FALSE(holds("to", "text"));
+}
+
+/* The command has checked its words for one kind: `rm` without -r must not meet a directory. */
+static void tops_keep_their_kind(void)
+{
+    at_each_step("from", file_for_the_top, top_is_no_file);
+}
+
+#define TESTS(T)                       \
+    T(attributes_reach_no_other_file)  \
+    T(links_are_of_no_other_file)      \
+    T(directories_keep_their_own_mode) \
+    T(tops_keep_their_kind)
+CU_TestInfo tests_copy_races[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
