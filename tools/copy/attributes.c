@@ -3,6 +3,7 @@
  * A new owner clears the set-id bits and the capability, and taking an ACL away leaves its mask as
  * the group's rights: so the owner comes first, the mode after an ACL went once more. */
 #include <string.h>
+#include <sys/stat.h>
 
 #include "tools/copy/copy.h"
 
@@ -53,6 +54,16 @@ static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct 
     return status;
 }
 
+/* S44: only a file that this run has written gets capabilities. */
+static bool gains_capability(const struct xattrs *want, const struct xattrs *have,
+                             const struct node *to)
+{
+    const struct xattr *one = xattrs_find(want, XATTR_CAPABILITY),
+                       *old = xattrs_find(have, XATTR_CAPABILITY);
+    return !to->file && S_ISREG(to->entry.mode) && one &&
+           (!old || !slice_equal(old->value, one->value));
+}
+
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
 {
     const struct side_ops *ops = to->dir->side->ops;
@@ -69,6 +80,8 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
         status = from->dir->side->ops->xattrs(from, &want);
     if (status == 0 && to->entry.may_have_xattrs)
         status = ops->xattrs(to, &have);
+    if (status == 0 && gains_capability(&want, &have, to))
+        status = -ERR_STALE_HANDLE;
     if (status == 0)
         status = remove_others(c, &want, &have, to, &acl_went);
     if (status == 0 && acl_went)

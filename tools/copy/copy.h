@@ -182,6 +182,8 @@ void copy_dir_end(struct bulk_copy *c, struct pair *p);
 /* ---- file.c ---- */
 /* Everything but directories. */
 void copy_name(struct bulk_copy *c, struct job *take_job);
+/* Whether the file at the target may be a copy already, as far as the two entries tell. */
+bool copy_may_keep(const struct job *j);
 /* Its data, link or device is new. */
 void copy_name_made(struct bulk_copy *c, struct job *j);
 /* It is there under its name as `made`, or not. */
@@ -215,7 +217,8 @@ int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *o
 void copy_pace(struct bulk_copy *c, uint64_t bytes);
 
 /* ---- attributes.c ---- */
-/* Makes those of `to` as `from` has them; `from_node` is asked for extended ones. */
+/* Makes those of `to` as `from` has them; `from_node` is asked for extended ones.
+ * -ERR_STALE_HANDLE: that cannot be done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
 
 /* ---- settle.c ---- */

@@ -191,7 +191,7 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job)
         c->counts.unchanged++;
         job_end(c, j, 0);
     } else {
-        if (!to->mode || !entry_same_contents(from, to))
+        if (!copy_may_keep(j))
             c->counts.bytes_found += from->size;
         job_add(c, j);
     }

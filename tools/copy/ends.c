@@ -39,6 +39,7 @@ static int find_remote(const struct ends *e, const char *path, bool follows, str
     if (status != 0 && status != -ERR_NO_ENTRY)
         return status;
     end->mode = status == 0 ? attr.mode : 0;
+    end->uid = attr.uid;
     end->there = attr.inode;
     if (place_split(real, end->dir, &name) != 0) { /* the root, or "." */
         take_path(end->dir, real);
@@ -66,6 +67,7 @@ static int find_local(const char *path, bool follows, struct end *end)
     if (result != 0 && errno != ENOENT)
         return err_from_errno(errno);
     end->mode = result == 0 ? st.st_mode : 0;
+    end->uid = result == 0 ? st.st_uid : 0;
     int status = result == 0 && follows ? follow_real(path, real) : -ERR_NO_ENTRY;
     if (status == -ERR_ACCESS)
         return status;

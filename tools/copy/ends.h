@@ -11,7 +11,8 @@ struct end {
     char dir[PATH_MAX];
     uint64_t inode; /* of the directory, in a cluster */
     char name[NAME_LENGTH_MAX + 1];
-    uint32_t mode;  /* 0 = there is nothing */
+    uint32_t mode; /* 0 = there is nothing */
+    uint32_t uid;
     uint64_t there; /* the inode of what is there, in a cluster */
 };
 

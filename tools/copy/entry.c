@@ -72,3 +72,12 @@ unsigned entry_differences(const struct entry *from, const struct entry *to,
         what |= ENTRY_TIMES;
     return what;
 }
+
+bool entry_may_stay(const struct entry *from, const struct entry *to,
+                    const struct client_caller *who)
+{
+    uint32_t uid, gid;
+    entry_owner(from, to, who, &uid, &gid);
+    uint32_t set_id = entry_mode(from, uid, gid, who->uid == 0) & (S_ISUID | S_ISGID);
+    return uid == to->uid && (set_id & ~to->mode) == 0 && (gid == to->gid || !(set_id & S_ISGID));
+}

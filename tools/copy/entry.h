@@ -34,5 +34,9 @@ void entry_owner(const struct entry *from, const struct entry *to, const struct 
 /* Which of them have to be set so that `to` is as `from`: enum entry_attributes. */
 unsigned entry_differences(const struct entry *from, const struct entry *to,
                            const struct client_caller *who);
+/* Whether `to` may become the copy of `from` by attributes alone. S44: a user can give any file the
+ * right size and time. So it must not change its owner, nor gain a set-id bit or its group. */
+bool entry_may_stay(const struct entry *from, const struct entry *to,
+                    const struct client_caller *who);
 
 #endif

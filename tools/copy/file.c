@@ -69,6 +69,12 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
 
 /* ---- what is there already ---- */
 
+bool copy_may_keep(const struct job *j)
+{
+    return entry_same_contents(&j->from, &j->to) &&
+           entry_may_stay(&j->from, &j->to, j->in->to->side->who);
+}
+
 static int compare_contents(struct bulk_copy *c, const struct job *j, bool *ret_equal)
 {
     struct dir *from = j->in->from, *to = j->in->to;
@@ -93,7 +99,7 @@ static int keep_old(struct bulk_copy *c, const struct job *j, struct slice text,
 {
     struct dir *to = j->in->to;
     struct bytes old = {0};
-    bool is_equal = entry_same_contents(&j->from, &j->to) && !links_is_taken(c, j);
+    bool is_equal = copy_may_keep(j) && !links_is_taken(c, j);
     int status = 0;
     *ret_kept = false;
     if (is_equal && S_ISREG(j->from.mode) && c->options.checksum)
@@ -243,7 +249,7 @@ static int copy_new(struct bulk_copy *c, struct job *j, struct slice text, struc
 
 static void say_dry(struct bulk_copy *c, struct job *j)
 {
-    if (entry_same_contents(&j->from, &j->to)) {
+    if (copy_may_keep(j)) {
         c->counts.unchanged++;
     } else {
         c->counts.copied++;
@@ -277,7 +283,7 @@ void copy_name(struct bulk_copy *c, struct job *take_job)
         status = j->in->from->side->ops->read_link(j->in->from, j->name, &j->from, &text);
     if (status == 0 && j->to.mode != 0)
         status = keep_old(c, j, bytes_slice(&text), &is_kept);
-    if (is_kept && status == -ERR_STALE_HANDLE) { /* it is not the file that was compared */
+    if (is_kept && status == -ERR_STALE_HANDLE) { /* see copy_attributes */
         is_kept = false;
         status = 0;
     }

@@ -78,6 +78,15 @@ static bool is_taken(const struct plan *p, const struct run_top *top)
     return false;
 }
 
+/* S45: a mark makes the copy give the directory the owner and mode of its source. In a directory
+ * like /tmp any user could have put it. One that a copy has made is closed to others, or has these
+ * attributes already. */
+static bool may_be_unfinished(const struct end *from, const struct end *to)
+{
+    return !(to->mode & (S_IWGRP | S_IWOTH)) ||
+           (to->mode == from->mode && (to->uid == from->uid || caller_self()->uid != 0));
+}
+
 /* A directory that has the mark of this source is the copy that an earlier run of the same command
  * did not finish: it goes on there, and puts no second one into it. */
 static int find_mark(struct plan *p, const struct run_top *top, const struct end *to,
@@ -88,7 +97,7 @@ static int find_mark(struct plan *p, const struct run_top *top, const struct end
     *ret_unfinished = false;
     ends_identity(&p->ends, &top->from, identity);
     temporary_mark(identity, ret_mark);
-    if (!S_ISDIR(to->mode))
+    if (!S_ISDIR(to->mode) || !may_be_unfinished(&top->from, to))
         return 0;
     int status = ends_below(&p->ends, to, ret_mark, &mark);
     *ret_unfinished = status == 0 && mark.mode != 0;

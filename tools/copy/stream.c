@@ -97,6 +97,7 @@ int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
     (void)umask(mask);
     if (is_new)
         old.mode = S_IFREG | (0666 & ~mask);
+    old.mode &= ~(uint32_t)(S_ISUID | S_ISGID); /* they were given to other contents */
     status = receive(c, fd, n.file);
     if (status == 0)
         status = ops->set(&node, &old, ENTRY_MODE | (is_new ? 0 : ENTRY_OWNER));

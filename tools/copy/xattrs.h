@@ -9,6 +9,7 @@
 
 #define XATTR_ACL         "system.posix_acl_access"
 #define XATTR_DEFAULT_ACL "system.posix_acl_default"
+#define XATTR_CAPABILITY  "security.capability"
 
 struct xattrs {
     struct xattr {

@@ -60,4 +60,40 @@ check "and names no cluster" not is_misled "$home/fuse"
 umount "$home/fuse"; wait $false_mount
 check "root's mount does" env -C "$M" -u CAIRN_CLUSTER "$cairn" ls cairn:/etc
 
+# ---- S44: files that only look like copies ----
+# forge FROM TO: the user makes a file with the size and the time of another.
+forge() { echo forged | user tee "$2" > /dev/null && user touch -r "$1" "$2"; }
+mkdir "$M/programs"
+echo honest | tee "$M/programs"/{root,group,capable,given} > /dev/null
+chown 1234:1234 "$M/programs"/{capable,given}
+chown 1234:0 "$M/programs/group"
+chmod 4755 "$M/programs/root"
+chmod 2755 "$M/programs/group"
+setcap cap_setuid+ep "$M/programs/capable"
+touch -r "$work/etc/file" "$M/programs/given"
+for to in "$home/programs" "$M/home/programs"; do
+    user mkdir "$to"
+    for name in root group capable; do forge "$M/programs/$name" "$to/$name"; done
+done
+ln "$work/etc/file" "$home/programs/given" # as a user can, without fs.protected_hardlinks
+for to in "$home/programs" "$M/home/programs"; do
+    check "a copy over forged files" "$cairn" cp -r cairn:/programs/. "$to"
+    for name in root group capable; do check "replaces '$name'" grep -q honest "$to/$name"; done
+done
+check "root's file is not given away" test "$(stat -c %u "$work/etc/file")" = 0
+check "true copies stay" bash -c "'$cairn' cp -r cairn:/programs/. '$home/programs' 2>&1 | grep 'copied 0 files'"
+check "a stream replaces a set-id program" "$cairn" cp - cairn:/home/programs/root <<< other
+check "without that bit" test ! -u "$M/home/programs/root"
+
+# ---- S45: the mark of an unfinished copy ----
+mkdir -m 1777 "$work/tmp"
+mark=$(printf '%s %s' "$(realpath "$D")" "$(stat -c %i "$M/home/own")" | sha1sum)
+mark=.cairn-cp-top-${mark::20}
+user ln -s forged "$work/tmp/$mark"
+check "a copy into a directory where a user has put its mark" "$cairn" cp -r cairn:/home/own "$work/tmp"
+check "does not give him that directory" test "$(stat -c %u:%a "$work/tmp")" = 0:1777 -a -e "$work/tmp/own/other"
+mkdir -m 700 "$work/unfinished" && ln -s true "$work/unfinished/$mark"
+check "the same mark in a closed directory" "$cairn" cp -r cairn:/home/own "$work/unfinished"
+check "resumes the copy" test -e "$work/unfinished/other"
+
 check "cluster stops" cluster_down
