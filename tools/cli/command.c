@@ -14,6 +14,8 @@
 #include "common/base/conf.h"
 #include "common/base/xalloc.h"
 
+#include "tools/cli/text.h"
+
 #include "common/base/banned.h"
 
 enum { COMMANDS_MAX = 64 };
@@ -327,9 +329,8 @@ int complain(int status, const char *format, ...)
     va_start(list, format);
     vsnprintf(what, sizeof what, format, list);
     va_end(list);
-    fprintf(stderr, "%s: %s: %s%s\n", program_invocation_short_name, what, err_text(status),
-            advice(status));
-    return exit_of(status);
+    return complain_text((enum exit_code)exit_of(status), "%s: %s%s", what, err_text(status),
+                         advice(status));
 }
 
 int complain_text(enum exit_code code, const char *format, ...)
@@ -337,8 +338,7 @@ int complain_text(enum exit_code code, const char *format, ...)
     va_list list;
     va_start(list, format);
     fprintf(stderr, "%s: ", program_invocation_short_name);
-    vfprintf(stderr, format, list);
-    fputc('\n', stderr);
+    text_vprint(stderr, true, format, list);
     va_end(list);
     return (int)code;
 }

@@ -1,4 +1,5 @@
 /* Numbers for people, and tables. */
+#define _GNU_SOURCE /* vasprintf */
 #include "tools/cli/text.h"
 
 #include <inttypes.h>
@@ -146,7 +147,8 @@ void text_table_write(const struct text_table *t, FILE *out, unsigned width)
             if (is_left_out(t, i, spared))
                 continue;
             const char *cell = t->cells[(size_t)row * t->columns + i];
-            fprintf(out, "%*s%s", gap, "", cell);
+            fprintf(out, "%*s", gap, "");
+            (void)text_print_name(out, cell);
             gap = (int)(widths[i] - strlen(cell)) + 2;
         }
         fputc('\n', out);
@@ -155,12 +157,48 @@ void text_table_write(const struct text_table *t, FILE *out, unsigned width)
         fprintf(out, "(a wider window also shows %.*s)\n", (int)spared, t->spare);
 }
 
+/* Bytes of the control character that begins here, or 0. In UTF-8 those above 127 have two. */
+static size_t control_size(const unsigned char *at)
+{
+    return *at < ' ' || *at == 0x7f ? 1 : *at == 0xc2 && at[1] >= 0x80 && at[1] <= 0x9f ? 2 : 0;
+}
+
+/* In one piece, because standard error has no buffer. */
+static int print_harmless(FILE *out, const char *text, bool keeps_lines)
+{
+    char *shown = xmalloc(4 * strlen(text) + 1);
+    size_t size = 0, escapes = 0;
+    for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
+        if (escapes == 0 && !(keeps_lines && *at == '\n'))
+            escapes = control_size(at);
+        size += (size_t)snprintf(shown + size, escapes ? 5 : 2, escapes ? "\\x%02x" : "%c", *at);
+        escapes -= escapes > 0;
+    }
+    (void)fwrite(shown, 1, size, out);
+    free(shown);
+    return (int)size;
+}
+
 int text_print_name(FILE *out, const char *name)
 {
-    int width = 0;
-    for (const unsigned char *at = (const unsigned char *)name; *at; at++)
-        width += *at < ' ' || *at == 0x7f ? fprintf(out, "\\x%02x", *at) : fprintf(out, "%c", *at);
-    return width;
+    return print_harmless(out, name, false);
+}
+
+void text_vprint(FILE *out, bool keeps_lines, const char *format, va_list arguments)
+{
+    char *text;
+    CHECK(vasprintf(&text, format, arguments) >= 0);
+    (void)print_harmless(out, text, keeps_lines);
+    (void)fputc('\n', out);
+    free(text);
+}
+
+void text_print_line(FILE *out, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    text_vprint(out, false, format, arguments);
+    va_end(arguments);
 }
 
 unsigned text_terminal_width(int fd)

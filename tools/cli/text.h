@@ -2,6 +2,8 @@
 #ifndef CAIRN_TOOLS_CLI_TEXT_H
 #define CAIRN_TOOLS_CLI_TEXT_H
 
+#include <stdarg.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -25,6 +27,10 @@ const char *text_start_metaserver(struct slice address);
 /* Names come from users: they must not break the lines, or reach the terminal as commands. Prints
  * control characters as \xNN, and returns how many bytes it has printed. */
 int text_print_name(FILE *out, const char *name);
+/* The same for a line with names in it (S46). Both add the newline. */
+void text_print_line(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void text_vprint(FILE *out, bool keeps_lines, const char *format, va_list arguments)
+    __attribute__((format(printf, 3, 0)));
 
 /* Columns of the terminal that `fd` is, 80 when it does not say; 0: it is no terminal. */
 unsigned text_terminal_width(int fd);

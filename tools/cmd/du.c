@@ -18,8 +18,8 @@ static void print_line(struct listing *l, const char *path, const struct client_
     if (!l->has_head)
         (void)printf("%10s  %13s  %11s  %s\n", "SIZE", "FILES", "DIRECTORIES", "PATH");
     l->has_head = true;
-    (void)printf("%10s  %13s  %11s  %s\n", text_bytes(u->bytes, bytes), text_count(u->files, files),
-                 text_count(u->dirs, dirs), path);
+    text_print_line(stdout, "%10s  %13s  %11s  %s", text_bytes(u->bytes, bytes),
+                    text_count(u->files, files), text_count(u->dirs, dirs), path);
 }
 
 static int du_each(void *arg, struct blocking_client *b, const char *path)

@@ -137,6 +137,16 @@ struct listing {
     bool is_json; /* an object on each line: a tree may be larger than the memory */
 };
 
+/* As ls(1): a program that reads the output gets names as they are. */
+static void print_name(const char *name, const char *end)
+{
+    static int is_terminal = -1;
+    if (is_terminal < 0)
+        is_terminal = isatty(STDOUT_FILENO);
+    (void)(is_terminal ? text_print_name(stdout, name) : fputs(name, stdout));
+    (void)fputs(end, stdout);
+}
+
 static void print_entry(const struct listing *l, const char *dir, const char *name,
                         const struct wire_attr *attr)
 {
@@ -151,13 +161,14 @@ static void print_entry(const struct listing *l, const char *dir, const char *na
         return;
     }
     if (!option_given(l->a, "long")) {
-        (void)printf("%s\n", name);
+        print_name(name, "\n");
         return;
     }
     mode_text(attr->mode, mode);
     time_text(attr->mtime_ns, when);
-    (void)printf("%s %3u %5u %5u %12llu %s %s\n", mode, attr->nlink, attr->uid, attr->gid,
-                 (unsigned long long)attr->size, when, name);
+    (void)printf("%s %3u %5u %5u %12llu %s ", mode, attr->nlink, attr->uid, attr->gid,
+                 (unsigned long long)attr->size, when);
+    print_name(name, "\n");
 }
 
 /* A directory that is still to be listed; a tree may be deeper than any path may be long. */
@@ -203,8 +214,10 @@ static int list_tree(struct blocking_client *b, const struct listing *l, const c
     for (bool is_first = true; todo; is_first = false) {
         struct dir *f = todo;
         todo = f->next;
-        if (!is_first && !l->is_json)
-            (void)printf("\n%s:\n", f->path);
+        if (!is_first && !l->is_json) {
+            (void)putchar('\n');
+            print_name(f->path, ":\n");
+        }
         int worse = list_dir(b, l, f, &todo);
         code = worse != EXIT_GOOD ? worse : code;
         free(f);
@@ -224,7 +237,7 @@ static int list_one(void *arg, struct blocking_client *b, const char *path)
         return EXIT_GOOD;
     }
     if (l->a->word_count > 1 && !l->is_json)
-        (void)printf("%s:\n", path);
+        print_name(path, ":\n");
     return list_tree(b, l, path, attr.inode);
 }
 
@@ -265,9 +278,10 @@ static int stat_one(struct blocking_client *b, const struct arguments *a, const 
     }
     mode_text(t.mode, mode);
     time_text(t.mtime_ns, when);
-    (void)printf("  File: %s\n  Size: %llu   Inode: %llu   Links: %u   Replicas: %u\nAccess: "
+    text_print_line(stdout, "  File: %s", path);
+    (void)printf("  Size: %llu   Inode: %llu   Links: %u   Replicas: %u\nAccess: "
                  "(%04o/%s)   Uid: %u   Gid: %u\nModify: %s\n",
-                 path, (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink, t.copies,
+                 (unsigned long long)t.size, (unsigned long long)t.inode, t.nlink, t.copies,
                  t.mode & 07777, mode, t.uid, t.gid, when);
     return EXIT_GOOD;
 }

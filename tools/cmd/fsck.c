@@ -33,7 +33,7 @@ static void print_report(const struct msg_fsck_r *r)
     struct slice cursor = r->findings.raw;
     struct rec_fsck_finding f;
     while (rec_fsck_finding_next(&cursor, &f))
-        (void)printf("finding    %.*s\n", (int)f.text.size, (const char *)f.text.data);
+        text_print_line(stdout, "finding    %.*s", (int)f.text.size, (const char *)f.text.data);
     (void)printf("namespace  %s %s   %s %s   %s %s   %s %s   %s %s\n",
                  text_count(r->directories, a),
                  text_plural(r->directories, "directory", "directories"), text_count(r->files, b),

@@ -30,8 +30,8 @@ struct change {
 
 static void say_set(const char *path, const struct wire_attr *before, uint8_t copies)
 {
-    (void)printf("%s: replicas %u -> %u%s\n", path, before->copies, copies,
-                 S_ISDIR(before->mode) ? " for new files" : "");
+    text_print_line(stdout, "%s: replicas %u -> %u%s", path, before->copies, copies,
+                    S_ISDIR(before->mode) ? " for new files" : "");
 }
 
 static int start_job(struct blocking_client *b, const struct change *c, const char *path,

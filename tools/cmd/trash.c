@@ -383,8 +383,8 @@ static int set(struct run *r)
         return complain_text(EXIT_NOT_ALLOWED, "%s: only its owner and root may do that", r->word);
     if (status != 0)
         return trash_complain(status, r->word);
-    (void)printf("%s: what is removed there %s\n", r->word,
-                 is_on ? "goes into the trash" : "is gone at once");
+    text_print_line(stdout, "%s: what is removed there %s", r->word,
+                    is_on ? "goes into the trash" : "is gone at once");
     return EXIT_GOOD;
 }
 

@@ -137,7 +137,6 @@ void report_line(const char *format, ...)
     if (is_shown)
         report_show("");
     va_start(arguments, format);
-    (void)vfprintf(stderr, format, arguments);
+    text_vprint(stderr, false, format, arguments);
     va_end(arguments);
-    (void)fputc('\n', stderr);
 }

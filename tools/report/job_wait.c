@@ -153,10 +153,11 @@ static void show_found(struct shown *shown, const struct job_wait *w)
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
-    (void)printf("%s: %s existing %s got %u %s, %s copied\n", w->path,
-                 text_count(job->slots_done, files), text_plural(job->slots_done, "file", "files"),
-                 w->copies, text_plural(w->copies, "replica", "replicas"),
-                 text_bytes(job->bytes_done, bytes));
+    text_print_line(stdout, "%s: %s existing %s got %u %s, %s copied", w->path,
+                    text_count(job->slots_done, files),
+                    text_plural(job->slots_done, "file", "files"), w->copies,
+                    text_plural(w->copies, "replica", "replicas"),
+                    text_bytes(job->bytes_done, bytes));
     if (job->lost > 0)
         (void)complain_text(EXIT_PARTIAL,
                             "%s: %s %s left as before: no server has all %s bytes\n"
@@ -175,8 +176,8 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 /* It is not waited for any longer; `v` is NULL when the cluster did not tell of it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
-    (void)printf("%s: existing files get %u %s by job %s, which runs in the background\n", w->path,
-                 w->copies, text_plural(w->copies, "replica", "replicas"), name);
+    text_print_line(stdout, "%s: existing files get %u %s by job %s, which runs in the background",
+                    w->path, w->copies, text_plural(w->copies, "replica", "replicas"), name);
     if (v)
         blocked_print(stdout, v);
     (void)printf("follow it: cairn job show %s     or: cairn job ls -w\n"

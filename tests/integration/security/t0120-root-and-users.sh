@@ -96,4 +96,16 @@ mkdir -m 700 "$work/unfinished" && ln -s true "$work/unfinished/$mark"
 check "the same mark in a closed directory" "$cairn" cp -r cairn:/home/own "$work/unfinished"
 check "resumes the copy" test -e "$work/unfinished/other"
 
+# ---- S46: names with commands for the terminal ----
+odd=$M/home/odd/$'a\e[2J\xc2\x9bb'
+user mkdir -p "$odd"
+user touch "$odd/file"
+on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' "$@" < /dev/null; }
+is_harmless() { on_terminal "$cairn" "$@" > "$work/shown"; grep -F 'a\x1b[2J\xc2\x9bb' "$work/shown" && ! grep -F $'\e[2J' "$work/shown"; }
+check "ls shows a name harmless" is_harmless ls -lR "$M/home/odd"
+check "so does cp" is_harmless cp -rv "$M/home/odd" "$home"
+check "stat" is_harmless stat "$odd"
+check "du" is_harmless du "$odd"
+check "and an error" is_harmless cat "$odd"
+
 check "cluster stops" cluster_down
