@@ -18,13 +18,13 @@ struct session_state {
     bool reclaimed;                   /* it has said what it has open */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
-    bool may_hold;               /* contents of files, which the last leader granted */
-    uint64_t said;               /* the lease number of its delegations */
-    struct uuid key;             /* mark of the newest one that it has */
-    struct rpc_request *alive;   /* its keep-alive, to be answered with the next recall; or NULL */
-    struct program_info program; /* of its last keep-alive */
-    uint32_t
-        files_allowed; /* up to so many open files need no look at the client's other sessions */
+    bool may_hold;                /* contents of files, which the last leader granted */
+    uint64_t said;                /* the lease number of its delegations */
+    struct uuid key;              /* mark of the newest one that it has */
+    struct rpc_request *alive;    /* its keep-alive, to be answered with the next recall; or NULL */
+    struct program_info program;  /* of its last keep-alive */
+    char address[SOCK_TEXT_SIZE]; /* the same */
+    uint32_t files_allowed;       /* so many need no look at the client's other sessions */
     struct private_block privates;
     struct session_figures figures;
 };

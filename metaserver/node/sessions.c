@@ -1,5 +1,6 @@
 /* Who lives: the leader's volatile knowledge of clients. session_files.c knows what they have open.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,6 +49,7 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
         return;
     info->release = slice_str(s->program.release);
     info->level_max = s->program.level_max;
+    info->address = slice_str(s->address);
     session_figures_fill(&s->figures, info);
 }
 
@@ -377,6 +379,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     session_figures_take(&s->figures, &ask, &m->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
+    (void)snprintf(s->address, sizeof s->address, "%s", take_request->remote->address);
     if (ask.bytes_written != s->bytes_written && !(s->rights & CLIENT_READ_ONLY))
         s->moved_ms = loop_now_ms();
     s->bytes_written = ask.bytes_written;

@@ -5,12 +5,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/escape.h"
 #include "common/net/loop.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
 #include "tools/cluster/connect.h"
 #include "tools/cluster/member.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/sessions.h"
 
 enum {
     WRITE_MS = 10000,
@@ -25,6 +28,8 @@ enum {
 struct change {
     struct client_cluster cluster;
     struct keys keys; /* the new one, and the one before */
+    bool is_resumed;  /* an earlier run has made the new one */
+    bool has_clients; /* those that are connected get theirs */
     struct blocking_client *client;
     struct bytes bytes; /* what `status` points into */
     struct msg_status_r status;
@@ -61,11 +66,21 @@ static bool next_server(struct slice *metas, struct slice *targets, struct serve
     return true;
 }
 
-/* Until it has written them down. */
-static int give(const struct server *s, const struct keys *keys, struct err_text *why)
+/* S47: a server that is away or forgotten may answer at its address, in a thief's hands. */
+static bool next_connected(struct slice *metas, struct slice *targets, struct server *ret)
+{
+    while (next_server(metas, targets, ret))
+        if (ret->is_up)
+            return true;
+    return false;
+}
+
+/* Until it has written them down. `is_first`: as in the message take_keys. */
+static int give(const struct server *s, const struct keys *keys, bool is_first,
+                struct err_text *why)
 {
     char text[KEYS_TEXT_SIZE];
-    bool has_two = !uuid_is_zero(&keys->second.mark), is_first = has_two;
+    bool has_two = !uuid_is_zero(&keys->second.mark);
     const struct key *by = has_two ? &keys->second : &keys->first;
     uint64_t end_ms = loop_now_ms() + WRITE_MS;
     int status;
@@ -84,7 +99,26 @@ static int give(const struct server *s, const struct keys *keys, struct err_text
     return status;
 }
 
-static int show_servers(const struct change *c)
+/* The client states its host and mount point. The leader has seen its key and its address. */
+static int show_clients(const struct change *c)
+{
+    char name[TABLE_CELL_MAX], address[TABLE_CELL_MAX], label[TABLE_CELL_MAX];
+    struct bytes bytes = {0};
+    struct msg_session_list_r list = {.term = 0};
+    struct rec_session_info s;
+    struct err_text why = {""};
+    int status = admin_sessions(c->client, &bytes, &list, &why);
+    while (status == 0 && rec_session_info_next(&list.sessions.raw, &s))
+        if (s.client.size > 0)
+            (void)printf("  %-8s %s  client, on %s\n", escape_text(s.client, name, sizeof name),
+                         s.address.size ? escape_text(s.address, address, sizeof address)
+                                        : "(address unknown)",
+                         session_label(&s, label));
+    bytes_release(&bytes);
+    return status == 0 ? EXIT_GOOD : complain(status, "no list of the clients (%s)", why.text);
+}
+
+static int show_hosts(const struct change *c)
 {
     struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
     struct server s;
@@ -96,12 +130,16 @@ static int show_servers(const struct change *c)
         if (s.is_up)
             (void)printf("  %-8s %s\n", s.name, s.address);
     }
-    (void)printf("  and the clients of: cairn client ls\n");
+    int code = c->has_clients ? show_clients(c) : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    if (!c->has_clients)
+        (void)printf("No client gets it. Each must join again (sudo cairn client add NAME)\n");
     metas = c->status.metas.raw;
     targets = c->status.targets.raw;
     while (next_server(&metas, &targets, &s))
         if (!s.is_up)
-            (void)printf("Away, and may have to join again (sudo cairn token): %s %s\n", s.name,
+            (void)printf("Away, and must join again (sudo cairn token): %s %s\n", s.name,
                          s.address);
     (void)fflush(stdout);
     return away * 2 > disks
@@ -110,16 +148,16 @@ static int show_servers(const struct change *c)
                : EXIT_GOOD;
 }
 
-/* Both keys to everybody. */
+/* Both keys to each server that was listed as connected. */
 static int begin(const struct change *c)
 {
     struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
     struct server s;
     struct key own;
-    while (next_server(&metas, &targets, &s)) {
+    while (next_connected(&metas, &targets, &s)) {
         struct err_text why = {""};
-        int status = give(&s, &c->keys, &why);
-        if (status != 0 && s.is_up)
+        int status = give(&s, &c->keys, c->has_clients, &why);
+        if (status != 0)
             return complain_text((enum exit_code)exit_of(status),
                                  "%s (%s) does not take the new key: %s\n  " GOES_ON, s.name,
                                  s.address, why.text[0] ? why.text : err_text(status));
@@ -140,10 +178,9 @@ static int end(const struct change *c)
     const struct keys keys = {.first = c->keys.first};
     struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
     struct server s;
-    while (next_server(&metas, &targets, &s)) {
+    while (next_connected(&metas, &targets, &s)) {
         struct err_text why = {""};
-        int status = give(&s, &keys, &why);
-        if (status != 0 && s.is_up)
+        if (give(&s, &keys, false, &why) != 0)
             (void)fprintf(stderr, "%s (%s) does not answer; when it does, it ends the old key\n",
                           s.name, s.address);
     }
@@ -200,7 +237,8 @@ static int find_keys(struct change *c, const char *cluster)
         status = err_set(ERR_REFUSED, &why, "only a server can change the key");
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (uuid_is_zero(&c->keys.second.mark))
+    c->is_resumed = !uuid_is_zero(&c->keys.second.mark);
+    if (!c->is_resumed)
         c->keys = (struct keys){.first = key_make_next(&c->keys.first), .second = c->keys.first};
     return EXIT_GOOD;
 }
@@ -212,26 +250,29 @@ static int change(struct change *c, bool is_sure)
     int status = status_fetch(c->client, &c->bytes, &c->status, &why);
     if (status != 0)
         return complain(status, "no status of the cluster (%s)", why.text);
-    int code = show_servers(c);
+    int code = show_hosts(c);
     if (code == EXIT_GOOD)
-        code =
-            confirm_or_refuse(is_sure, "Are all of them yours? Every connected host gets the key.");
+        code = confirm_or_refuse(is_sure, "Are all connected hosts yours? Each gets the key.");
     uint64_t begun_ms = loop_now_ms();
     if (code == EXIT_GOOD)
         code = begin(c);
-    if (code == EXIT_GOOD)
+    if (code == EXIT_GOOD && c->has_clients)
         code = wait_for_clients(c, !is_sure);
     if (code == EXIT_GOOD)
         code = end(c);
     if (code == EXIT_GOOD)
         (void)printf("The key is changed: the old one is no longer valid (%s)\n",
                      text_duration(loop_now_ms() - begun_ms, took));
+    if (code == EXIT_GOOD && c->is_resumed)
+        (void)printf(
+            "This has finished an earlier change. Hosts that got the key then still have it:\n"
+            "  to shut one of them out, run the command once more\n");
     return code;
 }
 
 static int run_key_change(const struct arguments *a)
 {
-    struct change c = {.client = NULL};
+    struct change c = {.has_clients = !option_given(a, "no-clients")};
     char cluster[CLUSTER_TEXT_MAX];
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
@@ -250,8 +291,12 @@ static int run_key_change(const struct arguments *a)
 const struct command command_key_change = {
     .name = "change",
     .run = run_key_change,
-    .usage = "[--yes]",
+    .usage = "[--no-clients] [--yes]",
     .summary = "replace the key on all servers and clients while the cluster runs",
-    .examples = "sudo cairn key change\n",
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .examples = "sudo cairn key change\n"
+                "sudo cairn key change --no-clients   # after the theft of a server\n",
+    .options = {OPTION_CLUSTER,
+                {"no-clients", 0, OPTION_SWITCH, NULL,
+                 "give no client a new key: all must join again"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
