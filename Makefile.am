@@ -1,8 +1,8 @@
 # One fragment per room; a room's library links only what stands above it in this list.
 ACLOCAL_AMFLAGS = -I m4
-AM_CPPFLAGS = -I$(top_srcdir) -D_FILE_OFFSET_BITS=64
+AM_CPPFLAGS = -I$(top_srcdir) -D_FILE_OFFSET_BITS=64 $(CAIRN_CPPFLAGS)
 AM_CFLAGS = $(CAIRN_CFLAGS) $(CAIRN_SANITIZE)
-AM_LDFLAGS = $(CAIRN_SANITIZE)
+AM_LDFLAGS = $(CAIRN_LDFLAGS) $(CAIRN_SANITIZE)
 noinst_LIBRARIES =
 bin_PROGRAMS =
 sbin_PROGRAMS =

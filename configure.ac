@@ -13,10 +13,12 @@ AC_SYS_LARGEFILE
 
 m4_include([m4/warnings.m4])
 m4_include([m4/sanitizers.m4])
+m4_include([m4/hardening.m4])
 m4_include([m4/probe.m4])
 
 CAIRN_WARNINGS
 CAIRN_SANITIZERS
+CAIRN_HARDENING
 CAIRN_PROBE_LIBRARIES
 
 AC_CONFIG_FILES([Makefile])
