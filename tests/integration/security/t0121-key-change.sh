@@ -1,5 +1,5 @@
 #!/bin/bash
-# S47: a key change gives no key to a server that is away or forgotten, nor to a removed client.
+# P9, S47: a key change gives no key to a server that is away or forgotten, nor to a removed client.
 # With --no-clients it gives none to any client.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0121-key-change
