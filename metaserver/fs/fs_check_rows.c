@@ -83,6 +83,9 @@ static int see_answer(struct walk *w, struct slice key, struct slice value)
     uint64_t session = key_u64(key, 1), sequence = key_u64(key, 9);
     struct window window;
     w->counts->answers++;
+    if (key.size == 17 &&
+        sequence == UINT64_MAX) /* harmless; release 0.3.0 let a client leave it */
+        return 0;
     if (key.size != 17 || value.size < 4 || window_get(w->view, session, &window) != 0 ||
         sequence < window.lowest || sequence - window.lowest >= FS_SESSION_WINDOW)
         return WRONG(w, "answer %llu of session %llu outside its window",

@@ -49,6 +49,11 @@ static int check_entry(struct metaserver *m, const struct rpc_request *request,
     struct rec_change change;
     if (request->body.size > ENTRY_MAX)
         return err_set(ERR_FILE_TOO_BIG, why, "one change has at most %d MiB", ENTRY_MAX >> 20);
+    struct wire_in in = wire_in_of(request->body);
+    struct wire_caller caller;
+    /* The end of its session would leave the row of this reply behind. */
+    if (fs_has_caller(request->code) && get_caller(&in, &caller) && caller.sequence == UINT64_MAX)
+        return -ERR_INVALID;
     int status = request->code == MSG_meta_commit ? check_commit(m, request->body, why) : 0;
     while (status == 0 && rec_change_next(&changes, &change))
         status = change.code == MSG_meta_commit ? check_commit(m, change.body, why) : 0;

@@ -143,6 +143,17 @@ bool attack_opens(uint64_t count)
     return expect("an open after a million true ones", status, -ERR_BUSY) && is_right;
 }
 
+/* Its reply stayed in the state for ever, and fsck called that damage. */
+bool attack_sequence(uint64_t count)
+{
+    struct actor *a = tenant("sequence", 0, false);
+    (void)count;
+    a->sequence = UINT64_MAX - 1;
+    return expect("the last sequence number",
+                  ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a), .inode = a->root),
+                  -ERR_INVALID);
+}
+
 /* Its files are open for writing, so its jobs never end. */
 bool attack_jobs(uint64_t count)
 {

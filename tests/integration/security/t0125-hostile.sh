@@ -48,4 +48,4 @@ check "fsck is clean again" "$cairn" fsck
 "$cairn" dev kill all > /dev/null
 rm -r "$D"/m?/data/database
 check "the metaservers start again" "$cairn" dev start m1 m2 m3
-check "and apply the whole log" wait_for 60 "$cairn" fsck
+check "and build the state anew" wait_for 60 "$cairn" fsck

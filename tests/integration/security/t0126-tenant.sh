@@ -30,6 +30,7 @@ fi
 wants chunks && check "a file's chunks are limited" hostile chunks
 wants opens && check "so are a client's open files" hostile opens
 wants jobs && check "and its jobs, whatever its uid" hostile jobs 16
+wants sequence && check "the last sequence number is refused" hostile sequence
 
 if wants replies; then
     check "it asks for 64 GiB, and reads nothing" begins replies 16
