@@ -37,12 +37,12 @@ static void attach(struct chain *c, struct op *op, struct op *again)
 static bool takes_id(struct chain *c, const struct chunk_state *k)
 {
     struct chunk_state *others[COPIES_MAX + 1] = {NULL};
-    for (uint8_t copies = 1; copies <= COPIES_MAX; copies++) {
-        others[copies] = copies == k->shard->copies ? NULL : chunk_find(c, copies, &k->id);
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
+        others[copies] = copies == k->shard->copies ? NULL : chunk_find(c, (uint8_t)copies, &k->id);
         if (k->is_taken || (others[copies] && others[copies]->exists))
             return false;
     }
-    for (uint8_t copies = 1; copies <= COPIES_MAX; copies++)
+    for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         if (others[copies])
             others[copies]->is_taken = true;
     return true;
