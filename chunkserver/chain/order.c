@@ -263,6 +263,21 @@ static void store_emit(struct chain *c, struct chunk_state *k, struct op *op)
     work_set_op(work_action(c, kinds[op->kind], k->shard, a), op);
 }
 
+/* Syncs run beside the changes that follow them. One that a delete overtakes would fail, and this
+ * member would report itself out of sync (S33). */
+static bool waits_for_sync(const struct chunk_state *k, const struct op *change)
+{
+    if (change->kind != CHAIN_DELETE)
+        return false;
+    LIST_EACH(node, &k->syncs)
+    {
+        const struct op *sync = CONTAINER_OF(node, struct op, node);
+        if (!sync->stored && version_compare(sync->version, change->version) < 0)
+            return true;
+    }
+    return false;
+}
+
 static void store_next(struct chain *c, struct chunk_state *k)
 {
     if (k->load != CHUNK_READY || k->reload || k->exclusive)
@@ -280,7 +295,7 @@ static void store_next(struct chain *c, struct chunk_state *k)
             break;
         }
     }
-    if (first && !k->store_busy) {
+    if (first && !k->store_busy && !waits_for_sync(k, first)) {
         k->store_busy = true;
         store_emit(c, k, first);
     }

@@ -448,6 +448,19 @@ static void log_damaged(struct chunkserver *cs, const struct chain_work *w)
              w->copies, w->shard);
 }
 
+static bool changes_chunk(enum chain_work_kind kind)
+{
+    return kind == CHAIN_WORK_STORE_WRITE || kind == CHAIN_WORK_STORE_TRUNCATE ||
+           kind == CHAIN_WORK_STORE_ZERO || kind == CHAIN_WORK_STORE_DELETE;
+}
+
+/* The copy leaves its chain for it. A full or failed disk has messages of its own. */
+static bool is_odd_failure(enum chain_work_kind kind, int status)
+{
+    return (changes_chunk(kind) || kind == CHAIN_WORK_STORE_SYNC) && status != 0 &&
+           status != -ERR_NO_SPACE && status != -ERR_TARGET_FAILED;
+}
+
 static void log_fault(struct chunkserver *cs, const struct store_action *a, int status)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
@@ -464,12 +477,9 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
     else if (status == -ERR_CORRUPT && a->item.kind != CHAIN_WORK_RESYNC_COPY && !a->item.verify)
         log_warn("chunk.corrupt", "chunk=%s block=%u suspect=%d header=%d", chunk, a->fault.block,
                  a->fault.suspect, a->fault.header);
-}
-
-static bool changes_chunk(enum chain_work_kind kind)
-{
-    return kind == CHAIN_WORK_STORE_WRITE || kind == CHAIN_WORK_STORE_TRUNCATE ||
-           kind == CHAIN_WORK_STORE_ZERO || kind == CHAIN_WORK_STORE_DELETE;
+    else if (is_odd_failure(a->item.kind, status))
+        log_warn("chunk.not_stored", "chunk=%s shard=%u-%x error=%s", chunk, a->item.copies,
+                 a->item.shard, err_name(status));
 }
 
 /* A change that covers a bad block in part comes again: then the block is repaired, or known to be

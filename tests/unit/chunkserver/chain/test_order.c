@@ -305,6 +305,19 @@ static void sync_waits_for_all(void)
     CU_ASSERT_EQUAL(reply_of(11), 0);
 }
 
+/* S33: on another worker the delete could come first. The sync would then fail as on a bad disk. */
+static void delete_waits_for_a_sync(void)
+{
+    view(1, 2, CHAIN_OF(2, 3));
+    client_change(10, 1, 1, CHANGE_SYNC);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 1, 3, false);
+    struct chain_work sync = work_at(CHAIN_WORK_STORE_SYNC, 0);
+    client_change(11, 1, 2, CHANGE_DELETE);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_DELETE), 0);
+    done(sync.id, 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_DELETE), 1);
+}
+
 /* A deleted chunk never comes back by a late write, from a client or along the chain (D12, D14). */
 static void deleted_chunk_stays_deleted(void)
 {
@@ -494,6 +507,7 @@ static void malformed_requests_are_refused(void)
     T(lost_place_gives_back)                 \
     T(fence_delays_the_ack)                  \
     T(sync_waits_for_all)                    \
+    T(delete_waits_for_a_sync)               \
     T(deleted_chunk_stays_deleted)           \
     T(deletes_elsewhere_are_done)            \
     T(leader_deletes_locally)                \
