@@ -13,7 +13,7 @@
 
 enum {
     SCAN_SIZE = 1 << 20,
-    SUSPECTS_MAX = 64, /* reports of readers under way; beyond: -ERR_BUSY */
+    SUSPECTS_MAX = 64, /* repairs of single blocks under way */
     CRC_LOST = -1,     /* what store_crcs gives for a CRC that is itself lost */
 };
 
@@ -485,7 +485,7 @@ void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)
         status = -ERR_INVALID;
     if (status == 0 && !is_in_sync(cs, &m.shard))
         status = -ERR_NOT_SYNCED;
-    if (status == 0 && cs->repair_count >= SUSPECTS_MAX)
+    if (status == 0 && cs->repair_count >= SUSPECTS_MAX / 2) /* the rest is for our own findings */
         status = -ERR_BUSY;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);

@@ -224,8 +224,10 @@ static bool has_too_many(struct rpc_session *session)
     LIST_EACH(node, &session->server->relays)
     {
         const struct rpc_identity *other = &CONTAINER_OF(node, struct relay, node)->caller;
-        count += other->role == who->role && other->node == who->node &&
-                 memcmp(&other->client, &who->client, sizeof who->client) == 0;
+        /* Only the key is proved. A client could state a new number each time. */
+        bool is_alike = session->remote.has_client_key ||
+                        (other->role == who->role && other->node == who->node);
+        count += is_alike && memcmp(&other->client, &who->client, sizeof who->client) == 0;
     }
     return count >= RELAYS_EACH_MAX || session->server->relay_count >= RELAYS_MAX;
 }
@@ -240,6 +242,8 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
     int status = decode_reach(message->body, &m);
     if (status == 0)
         status = o->find ? o->find(o->arg, m.node, text) : -ERR_NO_ENTRY;
+    if (status == 0 && !rpc_budget_is_known(session->server, session->budget))
+        status = -ERR_REFUSED; /* P9 */
     if (status == 0 && has_too_many(session))
         status = -ERR_LIMIT;
     if (status != 0 || session->relay || session->request_count > 0) {

@@ -23,6 +23,7 @@ enum {
     REQUEST_BYTES = 1024, /* what a request takes beside its frame */
     PING_MAX = 65 << 10,  /* a race of routes sends 64 KiB */
     KNOWN_MS = 100,
+    CLIENT_REPLIES_MAX = 128 << 20, /* bytes: twice what a mount reads ahead */
 };
 
 /* ---- sending ---- */
@@ -265,8 +266,8 @@ static void wake_waiting(const struct rpc_server *server, struct rpc_budget *bud
 {
     if (list_empty(&budget->waiting) || server->is_quiet)
         return;
-    uint64_t most = budget->bytes_max - budget->bytes_max / 4;
-    if (budget->bytes > most || budget->reply_bytes > 2 * most)
+    if (budget->bytes > budget->bytes_max - budget->bytes_max / 4 ||
+        budget->reply_bytes > CLIENT_REPLIES_MAX)
         return;
     LIST_EACH(node, &budget->waiting)
     {
@@ -301,7 +302,7 @@ void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes)
     session->queued_bytes = bytes;
 }
 
-static bool is_known(const struct rpc_server *server, struct rpc_budget *budget)
+bool rpc_budget_is_known(const struct rpc_server *server, struct rpc_budget *budget)
 {
     const struct rpc_server_options *o = &server->options;
     if (!budget->whole || !o->knows)
@@ -316,10 +317,10 @@ static bool is_known(const struct rpc_server *server, struct rpc_budget *budget)
 /* P9: the key of a removed client still passes the handshake. */
 static bool has_room(const struct rpc_server *server, struct rpc_budget *budget, uint64_t size)
 {
-    if (!is_known(server, budget))
+    if (!rpc_budget_is_known(server, budget))
         return budget->bytes == 0 && budget->reply_bytes == 0;
     return (budget->bytes == 0 || budget->bytes + size <= budget->bytes_max) &&
-           budget->reply_bytes <= 2 * budget->bytes_max;
+           budget->reply_bytes <= CLIENT_REPLIES_MAX;
 }
 
 /* Where there is no room for so much: in what this client may hold, or in all; NULL = there is. */
@@ -525,9 +526,9 @@ static struct rpc_request_memory *memory_of(struct rpc_request *request)
     return memory;
 }
 
-void rpc_request_expect(struct rpc_request *request, uint32_t reply_bytes)
+void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
 {
-    struct rpc_request_memory *memory = memory_of(request);
+    struct rpc_request_memory *memory = memory_of((struct rpc_request *)(uintptr_t)request);
     count_replies(memory->session, memory->reply_bytes, REQUEST_BYTES + reply_bytes);
     memory->reply_bytes = REQUEST_BYTES + reply_bytes;
 }

@@ -8,7 +8,7 @@
  * Back-pressure: a connection with too many requests under way, or whose replies are not drained,
  * is not read until it has caught up; when all requests together hold too many bytes, no
  * connection is read until some are answered. A client with a key of its own may use a quarter of
- * that, and twice as much for its replies; one that the server does not know gets one request at a
+ * that, and 128 MiB for its replies; one that the server does not know gets one request at a
  * time. Nothing is dropped and nothing grows without limit.
  *
  * Chunkservers have limits of their own. A client's write is held until the next server of its
@@ -126,9 +126,9 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
 
 /* ---- answers ---- */
 
-/* The reply may have so many bytes. They count for its client from now on, or a few bytes of
- * requests could take gigabytes (S21). A later call replaces the number. */
-void rpc_request_expect(struct rpc_request *request, uint32_t reply_bytes);
+/* The reply, or the work for it, may take so many bytes. They count for its client from now on, or
+ * a few bytes of requests could take gigabytes (S21). A later call replaces the number. */
+void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes);
 
 /* Frees the request. `body` is copied; of the payload's parts references are taken (the caller
  * keeps its own). Sent at the end of this iteration, together with all other replies to that peer.

@@ -94,6 +94,8 @@ extern const struct conn_owner rpc_session_owner;
 void rpc_session_release(struct rpc_session *session);
 /* Of its frames and requests: others may need them. */
 void rpc_session_return(const struct rpc_session *session, uint64_t bytes);
+/* False for a client's key that options.knows denies. */
+bool rpc_budget_is_known(const struct rpc_server *server, struct rpc_budget *budget);
 /* Its connection has so many bytes of replies queued now. */
 void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes);
 /* Answers to what is dealt with here. */

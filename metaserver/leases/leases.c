@@ -14,6 +14,7 @@ enum {
     LEASES_MAGIC = 0x6c656173,
     SPOT_BITS = 16,
     RECALLS_TOLD_MAX = 65536, /* with one answer; the others follow with the next */
+    RECALLS_KEPT = 1024,      /* places for them that an idle session keeps */
     IDLE_MAX = 250,           /* a client sends them every 20 ms, for 400 ms at most */
     OBEY_MS = 10000,    /* nor can it stretch that by few keep-alives, or few recalls in each */
     CLEAN_TICK = 16384, /* places of the table: some 0.1 ms */
@@ -156,6 +157,11 @@ static void carried_out(struct leases *l, struct holder *h, unsigned count)
     memmove(r->inodes, r->inodes + count, r->count * sizeof *r->inodes);
     memmove(r->changes, r->changes + count, r->count * sizeof(struct leases_change *));
     h->recalls_done += count;
+    if (r->count == 0 && r->capacity > RECALLS_KEPT) {
+        free(r->inodes);
+        free(r->changes);
+        *r = (struct recalls){0};
+    }
 }
 
 /* ---- a new leader ---- */

@@ -227,10 +227,16 @@ static uint64_t changer_of(struct metaserver *m, const struct rpc_request *reque
 
 static void begin(struct metaserver *m, struct leasing_change *c)
 {
-    if (leases_begin(m->leases, &c->change))
+    enum { RECALL_BYTES = 64, RECALLS_COUNTED = 1 << 22 };
+    if (leases_begin(m->leases, &c->change)) {
         c->propose(c);
-    else
-        leasing_go_on(m);
+        return;
+    }
+    /* S32: a few bytes can name many inodes that many sessions have leased. */
+    uint32_t count = c->change.waits < RECALLS_COUNTED ? c->change.waits : RECALLS_COUNTED;
+    if (c->request)
+        rpc_request_expect(c->request, count * RECALL_BYTES);
+    leasing_go_on(m);
 }
 
 static void take_turn(struct metaserver *m, struct leasing_change *c, uint16_t code,

@@ -10,8 +10,9 @@
 #include "common/base/banned.h"
 
 enum {
-    ENTRY_MAX = 2 << 20, /* bytes: a commit of 120,000 chunks, which are 7 TiB */
-    BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
+    ENTRY_MAX = 2 << 20,      /* bytes: a commit of 120,000 chunks, which are 7 TiB */
+    BEYOND_MAX = 65536,       /* chunks of a file beyond its end, as fallocate can make them */
+    CONFINED_CHUNKS = 262144, /* 16 TiB. One entry drops all chunks of a file, in about a second */
 };
 
 /* ---- chunks ---- */
@@ -26,12 +27,17 @@ static bool adds_beyond(const struct msg_meta_commit *commit, uint64_t size)
 }
 
 /* A quota counts the size of a file, and not its chunks. */
-static int check_commit(struct metaserver *m, struct slice body, struct err_text *why)
+static int check_commit(struct metaserver *m, bool is_confined, struct slice body,
+                        struct err_text *why)
 {
     struct msg_meta_commit commit;
     uint64_t size = 0;
     uint32_t chunk_count = 0;
-    if (decode_meta_commit(body, &commit) != 0 || !adds_beyond(&commit, commit.size_min))
+    if (decode_meta_commit(body, &commit) != 0)
+        return 0;
+    if (is_confined && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
+        return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
+    if (!adds_beyond(&commit, commit.size_min))
         return 0;
     (void)fs_get_extent(meta_view(m), commit.inode, &size, &chunk_count);
     size = commit.size_min > size ? commit.size_min : size;
@@ -54,9 +60,14 @@ static int check_entry(struct metaserver *m, const struct rpc_request *request,
     /* The end of its session would leave the row of this reply behind. */
     if (fs_has_caller(request->code) && get_caller(&in, &caller) && caller.sequence == UINT64_MAX)
         return -ERR_INVALID;
-    int status = request->code == MSG_meta_commit ? check_commit(m, request->body, why) : 0;
+    uint64_t root = 0;
+    uint8_t rights;
+    if (request->code == MSG_meta_commit || request->code == MSG_meta_many)
+        (void)sessions_rights(m, request, &rights, &root);
+    int status =
+        request->code == MSG_meta_commit ? check_commit(m, root != 0, request->body, why) : 0;
     while (status == 0 && rec_change_next(&changes, &change))
-        status = change.code == MSG_meta_commit ? check_commit(m, change.body, why) : 0;
+        status = change.code == MSG_meta_commit ? check_commit(m, root != 0, change.body, why) : 0;
     return status;
 }
 

@@ -1,21 +1,24 @@
 /* Who waits for locks of files. What is locked stands in the replicated state (fs/op_lock.c). Who
  * waits is known to this leader only: when it ends, the clients ask the next one. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 
 enum {
-    TURN_MS = 1000,  /* so long others keep behind who was told that it is free */
-    LOOK_MS = 1000,  /* whoever is in the way may have fallen silent */
-    WAITS_MAX = 512, /* of one session, which asks again for others; it sends fewer */
-    CIRCLE_MAX = 10  /* programs that wait for each other; Linux looks no further either */
+    TURN_MS = 1000,          /* so long others keep behind who was told that it is free */
+    LOOK_MS = 1000,          /* whoever is in the way may have fallen silent */
+    WAITS_MAX = 512,         /* of one session, which asks again for others; it sends fewer */
+    CLIENT_WAITS_MAX = 2048, /* of one client's key: the work grows with the square (S32) */
+    CIRCLE_MAX = 10          /* programs that wait for each other; Linux looks no further either */
 };
 
 struct lock_wait {
     struct list node; /* m->lock_waits, in the order in which they came */
     struct fs_lock wanted;
+    struct uuid client;          /* of its key */
     uint64_t number;             /* the client's */
     struct rpc_request *request; /* NULL: it was answered, and is about to take the lock */
     uint64_t until_ms;           /* then it is looked at again, or its turn is over; 0 = now */
@@ -136,22 +139,26 @@ void locks_go_on(struct metaserver *m)
 /* ---- requests ---- */
 
 /* That of the request that this one replaces, or a new one at the end. NULL: it has too many. */
-static struct lock_wait *place_for(struct metaserver *m, uint64_t session, uint64_t number)
+static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote *remote,
+                                   uint64_t session, uint64_t number)
 {
-    unsigned count = 0;
+    const struct uuid *client = &remote->identity.client;
+    unsigned count = 0, of_client = 0;
     LIST_EACH(node, &m->lock_waits)
     {
         struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
         count += w->wanted.session == session;
+        of_client += remote->has_client_key && memcmp(&w->client, client, sizeof *client) == 0;
         if (w->wanted.session != session || w->number != number)
             continue;
         if (w->request)
             rpc_reply_error(w->request, -ERR_CANCELLED, NULL, NULL);
         return w;
     }
-    if (count >= WAITS_MAX)
+    if (count >= WAITS_MAX || of_client >= CLIENT_WAITS_MAX)
         return NULL;
     struct lock_wait *w = xcalloc(1, sizeof *w);
+    w->client = *client;
     list_append(&m->lock_waits, &w->node);
     return w;
 }
@@ -162,7 +169,8 @@ bool locks_on_find(struct metaserver *m, struct rpc_request *request)
     if (decode_meta_lock_find(request->body, &ask) != 0 || ask.wait == 0)
         return false;
     bool is_known = sessions_exists(m, ask.caller.session);
-    struct lock_wait *w = is_known ? place_for(m, ask.caller.session, ask.wait) : NULL;
+    struct lock_wait *w =
+        is_known ? place_for(m, request->remote, ask.caller.session, ask.wait) : NULL;
     if (!w) {
         rpc_reply_error(request, is_known ? -ERR_LOCKED : -ERR_NO_SESSION, NULL, NULL);
         return true;

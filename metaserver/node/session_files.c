@@ -15,6 +15,7 @@ enum {
     RECONCILE_MAX = 1024,
     FILES_MAX = 1000000, /* open or held, in all sessions of a client: 200 MiB of the leader */
     FILES_STEP = 256,
+    SET_HOLDS_MAX = 64, /* log entries that one keep-alive may cause */
 };
 
 void sessions_closed(struct metaserver *m, uint64_t session)
@@ -159,6 +160,7 @@ void session_take_set(struct metaserver *m, struct session_state *s,
 {
     struct slice cursor = ask->open.raw;
     struct rec_inode_ref ref;
+    unsigned proposed = 0;
     if (s->may_hold || said != s->said) {
         s->may_hold = false;
         s->said = said;
@@ -169,10 +171,12 @@ void session_take_set(struct metaserver *m, struct session_state *s,
         bool writes = !s->keeps && ref.writers > 0;
         if (!delegs_may_exist(m, ref.inode))
             continue;
-        if (!sessions_may_open_more(m, s->id))
-            return; /* it is asked for the set again */
+        if (proposed == SET_HOLDS_MAX || !sessions_may_open_more(m, s->id)) {
+            s->reclaimed = false; /* so it is asked for the set again */
+            return;
+        }
         claims_opened(m->claims, s->id, ref.inode, writes);
-        (void)sessions_hold_trashed(m, s->id, ref.inode);
+        proposed += sessions_hold_trashed(m, s->id, ref.inode);
         if (writes)
             tickets_wanted(m, ref.inode);
     }

@@ -180,6 +180,12 @@ void rpc_reply_error(struct rpc_request *take_request, int status, const char *d
     answer(take_request, status, MSG_error_r, slice_of("", 0));
 }
 
+void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
+{
+    (void)request;
+    (void)reply_bytes;
+}
+
 void rpc_request_drop(struct rpc_request *take_request)
 {
     struct request *q = CONTAINER_OF(take_request, struct request, r);

@@ -165,8 +165,8 @@ int main(int argc, char **argv)
     } attacks[] = {{"confined", attack_confined}, {"unconfined", attack_unconfined},
                    {"shards", attack_shards},     {"chunks", attack_chunks},
                    {"opens", attack_opens},       {"jobs", attack_jobs},
-                   {"sequence", attack_sequence}, {"replies", attack_replies},
-                   {"silence", attack_silence}};
+                   {"work", attack_work},         {"sequence", attack_sequence},
+                   {"replies", attack_replies},   {"silence", attack_silence}};
     struct err_text why = {"usage: hostile DIRECTORY ATTACK [COUNT]"};
     if (argc < 3 || client_cluster_parse(argv[1], &world.cluster, &why) != 0)
         return fprintf(stderr, "hostile: %s\n", why.text), 2;

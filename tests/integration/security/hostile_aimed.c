@@ -93,6 +93,8 @@ bool attack_chunks(uint64_t count)
     bool is_right = expect("a long commit", commit(a, &file, 0, MANY, (uint64_t)MANY * CHUNK_SIZE),
                            -ERR_FILE_TOO_BIG);
     is_right &= expect("chunks beyond the end", commit(a, &file, 0, STEP, 0), 0);
+    is_right &= expect("a chunk at 16 TiB", commit(a, &file, 1 << 18, 1, UINT64_C(17) << 40),
+                       -ERR_FILE_TOO_BIG);
     for (uint32_t first = STEP; status == 0 && first < MANY; first += STEP)
         status = commit(a, &file, first, STEP, 0);
     is_right &= expect("more and more of them", status, -ERR_FILE_TOO_BIG);
@@ -168,6 +170,99 @@ bool attack_jobs(uint64_t count)
     }
     (void)printf("%u jobs run as root's\n", started);
     return started > 0 && started <= 8;
+}
+
+/* ---- S32: small requests that cause much work ---- */
+
+#define SEND(a, name, ...)                                                                      \
+    (bytes_clear(&ask_scratch), encode_##name(&ask_scratch, &(struct msg_##name){__VA_ARGS__}), \
+     (void)rpc_peer_send(                                                                       \
+         actor_peer(a, ROLE_CLIENT, leader_address()),                                          \
+         &(struct rpc_call_options){.code = MSG_##name, .body = bytes_slice(&ask_scratch)}))
+
+static uint64_t log_index(void)
+{
+    struct slice body;
+    struct msg_status_r r;
+    CHECK(ASK(&world.server, NULL, &body, status, 0) == 0 && decode_status_r(body, &r) == 0);
+    return r.commit_index;
+}
+
+/* One keep-alive names a file in the trash again and again. */
+static bool hold_often(struct actor *a)
+{
+    enum { TIMES = 20000 };
+    struct rec_inode_ref *refs = xcalloc(TIMES, sizeof *refs);
+    uint64_t inode = create(a, a->root, 1).inode;
+    CHECK(ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a), .inode = inode,
+              .valid = SETATTR_SIZE, .size = 1) == 0);
+    CHECK(ASK(a, NULL, NULL, meta_unlink, .caller = actor_caller(a), .parent = a->root,
+              .name = slice_str("1"), .closed = inode) == 0);
+    for (unsigned i = 0; i < TIMES; i++)
+        refs[i].inode = inode;
+    CHECK(actor_begin(a, false) == 0);
+    uint64_t before = log_index();
+    send_set(a, refs, TIMES);
+    CHECK(actor_begin(a, false) == 0); /* behind them in the log */
+    uint64_t count = log_index() - before;
+    (void)printf("one keep-alive: %llu log entries\n", (unsigned long long)count);
+    return count > 1 && count < 1000;
+}
+
+/* Each session stays below its own limit. */
+static bool wait_often(struct actor *a, uint64_t inode)
+{
+    enum { SESSIONS = 8, EACH = 256 };
+    CHECK(ASK(a, NULL, NULL, meta_lock, .caller = actor_caller(a), .inode = inode,
+              .kind = LOCK_FLOCK, .type = LOCK_SHARED, .last = LOCK_END) == 0);
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        a = actor_with_key("waiter", &a->key); /* one connection cannot carry them all */
+        CHECK(actor_begin(a, false) == 0);
+        for (unsigned n = 1; n <= EACH; n++)
+            SEND(a, meta_lock_find, .caller = {.session = a->session}, .inode = inode, .owner = n,
+                 .kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE, .last = LOCK_END, .wait = n);
+        CHECK(ASK(a, NULL, NULL, ping, 0) == 0);
+    }
+    return expect("one more wait for a lock",
+                  ASK(a, NULL, NULL, meta_lock_find, .caller = {.session = a->session},
+                      .inode = inode, .kind = LOCK_FLOCK, .type = LOCK_EXCLUSIVE, .last = LOCK_END,
+                      .wait = EACH + 1),
+                  -ERR_LOCKED);
+}
+
+/* Many sessions lease one file, and many changes name it a thousand times each. The caller looks at
+ * the leader's memory. */
+static void recall_often(struct actor *a, uint64_t inode)
+{
+    enum { SESSIONS = 200, CHANGES = 200 };
+    static struct rec_read_time times[READ_TIMES_MAX];
+    struct actor *other = actor_with_key("other", &a->key); /* a connection without leases */
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        struct slice body;
+        struct msg_session_alive_r r;
+        CHECK(actor_begin(a, true) == 0 &&
+              ASK(a, NULL, &body, session_alive, .session = a->session) == 0);
+        CHECK(decode_session_alive_r(body, &r) == 0);
+        SEND(a, session_alive, .session = a->session, .leased = r.leased, .reclaim = 1);
+        CHECK(ASK(a, NULL, NULL, meta_getattr, .caller = {.session = a->session}, .inode = inode) ==
+              0);
+    }
+    CHECK(actor_begin(other, false) == 0);
+    for (unsigned i = 0; i < READ_TIMES_MAX; i++)
+        times[i].inode = inode;
+    for (unsigned i = 0; i < CHANGES; i++)
+        SEND(other, meta_read_times, .files = {.count = READ_TIMES_MAX, .items = times});
+    CHECK(ASK(other, NULL, NULL, ping, 0) == 0);
+}
+
+bool attack_work(uint64_t count)
+{
+    struct actor *a = tenant("work", 0, false);
+    uint64_t inode = create(a, a->root, 0).inode;
+    (void)count;
+    bool is_right = hold_often(a) && wait_often(a, inode);
+    recall_often(a, inode);
+    return is_right;
 }
 
 /* ---- S21: replies that it never reads ---- */

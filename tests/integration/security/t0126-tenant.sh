@@ -1,8 +1,8 @@
 #!/bin/bash
-# P8, S21, S28 to S32: what a client in an export of its own has been able to do to all others.
+# P8, S21, S28 to S33: what a client in an export of its own has been able to do to all others.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0126-tenant
-export CAIRN_CLUSTER=$D CAIRN_DEV=$D
+export ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=16 CAIRN_CLUSTER=$D CAIRN_DEV=$D
 few_shards 16 --meta 1 --chunk 4
 cluster_up
 exec < /dev/null
@@ -26,6 +26,10 @@ if wants shards; then
     check "they have met" grep -q chunk.refused "$D"/c?/log
     check "all shards have their copies" wait_for 30 all_copies
     check "the server comes back" "$cairn" server activate c3
+fi
+if wants work; then
+    check "small requests cause little work" hostile work
+    check "and little memory" test "$(peak_mib m)" -lt 400
 fi
 wants chunks && check "a file's chunks are limited" hostile chunks
 wants opens && check "so are a client's open files" hostile opens
