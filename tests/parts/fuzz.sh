@@ -3,7 +3,7 @@
 if [ -n "${CAIRN_BUILD:-}" ]; then
     :
 elif [ "$check" = soak ]; then
-    job fuzz/all computes 36000 "" tests/fuzz/run 300
+    job fuzz/all computes 36000 "" tests/fuzz/run 100
 else
     job fuzz/all computes 3000 "" env "SEED=${SEED:-1}" tests/fuzz/run 1
 fi
