@@ -10,6 +10,7 @@
 enum {
     TURN_MS = 1000,          /* so long others keep behind who was told that it is free */
     LOOK_MS = 1000,          /* whoever is in the way may have fallen silent */
+    SLICE_US = 5000,         /* of looking, before the loop serves others (S32) */
     WAITS_MAX = 512,         /* of one session, which asks again for others; it sends fewer */
     CLIENT_WAITS_MAX = 2048, /* of one client's key: the work grows with the square (S32) */
     CIRCLE_MAX = 10          /* programs that wait for each other; Linux looks no further either */
@@ -21,6 +22,7 @@ struct lock_wait {
     struct uuid client;          /* of its key */
     uint64_t number;             /* the client's */
     struct rpc_request *request; /* NULL: it was answered, and is about to take the lock */
+    bool is_passed;              /* by the walk of the list that is under way */
     uint64_t until_ms;           /* then it is looked at again, or its turn is over; 0 = now */
 };
 
@@ -118,21 +120,37 @@ static void look(struct metaserver *m, struct lock_wait *w)
         answer(m, w);
 }
 
+/* A file can have a million locks, so one look can take long. The walk then goes on in a later turn
+ * of the loop, where it has stopped. */
 void locks_go_on(struct metaserver *m)
 {
-    uint64_t now = loop_now_ms();
+    if (list_empty(&m->lock_waits))
+        return;
+    uint64_t now = loop_now_ms(), end_us = loop_now_us() + SLICE_US;
     LIST_EACH(node, &m->lock_waits)
     {
         struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
         uint64_t inode = w->wanted.inode;
-        if (now < w->until_ms)
+        if (w->is_passed || now < w->until_ms)
             continue;
+        if (loop_now_us() > end_us) {
+            leasing_go_on(m);
+            return;
+        }
+        w->is_passed = true;
         if (w->request) {
             look(m, w);
         } else { /* it did not take it */
             drop(w);
             locks_freed(m, inode);
         }
+    }
+    LIST_EACH(node, &m->lock_waits)
+    {
+        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+        if (w->is_passed && w->until_ms == 0) /* its file was unlocked since */
+            leasing_go_on(m);
+        w->is_passed = false;
     }
 }
 
