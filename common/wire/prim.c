@@ -1,6 +1,8 @@
 /* Encoding and decoding of single values. */
 #include "common/wire/prim.h"
 
+#include <stdlib.h>
+
 #include "common/base/check.h"
 
 enum { TAIL_IS_LONG = 255 }; /* in place of its size: a u32 follows */
@@ -247,6 +249,14 @@ bool get_chunk(struct wire_in *in, struct chunk_id *ret)
     return get_u64(in, &ret->inode) && get_u32(in, &ret->index) && get_u32(in, &ret->generation);
 }
 
+static bool ascends(struct slice numbers)
+{
+    for (size_t at = 4; at + 4 <= numbers.size; at += 4)
+        if (load_u32(numbers.data + at - 4) > load_u32(numbers.data + at))
+            return false;
+    return true;
+}
+
 bool get_caller(struct wire_in *in, struct wire_caller *ret)
 {
     struct tail_in tail = {.is_record = true};
@@ -254,6 +264,7 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret)
 #define X(type, name, since) WIRE_GET(type, ret->name, since)
     CALLER_FIELDS(X)
 #undef X
+    ret->groups_ascend = ascends(ret->groups);
     return tail_get_end(in, &tail) && ret->groups.size % 4 == 0 &&
            ret->groups.size <= GROUPS_MAX * 4;
 }
@@ -270,6 +281,20 @@ void caller_squash_root(uint8_t *body, size_t size)
     for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
             store_u32(id, NOBODY);
+}
+
+static int by_number(const void *a, const void *b)
+{
+    uint32_t x = load_u32(a), y = load_u32(b);
+    return (x > y) - (x < y);
+}
+
+void caller_sort_groups(uint8_t *body, size_t size)
+{
+    struct wire_in in = wire_in_of(slice_of(body, size));
+    struct wire_caller c;
+    if (get_caller(&in, &c) && !c.groups_ascend)
+        qsort(body + (c.groups.data - body), c.groups.size / 4, 4, by_number);
 }
 
 bool get_attr(struct wire_in *in, struct wire_attr *ret)

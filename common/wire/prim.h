@@ -165,6 +165,8 @@ bool tail_get_end(struct wire_in *in, struct tail_in *t);
 
 /* In a body that begins with a caller: root, as user and as group, becomes nobody. */
 void caller_squash_root(uint8_t *body, size_t size);
+/* In such a body: the supplementary groups get ascending order. */
+void caller_sort_groups(uint8_t *body, size_t size);
 
 void figures_add(struct wire_figures *sum, const struct wire_figures *more);
 

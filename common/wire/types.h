@@ -41,6 +41,7 @@ struct wire_caller {
     uint32_t uid, gid;
     struct slice groups; /* supplementary groups, all of them: little-endian u32 each */
     uint8_t flags;       /* enum caller_flags */
+    bool groups_ascend;  /* not on the wire: the decoder sets it */
 };
 typedef struct wire_caller wire_caller;
 

@@ -449,10 +449,30 @@ void inode_drop_link(struct op *o, struct inode *i)
     }
 }
 
+static bool has_sorted(struct slice numbers, uint32_t wanted)
+{
+    size_t low = 0, high = numbers.size / 4;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        uint32_t found = load_u32(numbers.data + 4 * middle);
+        if (found == wanted)
+            return true;
+        if (found < wanted)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return false;
+}
+
+/* One command can ask this for each entry of each ACL on a path. So the leader sorts the groups
+ * before it proposes (S34). Older log entries may have any order. */
 bool caller_in_group(const struct wire_caller *c, uint32_t gid)
 {
     if (c->gid == gid)
         return true;
+    if (c->groups_ascend)
+        return has_sorted(c->groups, gid);
     for (size_t at = 0; at + 4 <= c->groups.size; at += 4)
         if (load_u32(c->groups.data + at) == gid)
             return true;

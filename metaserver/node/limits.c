@@ -11,6 +11,7 @@
 
 enum {
     ENTRY_MAX = 2 << 20,      /* bytes: a commit of 120,000 chunks, which are 7 TiB */
+    ACL_MAX = 4096,           /* bytes, as FUSE passes them on most systems: 507 named entries */
     BEYOND_MAX = 65536,       /* chunks of a file beyond its end, as fallocate can make them */
     CONFINED_CHUNKS = 262144, /* 16 TiB. One entry drops all chunks of a file, in about a second */
 };
@@ -71,6 +72,30 @@ static int check_entry(struct metaserver *m, const struct rpc_request *request,
     return status;
 }
 
+/* ---- permissions ---- */
+
+/* S34: a command of the trash checks each directory on a path, with each entry of its ACL. */
+static int check_acl(struct slice body, struct err_text *why)
+{
+    struct msg_meta_set_xattr set;
+    if (decode_meta_set_xattr(body, &set) != 0 || set.value.size <= ACL_MAX ||
+        !(slice_equal(set.name, slice_str(XATTR_ACL)) ||
+          slice_equal(set.name, slice_str(XATTR_DEFAULT_ACL))))
+        return 0;
+    return err_set(ERR_NO_SPACE, why, "an ACL has at most 507 named entries");
+}
+
+/* The body is the request's own. */
+static void sort_groups(const struct rpc_request *request)
+{
+    struct slice changes = msg_changes(request->code, request->body);
+    struct rec_change change;
+    if (msg_has_caller(request->code))
+        caller_sort_groups((uint8_t *)(uintptr_t)request->body.data, request->body.size);
+    while (rec_change_next(&changes, &change))
+        caller_sort_groups((uint8_t *)(uintptr_t)change.body.data, change.body.size);
+}
+
 /* ---- open files ---- */
 
 /* A file that the session has already is no new one. That lets it return its delegations. */
@@ -128,10 +153,14 @@ bool limits_admit(struct metaserver *m, struct rpc_request *request)
     if (request->remote->identity.role != ROLE_CLIENT && !request->remote->has_client_key)
         return true;
     int status = fs_is_command(request->code) ? check_entry(m, request, &why) : 0;
+    if (status == 0 && request->code == MSG_meta_set_xattr)
+        status = check_acl(request->body, &why);
     if (status == 0)
         status = request->code == MSG_job_start ? check_job(m, request, &why)
                                                 : check_opens(m, request, &why);
-    if (status != 0)
+    if (status == 0)
+        sort_groups(request);
+    else
         rpc_reply_error(request, status, why.text, NULL);
     return status == 0;
 }

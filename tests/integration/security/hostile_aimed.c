@@ -265,6 +265,53 @@ bool attack_work(uint64_t count)
     return is_right;
 }
 
+/* ---- S34: many groups, long ACLs and a deep tree ---- */
+
+/* All may do everything. The named groups are none of the caller's. */
+static int set_default_acl(struct actor *a, unsigned named)
+{
+    enum { OWNER = 1, OWNING_GROUP = 4, GROUP = 8, MASK = 16, OTHERS = 32 };
+    struct bytes acl = {0};
+    put_u32(&acl, 2);
+    for (unsigned i = 0; i < named + 4; i++) {
+        put_u16(&acl, i == 0          ? OWNER
+                      : i == 1        ? OWNING_GROUP
+                      : i < named + 2 ? GROUP
+                      : i < named + 3 ? MASK
+                                      : OTHERS);
+        put_u16(&acl, 7);
+        put_u32(&acl, 2 * i + 1);
+    }
+    int status = ASK(a, NULL, NULL, meta_set_xattr, .caller = actor_caller(a), .inode = a->root,
+                     .name = slice_str("system.posix_acl_default"), .value = bytes_slice(&acl));
+    bytes_release(&acl);
+    return status;
+}
+
+bool attack_groups(uint64_t depth)
+{
+    static uint8_t groups[4 * GROUPS_MAX];
+    struct actor *a = tenant("groups", 0, false);
+    struct slice body;
+    struct msg_meta_entry_r made = {.attr.inode = a->root};
+    bool is_right = expect("a long ACL", set_default_acl(a, 8000), -ERR_NO_SPACE);
+    CHECK(set_default_acl(a, 507) == 0);
+    for (uint64_t i = 0; i < depth; i++)
+        CHECK(ASK(a, NULL, &body, meta_mkdir, .caller = actor_caller(a), .parent = made.attr.inode,
+                  .name = slice_str("d"), .mode = 0777) == 0 &&
+              decode_meta_entry_r(body, &made) == 0);
+    for (uint32_t i = 0; i < GROUPS_MAX; i++)
+        store_u32(groups + 4 * i, 2 * (GROUPS_MAX - i));
+    struct wire_caller user = {
+        .session = a->session, .uid = 7, .gid = 2, .groups = slice_of(groups, sizeof groups)};
+    uint64_t began_ms = loop_now_us() / 1000;
+    int status =
+        ASK(a, NULL, NULL, trash_dir, .caller = user, .top = a->root, .dir = made.attr.inode);
+    uint64_t took_ms = loop_now_us() / 1000 - began_ms;
+    (void)printf("a path in the trash: %llu ms\n", (unsigned long long)took_ms);
+    return expect("that path", status, 0) && is_right && took_ms < 5000;
+}
+
 /* ---- S21: replies that it never reads ---- */
 
 static void ignore(void *arg, struct rpc_reply *reply)

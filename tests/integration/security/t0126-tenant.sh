@@ -1,5 +1,5 @@
 #!/bin/bash
-# P8, S21, S28 to S33: what a client in an export of its own has been able to do to all others.
+# P8, S21, S28 to S34: what a client in an export of its own has been able to do to all others.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0126-tenant
 export ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=16 CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -32,6 +32,7 @@ if wants work; then
     check "and little memory" test "$(peak_mib m)" -lt 400
 fi
 wants chunks && check "a file's chunks are limited" hostile chunks
+wants groups && check "permissions are checked quickly" hostile groups 1000
 wants opens && check "so are a client's open files" hostile opens
 wants jobs && check "and its jobs, whatever its uid" hostile jobs 16
 wants sequence && check "the last sequence number is refused" hostile sequence

@@ -70,9 +70,14 @@ static struct chunk_id make_chunk(void)
 }
 static struct wire_caller make_caller(void)
 {
-    return (struct wire_caller){make_u64(), make_u64(), make_u64(),
-                                make_u32(), make_u32(), slice_of(pool, 4 * prng_below(&chance, 9)),
-                                make_u8()};
+    struct wire_caller c = {.session = make_u64()};
+    c.sequence = make_u64();
+    c.lowest_unanswered = make_u64();
+    c.uid = make_u32();
+    c.gid = make_u32();
+    c.groups = slice_of(pool, 4 * prng_below(&chance, 9));
+    c.flags = make_u8();
+    return c;
 }
 static struct wire_attr make_attr(void)
 {
