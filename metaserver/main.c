@@ -127,6 +127,7 @@ static void on_tick(void *arg)
     dumper_tick(m);
     meta_leader_tick(m);
     hashes_tick(m);
+    (void)buf_trim(loop_now_ms());
     if (!meta_is_ready(m))
         return;
     sessions_tick(m);
