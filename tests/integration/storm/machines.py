@@ -13,6 +13,7 @@ DISK_BYTES = 4 << 30  # sparse; the trash of half an hour fits
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
 TIMED_OUT = 124  # of timeout(1)
 END_S = 100      # a killed process waits for its frozen disk
+OUTAGE_S = 180  # faults that overlap can leave the cluster without a leader for so long
 
 
 def run(*words, **options):
@@ -199,11 +200,16 @@ class Client(Host):
         return f' {self.mount} ' in read_text('/proc/self/mounts')
 
     def start(self, *_):
+        """A mount gives up when no metaserver answers at its start. Its user tries again."""
+        def has_tried():
+            self.spawn(MOUNT, 'nsenter', f'--net={self.net}', f'{self.site.build}/fuse/cairn-mount', f'{self.directory}/config',
+                       self.mount, '-f', '-o', f'name={self}')
+            wait_for(100, lambda: self.is_mounted() or not self.pid(MOUNT), 0.1)
+            return self.pid(MOUNT) or 'no metadata server answered' not in read_text(self.log(MOUNT)).rstrip().rpartition('\n')[2]
+
         if self.is_mounted():
             run('umount', '--lazy', '--internal-only', '--no-canonicalize', self.mount)
-        self.spawn(MOUNT, 'nsenter', f'--net={self.net}', f'{self.site.build}/fuse/cairn-mount', f'{self.directory}/config',
-                   self.mount, '-f', '-o', f'name={self}')
-        wait_for(100, lambda: self.is_mounted() or not self.pid(MOUNT), 0.1)
+        wait_for(OUTAGE_S, has_tried, 1)
 
     def unmount(self):
         """Whether that has worked without force. Not on the host: an unmount does not propagate back."""
