@@ -171,11 +171,14 @@ def sessions_stay(s):
     """no mount that could reach the leader has lost its session"""
     expired = (r'^(\S+) .*session\.expired session=(\d+) silent_ms=(\d+)\n'
                r'(?=(?:(?!.*raft\.role).*\n)*?.*session\.ended session=\2 name="(\w+)")')
+    begun = re.findall(r'^(\S+) .*session\.begun session=(\d+) name="(\w+)" mount="/', logs(s, META), re.M)
     for stamp, session, silent_ms, name in re.findall(expired, logs(s, META), re.M):  # a deposed leader's verdict has no effect
         until = journal.moment(stamp)
         since = until - int(silent_ms) / 1000
         is_excused = any(name in map(str, event.isolated) and event.overlaps(since - RECONNECT_S, until) for event in s.stage.played)
-        if int(silent_ms) > SILENT_MS and not is_excused:
+        # The session of a killed mount outlives it for as long as there is no leader.
+        is_replaced = any(other == name and int(number) > int(session) and journal.moment(at) < since for at, number, other in begun)
+        if int(silent_ms) > SILENT_MS and not is_excused and not is_replaced:
             journal.finding(f'{name} has lost session {session} after {silent_ms} ms of silence', since=since, until=until)
 
 
