@@ -1,11 +1,13 @@
 #!/bin/bash
 # Builds the last release before this tree's version from the repository's history:  last_release.sh DIRECTORY
+# RELEASE= names another one.
 # A release is the commit that added its file to tests/golden/releases. The directory gets its packages, and their programs laid out like a build.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
 programs=(tools/cairn fuse/cairn-mount metaserver/cairn-metaserver chunkserver/cairn-chunkserver)
 own=$(sed -n 's/^AC_INIT(\[cairn\], \[\([0-9.]*\)\].*/\1/p' "$top/configure.ac")
 last=$({ basename -s .tar.xz "$top"/tests/golden/releases/*.tar.xz; echo "$own"; } | sort -uV | grep -Fx -B1 "$own" | head -1)
+last=${RELEASE:-$last}
 if [ "$(git -C "$top" rev-parse --is-shallow-repository)" != false ]; then
     echo "not ok build/last: this needs a clone with its history (git fetch --unshallow)"
     exit 1

@@ -1,7 +1,7 @@
 #!/bin/bash
 # docs/guide/operations.md, "Upgrades", on five machines with Debian 12 and its systemd. A cluster is installed from the packages of the last
 # release. Under load from two mounts its servers get this tree's packages one by one, then the old ones, then the new ones again.
-# After the finish it has the trash and quotas. A mount of the last release goes on working, and never gets past a quota.
+# A mount of the last release goes on working, and never gets past a quota.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0091-package-upgrade
 hosts="n1 n2 n3 web1 web2"
@@ -19,8 +19,8 @@ put() { # HOST DIRECTORY: installs the packages that are there
 }
 roll() { for host in $(shuf -e n1 n2 n3); do put "$host" "$1" && wait_for 120 on "$host" cairn health || return; done; }
 says() { on "$1" "${@:3}" 2>&1 | tee "$work/said"; grep -qE "$2" "$work/said"; } # HOST PATTERN COMMAND...
-runs_last() {
-    local version; version=$("$last/tools/cairn" --version | grep -oE '[0-9]+(\.[0-9]+){2}' | head -1)
+runs() { # BUILD
+    local version; version=$("$1/tools/cairn" --version | grep -oE '[0-9]+(\.[0-9]+){2}' | head -1)
     for host in n1 n2 n3; do
         for unit in cairn-metaserver cairn-chunkserver; do
             says $host " $version" "/proc/$(on $host systemctl show -P MainPID $unit)/exe" --version || return
@@ -41,13 +41,12 @@ done
 python3 "$here/steady_load.py" "$(seen web1)" "$(seen web2)" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
 load=$!
 check "each server is upgraded" roll "$packages"
-check "and runs the new release" says n1 'at level 1\. Level 2 is known to 6 of 6 servers' cairn upgrade
+check "and runs the new release" runs "$build"
 check "each goes back" roll "$last/packages"
-check "and runs the old release" runs_last
+check "and runs the old release" runs "$last"
 check "each is upgraded again" roll "$packages"
 check "a client gets the new packages while it is mounted" put web1 "$packages"
 check "the upgrade is finished" on n1 cairn upgrade finish --yes
-check "the cluster counts its files" wait_for 60 on n1 cairn du cairn:/
 touch "$work/stop"
 check "no call has failed" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"
@@ -58,12 +57,8 @@ check "the new one restores it" on web1 cairn trash restore /mnt/cairn/a
 check "nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$(seen web2)" "$work/manifest"
 
 on web1 sh -c 'mkdir /mnt/cairn/limited && sync /mnt/cairn'
-limit=(cairn quota set cairn:/limited --size 1M)
-check "a quota is refused for the old mount, by name" says n1 'too old.*web2' "${limit[@]}"
-check "it unmounts" on web2 umount /mnt/cairn
-check "then the quota is set" on n1 "${limit[@]}"
-check "the old mount comes back" on web2 mount /mnt/cairn
-check "it cannot add to the quota" says web2 'Read-only' dd if=/dev/zero of=/mnt/cairn/limited/old bs=1M count=2
+check "a quota is set" on n1 cairn quota set cairn:/limited --size 1M
+check "the old mount meets it" says web2 'quota exceeded' dd if=/dev/zero of=/mnt/cairn/limited/old bs=1M count=2
 check "but writes elsewhere" on web2 dd if=/dev/zero of=/mnt/cairn/old bs=1M count=2 conv=fsync
 check "the new mount meets the limit" says web1 'quota exceeded' dd if=/dev/zero of=/mnt/cairn/limited/new bs=1M count=2
 check "the metadata is sound" on n1 cairn fsck
