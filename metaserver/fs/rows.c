@@ -204,6 +204,8 @@ int state_unpack(struct slice value, struct fs_state *ret)
         return -ERR_VERSION;
     if (!get_state(&in, &s) || s.session_next == 0) /* a page may have lost its end to zeros */
         return -ERR_CORRUPT;
+    if (s.copies > COPIES_MAX)
+        return -ERR_CORRUPT;
     *ret = s;
     return 0;
 }
