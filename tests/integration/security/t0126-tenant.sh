@@ -15,7 +15,9 @@ begins() {
     wait_for 60 grep -q waiting "$work/attack.out"
 }
 peak_mib() { for pid in $(cat "$D/$1"?/pid); do awk '/^VmHWM/ { print int($2 / 1024) }' "/proc/$pid/status"; done | sort -n | tail -1; }
-works() { echo "$1" >> "$M/old" && sync "$M/old" && drop_pages "$M" && grep -q "$1" "$M/old"; }
+old=$M/outside/old
+mkdir "$M/outside"
+works() { echo "$1" >> "$old" && sync "$old" && drop_pages "$M/outside" && grep -q "$1" "$old"; }
 check "a file outside the exports" works first
 
 if wants shards; then
@@ -48,7 +50,7 @@ if wants silence; then
     check "two tenants have sessions" begins silence
     for export in silent silent-reader; do "$cairn" cp "$0" "cairn:/$export/file" > /dev/null 2>&1; done
     "$cairn" dev kill m1 > /dev/null && "$cairn" dev start m1 > /dev/null
-    check "they tell the new leader nothing, and hold up no file outside" timeout 25 sh -c 'echo third >> "$0" && sync "$0"' "$M/old"
+    check "they tell the new leader nothing, and hold up no file outside" timeout 25 sh -c 'echo third >> "$0" && sync "$0"' "$old"
     for export in silent silent-reader; do sh -c 'echo a > "$0" && sync "$0"' "$M/$export/file" & done
     check "the progress of a reader counts for nothing" wait_for 60 grep -q 'silent-reader has ended' "$work/attack.out"
     check "health names the writer" wait_for 20 eval '"$cairn" health | grep "CLIENT_AWAITED.* client silent;"'
