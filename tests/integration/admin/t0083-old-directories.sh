@@ -5,13 +5,16 @@ begin t0083-old-directories
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 is_as_listed() { python3 "$lib/tree.py" "$M" | diff -a "$D/listing" -; }
 unpack() { cluster_down; rm -rf "$D"/[cm][0-9]/data "$D/backup"; tar -C "$D" -xf "$1"; }
+. "$lib/wrong_clock.sh"
+# The servers start at the archive's time. A day later its trash would expire.
+up_as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) dev up --dir "$D" --mount "$M"; }
 
 cluster_up --chunk 3
 for archive in "$top"/tests/golden/releases/*.tar.xz; do
     release=$(basename "$archive" .tar.xz)
     unpack "$archive"
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
-    cluster_up
+    check "$release: it starts" up_as_then
     check "$release: all files are as they were" is_as_listed
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
