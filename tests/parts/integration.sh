@@ -11,6 +11,8 @@ for script in $(for number in $longest $few t0; do ls tests/integration/*/"$numb
         directory=$asan needs=build/asan
     elif [ "$check" = quick ] || [ "$check/$subject" = full/packages ]; then
         continue
+    elif [ "$check/$name" = soak/t0101-database-flips ]; then
+        continue # LMDB reads past a damaged page, and ASan ends it; the long form has the release build
     elif [ "$check" = soak ] || [ "$name" = t0125-hostile ]; then
         directory=$asan needs="build/asan-tests build/release-tests"
     else
