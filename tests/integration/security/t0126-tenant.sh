@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0126-tenant
 export ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=16 CAIRN_CLUSTER=$D CAIRN_DEV=$D
-few_shards 16 --meta 1 --chunk 4
+few_shards 128 --meta 1 --chunk 4 # enough that the chains of two tables differ in some
 cluster_up
 exec < /dev/null
 hostile() { "$build/tests/integration/security/hostile" "$D" "$@"; }
@@ -21,7 +21,7 @@ works() { echo "$1" >> "$old" && sync "$old" && drop_pages "$M/outside" && grep 
 check "a file outside the exports" works first
 
 if wants shards; then
-    for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file"; done
+    for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file" && sync "$M/$count/file"; done
     check "a chunk in two shards or two tables is refused" hostile shards 100
     check "no copy was out of sync" eval '! grep -E "table.update.* (syncing|offline)=[1-9]" "$D"/c?/log'
     check "a drain brings two chunks of one id together, and ends" timeout 120 "$cairn" server drain c3 --wait
