@@ -33,6 +33,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/file.c %D%/file/file.h \
     %D%/file/flush.c \
     %D%/file/gate.c \
+    %D%/file/growth.c \
     %D%/file/read.c \
     %D%/file/read_ahead.c \
     %D%/file/resize.c \

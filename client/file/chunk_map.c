@@ -71,6 +71,13 @@ void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generati
     raise_length(&f->chunks, index, generation, end);
 }
 
+void file_chunk_shortened(struct client_file *f, uint32_t index, uint32_t length)
+{
+    const void *slot = map_get(&f->chunks, index);
+    if (slot && slot_length(slot) > length)
+        map_put(&f->chunks, index, slot_with_length(slot, length));
+}
+
 bool file_map_is_old(const struct client_file *f)
 {
     return !client_is_mount(f->c) && f->chunks_version != f->attr.data_version;

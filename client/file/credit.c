@@ -58,7 +58,7 @@ static void commit_growth(struct client_file *f, void *of_all)
     struct file_data *fd = f->data;
     if (f->growth != f->growth_told && (of_all || f->quota != 0) && list_empty(&fd->flushes) &&
         list_empty(&fd->resizes))
-        flush_start(fd, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
+        flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
 }
 
 /* ---- requests ---- */

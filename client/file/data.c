@@ -88,7 +88,7 @@ static void on_commit_time(void *arg)
     struct file_data *fd = arg;
     loop_timer_start_ms(&fd->commit_timer, COMMIT_MS);
     if (!fd->gate_closed && list_empty(&fd->flushes))
-        flush_start(fd, FLUSH_CLOSE, client_deadline(fd->f->c), flush_nobody_waits, NULL);
+        flush_start(fd, FLUSH_ORDERED, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 
 struct file_data *file_data_get(struct client_file *f)
@@ -153,6 +153,8 @@ void file_data_clean(struct file_data *fd)
     loop_timer_stop(&fd->commit_timer);
     fd->fail_floor = UINT64_MAX;
     fd->committed_count = fd->write_count;
+    fd->is_sync_late = false;
+    growth_committed(fd, UINT64_MAX);
     file_cleaned(fd->f);
     if (fd->held) {
         fd->held = false;

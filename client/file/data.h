@@ -7,6 +7,7 @@
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
  *   write_send.c  pieces -> requests, limits in flight, replies
  *   flush.c       flush, fsync, commit
+ *   growth.c      growth that is not stable yet: synced before its commit, or taken back
  *   resize.c      truncate, fallocate
  *   read.c        a read from buffered pieces, holes and fetches
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
@@ -100,6 +101,9 @@ struct chunk_state {
     uint32_t blocks;         /* that have data, as its server said last */
     bool blocks_new;         /* the metadata does not know: until a commit succeeds */
     bool reserved_new;       /* it was made by a reservation that has not ended */
+    bool is_growing;         /* unsynced writes have made it longer, and no commit has said so */
+    uint32_t grown_from;     /* is_growing: its length before them */
+    uint64_t grown_epoch;    /* and the shard's epoch of the first */
 };
 
 /* ---- of a file ---- */
@@ -131,6 +135,7 @@ struct file_data {
     unsigned flushes_of_data; /* those that wait for data; new writes wait behind them */
     uint64_t committed_count; /* write_count of the last commit that ended, */
     uint64_t queued_count;    /* and of the last one that was put into the queue (queue.h) */
+    bool is_sync_late;        /* a sync has timed out: the next commit is ordered, also a close's */
 
     /* data.c: operations that must not overlap others */
     bool gate_closed;
@@ -163,6 +168,20 @@ void file_data_clean(struct file_data *fd);
 enum slots_wanted { SLOTS_MADE = 1, SLOTS_TOUCHED = 2 };
 /* The caller frees them. */
 struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count);
+
+/* ---- growth.c ---- */
+
+/* A write was acknowledged without a sync. Call it before the chunk map has the new length. */
+void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write);
+/* Over all chunks of the file. */
+uint64_t growth_bytes(const struct file_data *fd);
+/* True if the growth, with all that is buffered, is small enough for an ordered commit. */
+bool growth_is_ordered(const struct file_data *fd);
+/* The leader may know the chunks' lengths up to that size of the file: they stay. */
+void growth_committed(struct file_data *fd, uint64_t size);
+/* The chunk's servers have lost what was not synced. Shortens it in the chunk map to what was
+ * committed, or removes it. Returns the offset at which the file must end; UINT64_MAX = any. */
+uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state);
 
 /* ---- write_buf.c ---- */
 
@@ -220,6 +239,8 @@ void unsynced_release(struct client_data *data);
 
 /* Something ended: flushes whose data is acknowledged go on. */
 void flush_check(struct file_data *fd);
+/* What was written from that offset on is lost. No flush commits it, and an append goes there. */
+void flush_end_file(struct file_data *fd, uint64_t end);
 void flush_abandon(struct file_data *fd, int status);
 /* The deadline of a flush: `timeout` after the last acknowledged write. Much data on a slow route
  * is no stall. */

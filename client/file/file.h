@@ -29,6 +29,8 @@ void file_overlay(struct client *c, struct wire_attr *attr);
 bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation);
 /* A write up to `end` of the chunk was acknowledged. */
 void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
+/* Bytes beyond `length` of the chunk are lost, and the leader has not heard of them. */
+void file_chunk_shortened(struct client_file *f, uint32_t index, uint32_t length);
 /* A client without delegations can hear of a change before it knows the new chunks. */
 bool file_map_is_old(const struct client_file *f);
 /* It exists, and a truncate or a dead writer may have left bytes in it behind the file's end. A
@@ -97,7 +99,12 @@ void client_data_destroy(struct client *c); /* no file is dirty any more */
 void unsynced_heard(struct client *c);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
-enum flush_kind { FLUSH_CLOSE, FLUSH_FSYNC, FLUSH_FDATASYNC };
+enum flush_kind {
+    FLUSH_CLOSE,   /* commits what the chunkservers have acknowledged */
+    FLUSH_ORDERED, /* no program has asked for it. Syncs an open file's growth first (growth.c) */
+    FLUSH_FSYNC,
+    FLUSH_FDATASYNC,
+};
 /* client_flush without a handle. `done` gets the status of this flush; file_fail also keeps errors.
  * Takes its own reference to the file. */
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,

@@ -5,6 +5,7 @@
  * in DATA wait, so that it ends and knows which size it commits. */
 #include <stdlib.h>
 
+#include "client/core/clock.h"
 #include "client/core/queue.h"
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
@@ -166,10 +167,19 @@ static bool needs_no_commit(const struct flush *flush)
            f->error_count == flush->errors_before && !has_made(flush->fd);
 }
 
+/* D36: the chunkservers and the leader are silent, perhaps without power. A commit could arrive
+ * when they return, before a sync has found out. With a leader, other mounts may be waiting. */
+static bool must_not_commit(const struct flush *flush)
+{
+    return flush->late && client_lease_ms() >= flush->f->c->cache.until_ms &&
+           growth_bytes(flush->fd) > 0;
+}
+
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
-    flush->stays_dirty = needs_no_commit(flush);
+    fd->is_sync_late = must_not_commit(flush);
+    flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
     if (flush->stays_dirty) {
         finish(flush);
         return;
@@ -177,6 +187,7 @@ static void commit(struct flush *flush)
     bool has_news = flush->write_count != fd->committed_count;
     uint64_t last_ms = loop_now_ms() + LAST_MS;
     flush->stage = FLUSH_COMMIT;
+    growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
     flush->slots =
         flush_slots(fd, SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u), &flush->slot_count);
     if (!has_news && flush->slot_count == 0) {
@@ -193,20 +204,50 @@ static void commit(struct flush *flush)
 
 static void sync_more(struct flush *flush);
 
+static bool is_fsync(enum flush_kind kind)
+{
+    return kind == FLUSH_FSYNC || kind == FLUSH_FDATASYNC;
+}
+
+void flush_end_file(struct file_data *fd, uint64_t end)
+{
+    if (fd->f->dirty_end > end)
+        fd->f->dirty_end = end;
+    LIST_EACH(node, &fd->flushes)
+    {
+        struct flush *flush = CONTAINER_OF(node, struct flush, node);
+        flush->size = flush->size < end ? flush->size : end;
+    }
+}
+
+static void sync_failed(struct flush *flush, const struct chunk_io *io, int status)
+{
+    struct chunk_state *state = chunk_state_get(flush->fd, io->id.index);
+    bool is_forgotten = status == -ERR_FORGOTTEN;
+    bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
+                                                             : status == -ERR_LOST_CHUNK);
+    /* An ordered flush leaves the loss of older writes to the fsync that asks for them. */
+    bool is_for_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
+    if (!is_forgotten || is_for_fsync) /* else no other sync brings it back */
+        chunk_state_unsynced(state, io->copies, io->since_epoch);
+    if (is_late(status))
+        flush->late = status;
+    else if (!is_for_fsync)
+        file_fail(flush->f, status);
+    if (is_growth_lost) {
+        flush_end_file(flush->fd, growth_take_back(flush->fd, state));
+        file_tell_dropped(flush->f, status);
+        file_discard_pages(flush->f);
+    }
+}
+
 static void on_synced(struct chunk_io *io, int status)
 {
     struct chunk_sync *sync = CONTAINER_OF(io, struct chunk_sync, io);
     struct flush *flush = sync->flush;
     /* A deleted chunk was truncated away, or copied to other servers and is stable there. */
-    if (status != 0 && status != -ERR_STALE_HANDLE) {
-        if (status != -ERR_FORGOTTEN) /* then no other sync brings it back */
-            chunk_state_unsynced(chunk_state_get(flush->fd, io->id.index), io->copies,
-                                 io->since_epoch);
-        if (is_late(status))
-            flush->late = status;
-        else
-            file_fail(flush->f, status);
-    }
+    if (status != 0 && status != -ERR_STALE_HANDLE)
+        sync_failed(flush, io, status);
     list_remove(&sync->node);
     flush->sync_count--;
     free(sync);
@@ -252,11 +293,12 @@ static void sync_all(struct flush *flush)
     struct file_data *fd = flush->fd;
     size_t cursor = 0;
     flush->stage = FLUSH_SYNC;
-    unsynced_of_others(fd);
+    if (is_fsync(flush->kind))
+        unsynced_of_others(fd);
     flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
         const struct chunk_state *state = e->value;
-        if (state->unsynced)
+        if (state->unsynced && (state->is_growing || is_fsync(flush->kind)))
             flush->todo[flush->todo_count++] = state->index;
     }
     sync_more(flush);
@@ -272,7 +314,7 @@ static void advance(struct file_data *fd)
     if (first->stage != FLUSH_QUEUED)
         return;
     loop_timer_stop(&first->timer);
-    if (first->kind != FLUSH_CLOSE)
+    if (first->kind != FLUSH_CLOSE || fd->is_sync_late)
         sync_all(first);
     else
         commit(first);
@@ -328,7 +370,7 @@ static void on_late(void *arg)
     struct client_file *f = file_hold(flush->f);
     if (is_data)
         fd->flushes_of_data--;
-    if (is_data && flush->kind != FLUSH_CLOSE)
+    if (is_data && is_fsync(flush->kind))
         fd->fail_floor = UINT64_MAX; /* it is told now */
     flush_end(flush, -ERR_TIMEOUT);
     if (f->data)
@@ -341,6 +383,9 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
 {
     struct client_file *f = fd->f;
     struct flush *flush = xcalloc(1, sizeof *flush);
+    if (kind == FLUSH_ORDERED && !(file_has_writer(f) && growth_is_ordered(fd)))
+        kind = FLUSH_CLOSE;
+    bool syncs_data = is_fsync(kind) || (kind == FLUSH_ORDERED && f->dirty_end > f->attr.size);
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),
@@ -359,7 +404,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
         fd->push = true;
-        fd->sync_next = kind != FLUSH_CLOSE && write_buf_is_one_run(fd);
+        fd->sync_next = syncs_data && write_buf_is_one_run(fd);
         write_send(fd);
     }
     flush_check(fd);

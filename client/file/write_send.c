@@ -152,11 +152,13 @@ static void written(struct write_request *r)
     struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
     uint32_t generation;
     fd->moved_ms = loop_now_ms();
-    if ((r->io.flags & CHUNK_WRITE_SYNC) == 0)
-        chunk_state_unsynced(state, r->io.copies, r->io.version_epoch);
     state->blocks = r->io.blocks;
     state->blocks_new = true;
     state->generation = r->io.id.generation;
+    if ((r->io.flags & CHUNK_WRITE_SYNC) == 0) {
+        chunk_state_unsynced(state, r->io.copies, r->io.version_epoch);
+        growth_note(fd, state, &r->io);
+    }
     if (r->io.flags & CHUNK_WRITE_CREATE) {
         state->made = true;
         if (!file_chunk(fd->f, r->io.id.index, &generation))
@@ -178,9 +180,10 @@ static void request_end(struct write_request *r, int status)
     struct client_data *data = f->c->data;
     uint64_t offset = file_offset(r), lost_from = offset;
     struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
-    if (state->made && (status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE)) {
-        chunk_state_unmake(fd, state); /* the next write creates it again */
-        lost_from -= r->io.offset;     /* or its earlier bytes would be a hole */
+    if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
+        uint64_t end = growth_take_back(fd, state); /* earlier writes are lost, too */
+        flush_end_file(fd, end);
+        lost_from = end < offset ? end : offset;
     }
     if (status == 0) {
         written(r);

@@ -57,6 +57,17 @@ void data_sleep_ms(unsigned ms)
         loop_run(df.loop);
 }
 
+static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+{
+    (void)ranges, (void)count;
+    client_invalidated(arg, inode);
+}
+
+void data_be_mount(void)
+{
+    client_on_inval(df.client, on_inval, df.client);
+}
+
 void data_recall_all(void)
 {
     (void)attr_cache_recall_all(&df.client->cache, 0);

@@ -33,6 +33,8 @@ int data_wait(void);
 void data_sleep_ms(unsigned ms);
 /* The leader has asked all back that it leased. */
 void data_recall_all(void);
+/* The client takes delegations, under a kernel without pages. Before the first open. */
+void data_be_mount(void);
 /* Counts a call as pending; pass the callbacks below. */
 void data_begin(void);
 void data_on_done(void *arg, int status);

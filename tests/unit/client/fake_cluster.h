@@ -62,6 +62,7 @@ struct fake_cluster {
     uint8_t job_state;        /* of the last job */
     bool is_full;             /* nothing can be reserved */
     int commit_fails;         /* the status of all commits */
+    bool is_silent;           /* keep-alives are not answered until it is false */
     bool keep_garbage;        /* the old chunks of a moved file stay */
     bool hold;                /* chunk writes are not answered until it is false */
 

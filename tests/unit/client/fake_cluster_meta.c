@@ -297,6 +297,10 @@ static void answer_alive(void *arg)
     struct fake_cluster *k = arg;
     struct bytes body = {0};
     struct rec_recall recall = {.inode = k->recalled, .contents = 1};
+    if (k->is_silent) {
+        loop_timer_start_ms(&k->alive_timer, ALIVE_MS);
+        return;
+    }
     k->recall_count += k->recalled != 0;
     encode_session_alive_r(&body, &(struct msg_session_alive_r){
                                       .term = 1,

@@ -7,16 +7,9 @@
 
 enum { WAIT_MS = 5, WAITS_MAX = 2000 };
 
-/* A kernel without pages. */
-static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
-{
-    (void)ranges, (void)count;
-    client_invalidated(arg, inode);
-}
-
 static void write_one(void)
 {
-    client_on_inval(df.client, on_inval, df.client);
+    data_be_mount();
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
@@ -249,9 +242,10 @@ static void busy_readers_hold_up_no_empty_answer(void)
 static void read_in_inval(void *arg, uint64_t inode, const struct deleg_range *ranges,
                           unsigned count)
 {
-    client_on_inval(df.client, on_inval, df.client);
+    data_be_mount();
     read_far_and_near(4096);
-    on_inval(arg, inode, ranges, count);
+    (void)ranges, (void)count;
+    client_invalidated(arg, inode);
 }
 
 static void a_read_older_than_a_inval_tells_no_end(void)

@@ -396,24 +396,164 @@ static void lost_end_of_a_new_chunk(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                    \
-    T(bad_block_is_read_elsewhere)  \
-    T(lost_chunk_is_an_error)       \
-    T(lost_end_is_an_error)         \
-    T(lost_end_of_a_new_chunk)      \
-    T(full_store_is_told_once)      \
-    T(write_follows_the_new_head)   \
-    T(write_leaves_a_dead_head)     \
-    T(sync_has_one_deadline)        \
-    T(next_sync_waits_for_the_rest) \
-    T(silent_replica_is_left)       \
-    T(deadline_is_kept)             \
-    T(release_during_a_flush)       \
-    T(close_leaves_the_error)       \
-    T(lost_session_drops_data)      \
-    T(chunk_of_a_failed_commit)     \
-    T(chunk_of_a_lost_session)      \
-    T(late_sync_after_a_power_cut)  \
+/* The chunkservers have it, and the leader has not heard of it. */
+static void write_uncommitted(uint64_t offset, uint32_t size)
+{
+    CU_ASSERT_EQUAL(data_write(offset, size, 2), 0);
+    df.handle->file->data->push = true;
+    write_send(df.handle->file->data);
+    while (df.handle->file->data->piece_count != 0)
+        data_sleep_ms(1);
+}
+
+static void recall_and_wait(void)
+{
+    df.cluster->recalled = client_handle_inode(df.handle);
+    while (df.cluster->claimed != DELEG_MODE_NONE)
+        data_sleep_ms(1);
+}
+
+/* The file has that size, all of it can be read, and it can grow. */
+static void expect_whole(uint32_t size)
+{
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, size);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), size);
+    CU_ASSERT_EQUAL(data_write(size, 100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 1 << 20), 0);
+    CU_ASSERT_EQUAL(df.read_size, size + 100);
+    CU_ASSERT(data_is_pattern(size, 100, 3));
+    client_release(df.handle);
+}
+
+/* D36: SQLite's journal. The fsync that reports the loss must not commit it. */
+static void forgotten_chunk_is_not_committed(void)
+{
+    data_create("a");
+    write_uncommitted(0, 8720);
+    lose_end(0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(df.cluster->slot_count[2], 0);
+    expect_whole(0);
+}
+
+static void lose_growth(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(8192, 500);
+    lose_end(8192);
+    fake_cluster_power_cut(df.cluster, true);
+}
+
+/* D36: a log, whose loss is found by an fsync, by the next write, or by a recall. */
+static void forgotten_growth_is_taken_back(void)
+{
+    lose_growth();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+static void refused_write_takes_growth_back(void)
+{
+    lose_growth();
+    CU_ASSERT_EQUAL(data_write(8692, 500, 2), 0);
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    expect_whole(8192);
+}
+
+static void recall_takes_growth_back(void)
+{
+    data_be_mount();
+    lose_growth();
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+/* D36: a recall syncs growth, sent or not. It syncs no overwrite and no stream; nor does a close.
+ */
+static void recall_syncs_small_growth(void)
+{
+    data_be_mount();
+    data_create("a");
+    write_uncommitted(0, 8192);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(df.cluster->commit_unsynced, 0);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 2);
+    CU_ASSERT_EQUAL(data_write(0, 100, 2), 0);
+    recall_and_wait();
+    for (unsigned i = 1; i <= 5; i++)
+        CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_write(6 << 20, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 2);
+    client_release(df.handle);
+}
+
+/* D36: growth that came after the power cut stays. An older write is still reported by fsync. */
+static void later_growth_stays(void)
+{
+    data_be_mount();
+    write_one();
+    fake_cluster_power_cut(df.cluster, true);
+    write_uncommitted(8192, 500);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8692);
+}
+
+/* D36: the blackout outlasts the fsync. Neither that nor the close after it commits the loss. */
+static void late_sync_commits_nothing(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    lose_growth();
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    df.cluster->is_silent = true;
+    df.client->cache.until_ms = 0;
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    df.cluster->is_silent = false;
+    CU_ASSERT_EQUAL(data_flush(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+#define TESTS(T)                        \
+    T(bad_block_is_read_elsewhere)      \
+    T(lost_chunk_is_an_error)           \
+    T(lost_end_is_an_error)             \
+    T(lost_end_of_a_new_chunk)          \
+    T(forgotten_chunk_is_not_committed) \
+    T(forgotten_growth_is_taken_back)   \
+    T(refused_write_takes_growth_back)  \
+    T(recall_takes_growth_back)         \
+    T(recall_syncs_small_growth)        \
+    T(later_growth_stays)               \
+    T(late_sync_commits_nothing)        \
+    T(full_store_is_told_once)          \
+    T(write_follows_the_new_head)       \
+    T(write_leaves_a_dead_head)         \
+    T(sync_has_one_deadline)            \
+    T(next_sync_waits_for_the_rest)     \
+    T(silent_replica_is_left)           \
+    T(deadline_is_kept)                 \
+    T(release_during_a_flush)           \
+    T(close_leaves_the_error)           \
+    T(lost_session_drops_data)          \
+    T(chunk_of_a_failed_commit)         \
+    T(chunk_of_a_lost_session)          \
+    T(late_sync_after_a_power_cut)      \
     T(sync_after_a_power_cut)
 
 CU_TestInfo tests_data_faults[] = {

@@ -1,0 +1,78 @@
+/* Growth of chunks that is neither stable nor committed (D36).
+ *
+ * A commit of bytes that a power cut takes leaves a lost end, which is EIO until an operator cuts
+ * it. A close accepts that risk for speed. A file that is still open must not run it: a database
+ * syncs its journal before it relies on it, and expects a short file after a crash, not an error.
+ * So such a commit is ordered behind a sync, like ext4's data=ordered. And growth that is known to
+ * be lost is taken back. */
+#include "client/file/data.h"
+
+#include "common/base/banned.h"
+
+/* More growth between two commits is a stream. Another mount would wait too long for its sync. */
+enum { ORDERED_MAX = 4 << 20 };
+
+static uint64_t start_of(const struct chunk_state *state)
+{
+    return (uint64_t)state->index * CHUNK_SIZE;
+}
+
+static uint32_t length_of(const struct file_data *fd, const struct chunk_state *state)
+{
+    return file_chunk_length(fd->f, state->index, state->generation);
+}
+
+void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write)
+{
+    uint32_t length = length_of(fd, state);
+    if (state->is_growing || write->offset + write->length <= length)
+        return;
+    state->is_growing = true;
+    state->grown_from = length;
+    state->grown_epoch = write->version_epoch;
+}
+
+uint64_t growth_bytes(const struct file_data *fd)
+{
+    uint64_t bytes = 0;
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+        const struct chunk_state *state = e->value;
+        if (state->is_growing && length_of(fd, state) > state->grown_from)
+            bytes += length_of(fd, state) - state->grown_from;
+    }
+    return bytes;
+}
+
+bool growth_is_ordered(const struct file_data *fd)
+{
+    return growth_bytes(fd) + fd->buffered_bytes <= ORDERED_MAX;
+}
+
+void growth_committed(struct file_data *fd, uint64_t size)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+        struct chunk_state *state = e->value;
+        if (!state->is_growing)
+            continue;
+        if (start_of(state) + length_of(fd, state) <= size)
+            state->is_growing = false;
+        else if (start_of(state) + state->grown_from < size)
+            state->grown_from = (uint32_t)(size - start_of(state));
+    }
+}
+
+uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state)
+{
+    bool was_growing = state->is_growing;
+    state->is_growing = false;
+    if (state->made) {
+        chunk_state_unmake(fd, state); /* the next write creates it again */
+        return start_of(state);
+    }
+    if (!was_growing)
+        return UINT64_MAX;
+    file_chunk_shortened(fd->f, state->index, state->grown_from);
+    return start_of(state) + state->grown_from;
+}
