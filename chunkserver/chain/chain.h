@@ -304,7 +304,7 @@ struct chain_work {
     uint64_t id;      /* of the action; 0 for REPLY, REPORT, LACKING, REFRESH */
     uint64_t request; /* REPLY */
     uint64_t result;  /* REPLY: id of the action whose result is sent or dropped */
-    int status;       /* REPLY */
+    int status;       /* REPLY; REPORT: why a member is out of sync */
     uint32_t target;
     uint8_t copies;
     uint32_t shard;

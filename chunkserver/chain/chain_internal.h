@@ -109,6 +109,7 @@ struct member {
     bool accused;    /* awaited, and reported out of sync once since */
     bool held_off;   /* unreachable or busy until retry_at_ms */
     uint8_t report;  /* enum shard_report_kind repeated until the next epoch; 0 = none */
+    int cause;       /* of REPORT_OUT_OF_SYNC */
     int64_t retry_at_ms, report_at_ms, progress_ms;
     uint32_t attempt;
     struct resync *job;
@@ -334,6 +335,9 @@ void shard_resend(struct chain *c, struct shard *s, unsigned member);
 void forward_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 void member_hold_off(struct chain *c, struct shard *s, unsigned member);
 void member_report(struct chain *c, struct shard *s, unsigned member, enum shard_report_kind kind);
+/* Reports it out of sync. `cause` is for the log: the error of its store or its reply,
+ * -ERR_TIMEOUT if our own disk hangs, -ERR_STALE if a finished resync is no longer right. */
+void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause);
 void members_tick(struct chain *c, struct shard *s);
 void members_link_up(struct chain *c, uint32_t target);
 

@@ -211,7 +211,7 @@ static void loaded_damaged(struct chain *c, struct chunk_state *k)
         return;
     }
     if (s->insync_count > 1)
-        member_report(c, s, (unsigned)s->self, REPORT_OUT_OF_SYNC);
+        member_accuse(c, s, (unsigned)s->self, -ERR_CORRUPT);
     load_failed(c, k, s->insync_count > 1 ? -ERR_CORRUPT : -ERR_UNAVAILABLE);
 }
 
@@ -374,7 +374,7 @@ static bool mirrors_take_back(struct chain *c, struct chunk_state *k)
         if (!job || !(k->mirrored & member_bit(i)))
             continue;
         if (job->state == RESYNC_REPORTED) {
-            member_report(c, s, i, REPORT_OUT_OF_SYNC);
+            member_accuse(c, s, i, -ERR_STALE);
             return false;
         }
         resync_redo(c, job, &k->id, 0);
@@ -392,7 +392,7 @@ static void store_failed(struct chain *c, struct chunk_state *k, int status)
     if (shard_is_insync(s)) {
         bool alone = s->insync_count == 1;
         if (!alone)
-            member_report(c, s, (unsigned)s->self, REPORT_OUT_OF_SYNC);
+            member_accuse(c, s, (unsigned)s->self, status);
         if (!alone || !mirrors_take_back(c, k)) {
             k->store_retry_ms = c->now_ms + c->options.retry_ms;
             s->store_retry = true;

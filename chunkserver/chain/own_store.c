@@ -79,5 +79,5 @@ void own_store_check(struct chain *c, struct shard *s)
         return;
     if (own_store_hangs(c, &s->watch, s->insync_count) ||
         own_store_hangs(c, &c->watch, s->insync_count))
-        member_report(c, s, (unsigned)s->self, REPORT_OUT_OF_SYNC);
+        member_accuse(c, s, (unsigned)s->self, -ERR_TIMEOUT);
 }

@@ -128,7 +128,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
         return;
     struct chunk_state *k = chunk_find(c, job->shard->copies, id);
     if (job->state == RESYNC_REPORTED) {
-        member_report(c, job->shard, job->member, REPORT_OUT_OF_SYNC);
+        member_accuse(c, job->shard, job->member, -ERR_STALE);
         return;
     }
     if (k)

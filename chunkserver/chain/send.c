@@ -91,6 +91,7 @@ static void report_emit(struct chain *c, struct shard *s, struct member *m,
     struct chain_work *w = work_add(c, CHAIN_WORK_REPORT, s);
     w->target = m->target;
     w->report = kind;
+    w->status = kind == REPORT_OUT_OF_SYNC ? m->cause : 0;
     m->report_at_ms = c->now_ms + REPORT_REPEAT * (int64_t)c->options.retry_ms;
 }
 
@@ -110,6 +111,13 @@ void member_report(struct chain *c, struct shard *s, unsigned member, enum shard
         return;
     m->report = (uint8_t)kind;
     report_emit(c, s, m, kind);
+}
+
+void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause)
+{
+    if (s->members[member].report != REPORT_OUT_OF_SYNC)
+        s->members[member].cause = cause;
+    member_report(c, s, member, REPORT_OUT_OF_SYNC);
 }
 
 static void on_ack(struct chain *c, const struct chain_action *a, const struct chain_done *done)
@@ -176,7 +184,7 @@ static void on_gap(struct chain *c, const struct chain_action *a)
     if (a->chunk_attempt != k->attempt)
         return;
     if (++k->gap_count > GAPS_MAX)
-        member_report(c, a->shard, a->member, REPORT_OUT_OF_SYNC);
+        member_accuse(c, a->shard, a->member, -ERR_GAP);
     else
         chunk_resend(c, k, a->member);
 }
@@ -198,7 +206,7 @@ static void on_successor_error(struct chain *c, const struct chain_action *a, in
     } else if (status == -ERR_STALE_HANDLE) {
         chunk_bury(c, a->chunk);
     } else
-        member_report(c, a->shard, a->member, REPORT_OUT_OF_SYNC);
+        member_accuse(c, a->shard, a->member, status);
 }
 
 void forward_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)

@@ -53,10 +53,12 @@ static void report(struct chunkserver *cs, const struct chain_work *w)
     else if (w->report == REPORT_WRITES || w->report == REPORT_COMPARED)
         log_debug(w->report == REPORT_WRITES ? "shard.writes" : "shard.compared",
                   "shard=%u-%x epoch=%llu", w->copies, w->shard, (unsigned long long)w->epoch);
+    else if (w->report == REPORT_SILENT)
+        log_info("member.silent", "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard,
+                 w->target, (unsigned long long)w->epoch);
     else
-        log_info(w->report == REPORT_SILENT ? "member.silent" : "member.out_of_sync",
-                 "shard=%u-%x target=%u epoch=%llu", w->copies, w->shard, w->target,
-                 (unsigned long long)w->epoch);
+        log_info("member.out_of_sync", "shard=%u-%x target=%u epoch=%llu error=%s", w->copies,
+                 w->shard, w->target, (unsigned long long)w->epoch, err_name(w->status));
     report_send(cs, &m);
 }
 
