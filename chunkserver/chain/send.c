@@ -178,13 +178,19 @@ static void on_syncing_error(struct chain *c, const struct chain_action *a, stru
         resync_redo(c, job, &a->chunk_id, status == -ERR_GAP ? 0 : 1000);
 }
 
-static void on_gap(struct chain *c, const struct chain_action *a)
+/* D39: a sync that finds no chunk is a gap, too. The write before it may have been refused. */
+static bool is_gap(int status)
+{
+    return status == -ERR_GAP || status == -ERR_LOST_CHUNK;
+}
+
+static void on_gap(struct chain *c, const struct chain_action *a, int status)
 {
     struct chunk_state *k = a->chunk;
     if (a->chunk_attempt != k->attempt)
         return;
     if (++k->gap_count > GAPS_MAX)
-        member_accuse(c, a->shard, a->member, -ERR_GAP);
+        member_accuse(c, a->shard, a->member, status);
     else
         chunk_resend(c, k, a->member);
 }
@@ -200,9 +206,9 @@ static void on_successor_error(struct chain *c, const struct chain_action *a, in
         if (status == -ERR_STALE)
             work_refresh(c);
         member_hold_off(c, a->shard, a->member);
-    } else if (status == -ERR_GAP) {
+    } else if (is_gap(status)) {
         if (!m->held_off)
-            on_gap(c, a);
+            on_gap(c, a, status);
     } else if (status == -ERR_STALE_HANDLE) {
         chunk_bury(c, a->chunk);
     } else

@@ -75,6 +75,7 @@ void values_note(const char *field, uint64_t value);
 bool attack_confined(uint64_t count);
 bool attack_unconfined(uint64_t count);
 bool attack_shards(uint64_t count);
+bool attack_races(uint64_t count);
 bool attack_chunks(uint64_t count);
 bool attack_opens(uint64_t count);
 bool attack_sequence(uint64_t count);

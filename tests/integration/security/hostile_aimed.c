@@ -68,6 +68,57 @@ bool attack_shards(uint64_t count)
     return misplaced + twice == 0;
 }
 
+static void on_raced(void *arg, struct rpc_reply *reply)
+{
+    struct actor *a = arg;
+    (void)reply;
+    a->calls--;
+    loop_stop(world.loop);
+}
+
+/* Some change of the chunk, in some table. It does not wait for the reply. */
+static void race(struct actor *a, const struct chunk_id *id)
+{
+    static const uint8_t kinds[] = {CHANGE_SYNC, CHANGE_SYNC,   CHANGE_TRUNCATE,
+                                    CHANGE_ZERO, CHANGE_DELETE, CHANGE_SYNC};
+    struct msg_chunk_write write = {.id = *id, .session = a->session, .op = ++a->sequence};
+    const char *head = head_of(id, (uint8_t)prng_between(&world.prng, 1, 3), &write.shard);
+    struct msg_chunk_change change = {.id = *id,
+                                      .shard = write.shard,
+                                      .session = a->session,
+                                      .op = write.op,
+                                      .kind = kinds[prng_below(&world.prng, sizeof kinds)]};
+    bool writes = prng_chance(&world.prng, 500);
+    CHECK(head != NULL);
+    write.flags = prng_chance(&world.prng, 800) ? CHUNK_WRITE_CREATE : 0;
+    bytes_clear(&ask_scratch);
+    if (writes)
+        encode_chunk_write(&ask_scratch, &write);
+    else
+        encode_chunk_change(&ask_scratch, &change);
+    struct rpc_call_options call = {.code = writes ? MSG_chunk_write : MSG_chunk_change,
+                                    .body = bytes_slice(&ask_scratch)};
+    a->calls++;
+    (void)rpc_call(actor_peer(a, ROLE_CLIENT, head), &call, on_raced, a);
+}
+
+/* D39: many changes of one id at once, in three tables. The caller looks at the shards. */
+bool attack_races(uint64_t count)
+{
+    enum { AT_ONCE = 16 };
+    struct actor *a = tenant("races", 0, false);
+    for (uint32_t i = 0; i < count; i++) {
+        struct chunk_id id = {a->root + 1000, i, 1};
+        if (i % 16 == 0 && ASK(a, NULL, NULL, session_alive, .session = a->session) != 0)
+            return false;
+        while (a->calls < AT_ONCE)
+            race(a, &id);
+        while (a->calls > 0)
+            loop_run(world.loop);
+    }
+    return true;
+}
+
 /* ---- S32: what the leader keeps ---- */
 
 static int commit(struct actor *a, const struct wire_attr *file, uint32_t first, uint32_t count,

@@ -30,6 +30,8 @@ sed 's/^/# /' "$work/honest.out"
 check "no daemon has ended" all_live
 echo "# the largest daemon had $(peak_mib) MiB"
 check "none has taken $memory_mib MiB" test "$(peak_mib)" -lt $memory_mib
+# The table is logged once a second, and a copy can be back sooner. A report also tells its cause.
+check "no member was reported" eval '! grep member.out_of_sync "$D"/c?/log'
 check "no copy was ever out of sync" eval '! grep -E "table.update.* (syncing|offline)=[1-9]" "$D"/c?/log'
 check "the logs are not flooded" test "$(cat "$D"/[cm]?/log | grep -c ' warn \| error ')" -lt $((200 + 10 * SECONDS))
 # It has told the leader of chunks that it never wrote. Its files are then damaged, which is its own affair.

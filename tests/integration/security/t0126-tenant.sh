@@ -1,5 +1,5 @@
 #!/bin/bash
-# P8, S21, S28 to S34: what a client in an export of its own has been able to do to all others.
+# P8, S21, S28 to S34, D39: what a client in an export of its own has been able to do to all others.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0126-tenant
 export ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=16 CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -20,8 +20,12 @@ mkdir "$M/outside"
 works() { echo "$1" >> "$old" && sync "$old" && drop_pages "$M/outside" && grep -q "$1" "$old"; }
 check "a file outside the exports" works first
 
+for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file" && sync "$M/$count/file"; done
+if wants races; then
+    check "changes of one chunk race in three tables" hostile races "${RACES:-300}"
+    check "no member was reported" eval '! grep member.out_of_sync "$D"/c?/log'
+fi
 if wants shards; then
-    for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file" && sync "$M/$count/file"; done
     check "a chunk in two shards or two tables is refused" hostile shards 100
     check "no copy was out of sync" eval '! grep -E "table.update.* (syncing|offline)=[1-9]" "$D"/c?/log'
     check "a drain brings two chunks of one id together, and ends" timeout 120 "$cairn" server drain c3 --wait

@@ -181,6 +181,47 @@ static void gap_is_resent_then_reported(void)
     CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_OUT_OF_SYNC);
 }
 
+/* A creating write and a sync are on their way. The successor refuses the write with `status`, and
+ * so has no chunk for the sync. */
+static void sync_misses_its_chunk(int status)
+{
+    struct chain_work forward, store;
+    view(1, 2, CHAIN_OF(2, 3));
+    head_with_write(10, 1, &forward, &store);
+    client_change(11, 1, 2, CHANGE_SYNC);
+    struct chain_work sync = work_at(CHAIN_WORK_FORWARD, 0);
+    done(forward.id, status);
+    done(sync.id, -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_REPORT), 0);
+}
+
+/* D39: another table has the id there. */
+static void sync_behind_a_refused_write(void)
+{
+    sync_misses_its_chunk(-ERR_STALE_HANDLE);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_FORWARD), 0);
+}
+
+/* D39: the write did not fit into our queue. Both go again. */
+static void sync_behind_a_delayed_write(void)
+{
+    sync_misses_its_chunk(-ERR_LIMIT);
+    tick(300);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_FORWARD), 2);
+}
+
+/* A successor that has really lost the chunk is still reported, and the report says why. */
+static void lost_chunk_is_reported(void)
+{
+    view(1, 2, CHAIN_OF(2, 3));
+    client_change(10, 1, 1, CHANGE_SYNC);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 1, 3, false);
+    for (int i = 0; i < 4; i++)
+        done(work_at(CHAIN_WORK_FORWARD, 0).id, -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_OUT_OF_SYNC);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).status, -ERR_LOST_CHUNK);
+}
+
 /* A broken connection: sent again once the successor can be reached. */
 static void broken_connection_is_resent(void)
 {
@@ -507,6 +548,9 @@ static void malformed_requests_are_refused(void)
     T(lost_place_gives_back)                 \
     T(fence_delays_the_ack)                  \
     T(sync_waits_for_all)                    \
+    T(sync_behind_a_refused_write)           \
+    T(sync_behind_a_delayed_write)           \
+    T(lost_chunk_is_reported)                \
     T(delete_waits_for_a_sync)               \
     T(deleted_chunk_stays_deleted)           \
     T(deletes_elsewhere_are_done)            \
