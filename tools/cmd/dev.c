@@ -364,9 +364,11 @@ static int kill_one(const struct dev_cluster *c, struct dev_daemon d)
     return EXIT_GOOD;
 }
 
-/* All servers at once: nobody gets time to notice. */
+/* All servers at once: nobody gets time to notice. The first pass only stops them. One that is
+ * dying could not be found again, so nobody would wait until it has given up its locks. */
 static int kill_all(const struct dev_cluster *c)
 {
+    int code = EXIT_GOOD;
     for (int pass = 0; pass < 2; pass++) {
         for (unsigned i = 0; i < c->meta_count + c->chunk_count; i++) {
             struct dev_daemon d = i < c->meta_count
@@ -374,13 +376,14 @@ static int kill_all(const struct dev_cluster *c)
                                       : dev_daemon_at(c, DEV_CHUNK, i - c->meta_count);
             pid_t pid = dev_daemon_pid(c, d);
             if (pass == 0 && pid > 0)
-                (void)kill(pid, SIGKILL);
+                (void)kill(pid, SIGSTOP);
             if (pass == 1 && kill_one(c, d) != EXIT_GOOD)
-                return EXIT_ERROR;
+                code = EXIT_ERROR;
         }
     }
-    (void)printf("killed all %u servers\n", c->meta_count + c->chunk_count);
-    return EXIT_GOOD;
+    if (code == EXIT_GOOD)
+        (void)printf("killed all %u servers\n", c->meta_count + c->chunk_count);
+    return code;
 }
 
 static int run_dev_kill(const struct arguments *a)
