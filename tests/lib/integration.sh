@@ -48,7 +48,7 @@ refuse() {
     fi
 }
 
-cluster_up() { timeout 60 "$cairn" dev up --dir "$D" --mount "$M" "$@" > "$work/up.out" 2>&1 || {
+cluster_up() { timeout 300 "$cairn" dev up --dir "$D" --mount "$M" "$@" > "$work/up.out" 2>&1 || {
     sed 's/^/# /' "$work/up.out"; not_ok "cluster starts"; exit 1; }; }
 # few_shards COUNT OPTIONS...: makes a cluster that has so many shards when it is started, so that each start costs less.
 few_shards() {

@@ -19,7 +19,8 @@
 
 extern char **environ;
 
-enum { START_LIMIT_MS = 15000, POLL_MS = 20, WORDS_MAX = 8192 };
+/* After a power cut a chunkserver first reads the header of each chunk. */
+enum { START_LIMIT_MS = 120000, POLL_MS = 20, WORDS_MAX = 8192 };
 
 static bool process_is(pid_t pid, const char *mark)
 {
