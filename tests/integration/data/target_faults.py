@@ -29,8 +29,9 @@ class Nodes(cluster.Cluster):
                          ['--shards', '16', '--down-out', '4s'], ['--stray-grace', '1s', '--inventory-every', '5s'])
         self.registered = {}
         self.start(*self.metas, *self.chunks)
-        self.mount('f1')
-        self.mount('f2', 'timeout=4s')
+        # A mount soon gives up without a leader. The cells would then write into the bare directory.
+        if not (self.in_sync() and self.mount('f1') and self.mount('f2', 'timeout=4s')):
+            sys.exit(f'# the cluster of lane {name} has not started, or is not mounted')
 
     def write(self, name, data, at=0):
         """In place where the file is there, so that its chunks stay and get new versions."""
@@ -539,7 +540,6 @@ def run_lane(number, name, cells, results, turn):
     """A process of its own: a child of whoever has files open on a mount that hangs would hang with it, when it closes them."""
     with turn:
         nodes = Nodes(number, name, *LANES[name])
-        nodes.in_sync()
         for fault, hits in cells:
             begun = time.monotonic()
             try:
