@@ -122,7 +122,14 @@ for copies in 3 1 2; do
 done
 
 # ---- the job goes on whoever dies, and does what it is told ----
-{ timeout -s KILL 0.7 "$cairn" replicas set 3 "$M/tree" -r --wait --bwlimit 3M; } > /dev/null 2>&1
+# abandon COPIES RATE: the tool is killed once its job runs.
+abandon() {
+    "$cairn" replicas set "$1" "$M/tree" -r --wait --bwlimit "$2" &
+    local tool=$!
+    wait_for 60 job_is running
+    kill -9 $tool; wait $tool
+} > /dev/null 2>&1
+abandon 3 3M
 check "its tool is killed, it goes on" job_is running
 check "paused" "$cairn" job pause --cluster "$D" "$(newest job)"
 sleep 3
@@ -138,7 +145,8 @@ check "all have three copies" all_have 3
 check "they come back" "$cairn" dev start --dir "$D" all
 check "in sync" wait_for 90 all_copies
 check "three of each" is 3 told "$M/tree/two-chunks" replicas_now
-{ timeout -s KILL 1.5 "$cairn" replicas set 1 "$M/tree" -r --wait --bwlimit 4M; } > /dev/null 2>&1
+abandon 1 4M
+sleep 1 # some files are half copied
 check "cancelled" "$cairn" job cancel --cluster "$D" "$(newest job)"
 check "nothing is lost" equal
 check "again, to the end" replicas set 2 "$M/tree" -r --wait
