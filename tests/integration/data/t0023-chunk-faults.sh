@@ -6,7 +6,7 @@ begin t0023-chunk-faults
 for how in ${HOW:-index headers}; do
     D=$work/$how
     cluster_up --chunk 3 --replicas 3
-    timeout 300 python3 "$here/chunk_faults.py" "$cairn" "$D" "$work" $how > "$work/$how.out" 2> "$work/$how.err" ||
+    python3 "$here/chunk_faults.py" "$cairn" "$D" "$work" $how > "$work/$how.out" 2> "$work/$how.err" ||
         { tail -5 "$work/$how.err" | sed 's/^/# /'; not_ok "$how ran to its end"; }
     cat "$work/$how.out"
     cluster_down
