@@ -212,12 +212,19 @@ static void renew(struct actor *a)
 }
 
 /* An attack that gets nowhere shows nothing. */
-static bool report(void)
+static bool is_deep(void)
 {
     static const uint16_t must[] = {MSG_meta_create, MSG_meta_commit, MSG_meta_rename,
                                     MSG_meta_many,   MSG_meta_claim,  MSG_chunk_write,
                                     MSG_chunk_read,  MSG_chunk_change};
-    bool is_deep = true;
+    for (unsigned i = 0; i < sizeof must / sizeof must[0]; i++)
+        if (counts[must[i]].served == 0)
+            return false;
+    return true;
+}
+
+static void report(void)
+{
     (void)printf("served of sent:");
     for (uint16_t code = 0; code < CODES_END; code++)
         if (counts[code].served > 0)
@@ -228,16 +235,13 @@ static bool report(void)
         if (errors[error] > 0)
             (void)printf(" %s %llu", err_name(-error), (unsigned long long)errors[error]);
     (void)putchar('\n');
-    for (unsigned i = 0; i < sizeof must / sizeof must[0]; i++)
-        is_deep = is_deep && counts[must[i]].served > 0;
-    return is_deep;
 }
 
-/* The first two actors send most. `admin` may be NULL. */
+/* The first two actors send most. `admin` may be NULL. An unlucky lot goes on for longer. */
 static bool run(struct actor **actors, unsigned actor_count, const struct actor *admin,
                 uint64_t count)
 {
-    for (uint64_t n = 0; n < count; n++) {
+    for (uint64_t n = 0; n < count || (n < 10 * count && !is_deep()); n++) {
         uint64_t which = prng_below(&world.prng, chance(700) ? 2 : actor_count);
         struct actor *a = actors[which];
         while (a->calls >= CALLS_MAX)
@@ -249,7 +253,8 @@ static bool run(struct actor **actors, unsigned actor_count, const struct actor 
             table_fetch();
         send_one(a, a == admin);
     }
-    return report();
+    report();
+    return is_deep();
 }
 
 /* Each kind of key that must not harm files outside its export. */
