@@ -178,7 +178,7 @@ bool attack_opens(uint64_t count)
     enum { FALSE_FILES = 1 << 20, FILES = 5000, SESSIONS = 240 };
     struct actor *a = tenant("opens", 0, false);
     struct rec_inode_ref *refs = xcalloc(FALSE_FILES, sizeof *refs);
-    uint64_t last = create(a, a->root, FILES).inode;
+    uint64_t sessions[SESSIONS], last = create(a, a->root, FILES).inode;
     int status = 0;
     (void)count;
     for (uint32_t i = 0; i < FALSE_FILES; i++)
@@ -190,6 +190,9 @@ bool attack_opens(uint64_t count)
         refs[i].inode = create(a, a->root, i).inode;
     for (unsigned i = 0; status == 0 && i < SESSIONS; i++) {
         CHECK(actor_begin(a, false) == 0);
+        sessions[i] = a->session;
+        for (unsigned k = i % 16; k < i; k += 16) /* or they expire on a slow machine */
+            (void)ASK(a, NULL, NULL, session_alive, .session = sessions[k]);
         send_set(a, refs, FILES);
         status = open_file(a, last);
     }
