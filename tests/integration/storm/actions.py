@@ -96,7 +96,8 @@ def change_key(e):
     """A host that is away is shut out, by design. So no process or link fails meanwhile; disks do, and jobs run."""
     def is_everybody_there():
         lines = e.site.health()
-        return lines is not None and not any(re.match(r'\w*(_DOWN|LEADER|HANGS)', line) for line in lines)
+        return (lines is not None and not any(re.match(r'\w*(_DOWN|LEADER|HANGS)', line) for line in lines) and
+                all(client.has_session() for client in e.site.clients))
 
     e.claim('members', *e.site.daemons(), *((host, 'link') for host in e.site.hosts), within_s=20)
     if wait_for(30, is_everybody_there, 1):

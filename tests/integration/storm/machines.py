@@ -199,6 +199,11 @@ class Client(Host):
     def is_mounted(self):
         return f' {self.mount} ' in read_text('/proc/self/mounts')
 
+    def has_session(self):
+        """Now: only a session can change the mode of the root, which no mount has as private."""
+        return self.is_mounted() and subprocess.run(['timeout', '-s', 'KILL', '10', 'chmod', '--reference', self.mount, self.mount],
+                                                    stderr=subprocess.DEVNULL).returncode == 0
+
     def start(self, *_):
         """A mount gives up when no metaserver answers at its start. Its user tries again."""
         def has_tried():
