@@ -23,6 +23,7 @@ enum {
     PEER_FRESH_MS = 3000,     /* what a peer said is worth so long */
     HAND_OVER_MS = 3000,      /* between two attempts */
     HAND_OVER_FOR_MS = 10000, /* so long a change is asked to come again rather than refused */
+    BATCH_WAIT_MS = 45000,    /* less than a call's limit: that mount's removals wait behind it */
     PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* in log and database, of what a client has answered */
     TIGHT_RESERVES = 4,       /* so the trash gives way well before new files are refused */
@@ -55,7 +56,10 @@ struct space {
     uint64_t left;
     const char *place; /* the directory to free space in; "" = the limit is database_max */
     struct space_peer peers[RAFT_MEMBERS_MAX]; /* those heard last, members or not any more */
-    uint64_t hand_over_at_ms, low_since_ms;
+    uint64_t hand_over_at_ms;
+    /* Both count only while this node leads: it may have become leader with a full disk. */
+    uint64_t low_since_ms;   /* its own level is not OK */
+    uint64_t short_since_ms; /* the cluster has no room for write-behind's batches */
 };
 
 /* ---- looking ---- */
@@ -155,8 +159,6 @@ static void change(struct space *s, enum space_level level)
     else
         log_error("meta.space", "level=%s free_mib=%llu: free some space on the disk of %s",
                   level_names[level], left, s->place);
-    if (s->level == SPACE_OK)
-        s->low_since_ms = loop_now_ms();
     if (level == SPACE_OK)
         checkpointer_hurry(s->m); /* one that failed for lack of space need not wait */
     s->level = level;
@@ -210,11 +212,16 @@ static void done(struct work *work)
     if (!s->is_measured || s->m->is_stopping)
         return;
     note_room(s);
+    bool is_leader = raft_driver_is_leader(s->m->driver);
+    if (!is_leader || s->level == SPACE_OK)
+        s->low_since_ms = loop_now_ms();
+    if (!is_leader || !fs_is_refused_at(MSG_meta_many, space_of_cluster(s->m)))
+        s->short_since_ms = loop_now_ms();
     enum space_level level = judge(s);
     if (level != s->level)
         change(s, level);
     tell(s);
-    if (s->level != SPACE_OK && raft_driver_is_leader(s->m->driver))
+    if (s->level != SPACE_OK && is_leader)
         hand_over(s);
 }
 
@@ -297,6 +304,10 @@ int space_refusal(const struct metaserver *m, uint16_t code)
     enum space_level level = space_of_cluster(m);
     if (!fs_is_refused_at(code, level))
         return 0;
+    /* L44: programs were told that these changes are made. A refusal loses them, and the session.
+     */
+    if (code == MSG_meta_many && loop_now_ms() < s->short_since_ms + BATCH_WAIT_MS)
+        return -ERR_BUSY;
     bool is_new = s->level == SPACE_OK || loop_now_ms() < s->low_since_ms + HAND_OVER_FOR_MS;
     return is_new && find_successor(s) != 0 ? -ERR_BUSY : -ERR_NO_SPACE;
 }
