@@ -453,10 +453,12 @@ bool leader_has_session(uint64_t session)
            row.id == session;
 }
 
+/* As metaserver/chunkservers/dead_chunks.c: only a leader knows whose numbers are private. */
 bool leader_is_dead(const struct chunk_id *id)
 {
     bool is_dead = false;
-    return fs_chunk_is_dead(meta_view(&m), id, private_session(&m, id->inode), &is_dead) == 0 &&
+    return meta_is_ready(&m) &&
+           fs_chunk_is_dead(meta_view(&m), id, private_session(&m, id->inode), &is_dead) == 0 &&
            is_dead;
 }
 

@@ -350,6 +350,7 @@ static void store(const struct chunk_id *id)
             return;
     CHECK(disk.count < CHUNKS);
     disk.chunks[disk.count++] = *id;
+    trace("a chunk of inode %lx is written", (unsigned long)id->inode);
 }
 
 static void end_chunk_call(struct chunk_call *take_call, int status, bool is_remote)
@@ -447,8 +448,12 @@ void net_slow(uint64_t ms)
 
 void net_check_chunks(void)
 {
-    for (unsigned i = 0; i < disk.count; i++)
-        disk.is_gone[i] = disk.is_gone[i] || leader_is_dead(&disk.chunks[i]);
+    for (unsigned i = 0; i < disk.count; i++) {
+        if (disk.is_gone[i] || !leader_is_dead(&disk.chunks[i]))
+            continue;
+        disk.is_gone[i] = true;
+        trace("a chunk of inode %lx is called dead", (unsigned long)disk.chunks[i].inode);
+    }
 }
 
 bool net_lacks(uint64_t inode)
