@@ -135,6 +135,11 @@ static void accept_client(struct chain *c, struct chunk_state *k, struct op *op)
         return;
     }
     op->previous = k->latest;
+    if (op->kind == CHAIN_SYNC && proof_versions_sync(k)) {
+        op->kind = CHAIN_WRITE; /* without bytes */
+        op->flags = CHUNK_WRITE_SYNC;
+        op->offset = op->length = 0;
+    }
     if (op->kind == CHAIN_SYNC) {
         op->version = k->latest;
         enqueue_sync(c, k, op);

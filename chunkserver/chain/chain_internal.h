@@ -294,6 +294,8 @@ bool proof_asks(const struct shard *s);
 void proof_load(struct chain *c, struct chunk_state *k);
 /* Something waits to be acknowledged. True: it must go on waiting, for the next epoch. */
 bool proof_holds_acks(struct chain *c, struct shard *s);
+/* Whether a client's sync must give the chunk a new version. */
+bool proof_versions_sync(const struct chunk_state *k);
 /* Clients wait until the witnesses are compared. */
 bool proof_is_urgent(const struct shard *s);
 /* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */

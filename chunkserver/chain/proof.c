@@ -98,6 +98,14 @@ bool proof_is_urgent(const struct shard *s)
     return s->wants_writes && proof_asks(s);
 }
 
+/* D37: a witness misses this sync. After a power cut it may have the same header or a later one
+ * over older blocks, and would win. It has no version of this epoch. */
+bool proof_versions_sync(const struct chunk_state *k)
+{
+    const struct shard *s = k->shard;
+    return s->proof.present + s->proof.away > 0 && k->latest.epoch < s->epoch;
+}
+
 /* A witness that is no longer complete would not be asked after one more crash. So writes wait for
  * the walks. */
 static void report_writes(struct chain *c, struct shard *s)

@@ -52,6 +52,8 @@ static bool descends(const struct history *h, int node, int from)
 static void intent_apply(struct content *content, const struct intent *intent)
 {
     uint32_t first = intent->offset / BLOCK_SIZE, count = intent->length / BLOCK_SIZE;
+    if (intent->kind == CHAIN_SYNC)
+        return; /* it may make a version (D37), but changes no byte */
     if (intent->kind == CHAIN_TRUNCATE) {
         for (uint32_t i = count; i < BLOCKS; i++)
             content->block[i] = 0;
