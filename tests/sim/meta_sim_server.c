@@ -312,6 +312,9 @@ void server_take(struct sim *s, uint32_t number, uint32_t client)
         change(s, n, &m);
     } else if (may_answer(s, n) && prng_chance(&s->prng, 700)) {
         s->lease_reads_done++;
+        if (n->state.index < meta.told_index) /* R16: a history shows it only for the same name */
+            sim_fail(s, "stale lease read: node %u at %lu, a change was acknowledged at %lu", n->id,
+                     n->state.index, meta.told_index);
         answer_query(s, n, &m);
     } else {
         read_by_index(s, n, &m);
