@@ -148,7 +148,7 @@ struct client {
     uint8_t kind; /* enum chain_kind, or 0 = read */
     unsigned shard, chunk;
     uint32_t offset, length, flags;
-    int floor;
+    int floor, acked; /* of the history, when the read was sent */
     unsigned resets, reads_reset;
     unsigned attempts;
     unsigned bad_count;                 /* answers with lost blocks, since another one */

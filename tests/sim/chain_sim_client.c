@@ -69,6 +69,7 @@ void client_send(struct world *w, unsigned i)
     struct history *h = &w->history[c->shard][c->chunk];
     if (!c->kind) {
         c->floor = h->read_floor;
+        c->acked = h->acked;
         c->resets = h->resets;
         c->reads_reset = h->reads_reset;
     } else if (c->attempts == 0) {

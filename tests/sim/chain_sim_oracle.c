@@ -323,17 +323,18 @@ void oracle_read(struct world *w, const struct client *client, int status,
                  client->chunk);
     if (status)
         return;
-    int node = node_find(h, content->version);
+    bool met_refusal = client->reads_reset != h->reads_reset; /* oracle_refused */
+    int node = node_find(h, content->version), floor = met_refusal ? client->acked : client->floor;
     if (node < 0 || !content_equal(&h->nodes[node].content, content))
         sim_fail(w, "shard %u chunk %u: a read returned what version %lu/%lu never held",
                  client->shard, client->chunk, (unsigned long)content->version.epoch,
                  (unsigned long)content->version.seq);
-    else if (client->floor >= 0 && !descends(h, node, client->floor))
+    else if (floor >= 0 && !descends(h, node, floor))
         sim_fail(w, "shard %u chunk %u: a read went back in time, from %lu/%lu to %lu/%lu",
-                 client->shard, client->chunk, (unsigned long)h->nodes[client->floor].version.epoch,
-                 (unsigned long)h->nodes[client->floor].version.seq,
-                 (unsigned long)content->version.epoch, (unsigned long)content->version.seq);
-    else if (h->read_floor < 0 || descends(h, node, h->read_floor))
+                 client->shard, client->chunk, (unsigned long)h->nodes[floor].version.epoch,
+                 (unsigned long)h->nodes[floor].version.seq, (unsigned long)content->version.epoch,
+                 (unsigned long)content->version.seq);
+    else if (!met_refusal && (h->read_floor < 0 || descends(h, node, h->read_floor)))
         h->read_floor = node;
 }
 
