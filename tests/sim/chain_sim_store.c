@@ -287,6 +287,7 @@ static void list_crcs(struct stored *s, const struct chain_work *work, struct re
 {
     if (s->damaged && work->keep) { /* the source will send it anew */
         memset(&s->now, 0, sizeof s->now);
+        s->durable = s->now; /* no power cut brings the header of the vanished file back */
         s->damaged = s->suspect = false;
     }
     for (unsigned i = 0; s->now.exists && i < s->now.length; i++)
