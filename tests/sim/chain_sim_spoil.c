@@ -84,6 +84,11 @@ static void forsake(struct world *w, unsigned shard, unsigned chunk)
     w->history[shard][chunk].forsaken = true;
 }
 
+static bool is_whole(const struct stored *s)
+{
+    return s->now.exists && !s->damaged && content_is_whole(&s->now) && s->now.version.epoch != 0;
+}
+
 static void spoil_chunk(struct world *w, unsigned shard, unsigned chunk)
 {
     unsigned members[COPIES_MAX], count = complete_members(w, shard, members);
@@ -91,12 +96,13 @@ static void spoil_chunk(struct world *w, unsigned shard, unsigned chunk)
         return;
     unsigned keeper = members[prng_below(&w->prng, count)];
     const struct stored *kept = &w->servers[keeper].store[shard][chunk];
-    if (!kept->now.exists || kept->damaged || !content_is_whole(&kept->now) ||
-        kept->now.version.epoch == 0 || w->history[shard][chunk].lost)
+    if (!is_whole(kept) || w->history[shard][chunk].lost)
         return;
     /* Of a move that is in sync, the two take the keeper's place if it comes back second. */
     const struct shard_move *move = &leader_shard(w, shard)->move;
     bool has_moved = move->incoming && move->state == SLOT_INSYNC;
+    if (has_moved && !is_whole(&w->servers[move->incoming - 1].store[shard][chunk]))
+        return;
     if (!has_moved && prng_chance(&w->prng, 100)) {
         forsake(w, shard, chunk);
         return;
