@@ -62,9 +62,12 @@ check "then all is well" wait_for 20 "$cairn" health
 stop_c2; cluster_down
 rm -r "$D"/c1/data/2-*/* "$D/c1/data/index"
 check "a disk without its chunks stays alone for longer than return_wait" start_alone
+sync_alone() { "$cairn" dev start mount > /dev/null && for i in $(seq 8); do echo own > "$M/own$i" && sync "$M/own$i" || return 1; done; }
+check "D37: it syncs a file in a later epoch than its write" sync_alone
 check "it takes new files" sh -c "for i in \$(seq 40); do echo new | '$cairn' cp - cairn:/new\$i || exit 1; done"
 up
 check "the late server gives all files back" has two 60
+check "and what was synced without it stays" test "$(for i in $(seq 8); do "$cairn" cat "cairn:/own$i"; done | grep -c own)" = 8
 check "health names the disk" wait_for 20 health_says 'DISK_LACKED  c1'
 "$cairn" target accept c1 > /dev/null
 
