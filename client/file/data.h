@@ -165,7 +165,11 @@ void file_data_clean(struct file_data *fd);
 
 /* What a commit tells: MADE the chunks that came into being, TOUCHED of the others only how much
  * data they have now. */
-enum slots_wanted { SLOTS_MADE = 1, SLOTS_TOUCHED = 2 };
+enum slots_wanted {
+    SLOTS_MADE = 1,
+    SLOTS_TOUCHED = 2,
+    SLOTS_EARLIER = 4, /* no new chunk behind the committed size: it may not be stable (D36) */
+};
 /* The caller frees them. */
 struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count);
 

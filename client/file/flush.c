@@ -15,9 +15,10 @@
 enum flush_stage { FLUSH_DATA, FLUSH_QUEUED, FLUSH_SYNC, FLUSH_COMMIT };
 
 enum {
-    SYNCS_MAX = 16, /* chunk syncs under way per file */
-    LATE_MS = 50,   /* what the data itself says about its end comes first */
-    LAST_MS = 1000, /* data that failed has used up the time: what did arrive is committed */
+    SYNCS_MAX = 16,    /* chunk syncs under way per file */
+    LATE_MS = 50,      /* what the data itself says about its end comes first */
+    LAST_MS = 1000,    /* data that failed has used up the time: what did arrive is committed */
+    RECALL_MS = 10000, /* for a sync that a recall waits for: the leader's patience is 30 s (L18) */
 };
 
 struct flush {
@@ -27,6 +28,7 @@ struct flush {
     enum flush_stage stage;
     enum flush_kind kind;
     bool abandoned;
+    bool is_for_recall;
     bool stays_dirty; /* it has left the commit to the next one */
     int late;         /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
     uint64_t deadline_ms;    /* of the whole call */
@@ -79,6 +81,8 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
     struct client_slot *slots = xcalloc(fd->chunks.count + 1, sizeof *slots);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
         struct chunk_state *state = e->value;
+        if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
+            continue;
         bool is_named = state->made && (wanted & SLOTS_MADE);
         if (!is_named && !(state->blocks_new && (wanted & SLOTS_TOUCHED)))
             continue;
@@ -178,6 +182,7 @@ static bool must_not_commit(const struct flush *flush)
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
+    loop_timer_stop(&flush->timer);
     fd->is_sync_late = must_not_commit(flush);
     flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
     if (flush->stays_dirty) {
@@ -188,8 +193,10 @@ static void commit(struct flush *flush)
     uint64_t last_ms = loop_now_ms() + LAST_MS;
     flush->stage = FLUSH_COMMIT;
     growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
-    flush->slots =
-        flush_slots(fd, SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u), &flush->slot_count);
+    unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
+    if (fd->write_count != flush->write_count)
+        wanted |= SLOTS_EARLIER;
+    flush->slots = flush_slots(fd, wanted, &flush->slot_count);
     if (!has_news && flush->slot_count == 0) {
         finish(flush);
         return;
@@ -288,6 +295,38 @@ static void sync_more(struct flush *flush)
         commit(flush);
 }
 
+static void cancel_syncs(struct flush *flush)
+{
+    while (!list_empty(&flush->syncs)) {
+        struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
+        chunk_io_cancel(&sync->io);
+        chunk_state_unsynced(chunk_state_get(flush->fd, sync->io.id.index), sync->io.copies,
+                             sync->io.since_epoch);
+        list_remove(&sync->node);
+        free(sync);
+    }
+}
+
+static bool is_recalled(const struct file_data *fd)
+{
+    LIST_EACH(node, &fd->flushes)
+    if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
+        return true;
+    return false;
+}
+
+/* To hold up a recall any longer would cost the session, with all its locks and unsent data. */
+static void on_sync_slow(struct flush *flush)
+{
+    if (!is_recalled(flush->fd)) {
+        loop_timer_start_ms(&flush->timer, RECALL_MS);
+        return;
+    }
+    cancel_syncs(flush);
+    flush->late = -ERR_TIMEOUT;
+    commit(flush);
+}
+
 static void sync_all(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
@@ -295,6 +334,8 @@ static void sync_all(struct flush *flush)
     flush->stage = FLUSH_SYNC;
     if (is_fsync(flush->kind))
         unsynced_of_others(fd);
+    else
+        loop_timer_start_ms(&flush->timer, RECALL_MS);
     flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
     for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
         const struct chunk_state *state = e->value;
@@ -360,6 +401,10 @@ static void on_late(void *arg)
 {
     struct flush *flush = arg;
     struct file_data *fd = flush->fd;
+    if (flush->stage == FLUSH_SYNC) {
+        on_sync_slow(flush);
+        return;
+    }
     bool is_data = flush->stage == FLUSH_DATA;
     uint64_t deadline_ms = flush_deadline(fd, flush->deadline_ms);
     if (is_data && deadline_ms > flush->deadline_ms) {
@@ -383,6 +428,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
 {
     struct client_file *f = fd->f;
     struct flush *flush = xcalloc(1, sizeof *flush);
+    bool is_for_recall = kind == FLUSH_ORDERED && done != flush_nobody_waits;
     if (kind == FLUSH_ORDERED && !(file_has_writer(f) && growth_is_ordered(fd)))
         kind = FLUSH_CLOSE;
     bool syncs_data = is_fsync(kind) || (kind == FLUSH_ORDERED && f->dirty_end > f->attr.size);
@@ -390,6 +436,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
         .fd = fd,
         .f = file_hold(f),
         .kind = kind,
+        .is_for_recall = is_for_recall,
         .deadline_ms = deadline_ms,
         .errors_before = f->error_count,
         .done = done,
@@ -415,14 +462,7 @@ void flush_abandon(struct file_data *fd, int status)
     fd->flushes_of_data = 0;
     while (!list_empty(&fd->flushes)) {
         struct flush *flush = CONTAINER_OF(fd->flushes.next, struct flush, node);
-        while (!list_empty(&flush->syncs)) {
-            struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
-            chunk_io_cancel(&sync->io);
-            chunk_state_unsynced(chunk_state_get(fd, sync->io.id.index), sync->io.copies,
-                                 sync->io.since_epoch);
-            list_remove(&sync->node);
-            free(sync);
-        }
+        cancel_syncs(flush);
         list_remove(&flush->node);
         flush->done(flush->arg, status);
         if (flush->stage == FLUSH_COMMIT)

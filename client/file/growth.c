@@ -6,6 +6,7 @@
  * So such a commit is ordered behind a sync, like ext4's data=ordered. And growth that is known to
  * be lost is taken back. */
 #include "client/file/data.h"
+#include "client/file/deleg_driver.h"
 
 #include "common/base/banned.h"
 
@@ -67,8 +68,11 @@ uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state)
 {
     bool was_growing = state->is_growing;
     state->is_growing = false;
+    if (state->made || was_growing) /* the servers may still have bytes behind the new end */
+        delegs_set_unclean(fd->f->c, fd->f->inode, true);
     if (state->made) {
         chunk_state_unmake(fd, state); /* the next write creates it again */
+        state->unsynced = false;
         return start_of(state);
     }
     if (!was_growing)

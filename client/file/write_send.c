@@ -180,6 +180,7 @@ static void request_end(struct write_request *r, int status)
     struct client_data *data = f->c->data;
     uint64_t offset = file_offset(r), lost_from = offset;
     struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    bool is_news = fd->fail_floor == UINT64_MAX && offset < f->dirty_end;
     if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
         uint64_t end = growth_take_back(fd, state); /* earlier writes are lost, too */
         flush_end_file(fd, end);
@@ -188,11 +189,12 @@ static void request_end(struct write_request *r, int status)
     if (status == 0) {
         written(r);
     } else {
-        if (fd->fail_floor == UINT64_MAX) /* once, until the error is reported */
+        if (is_news) /* once, until the error is reported */
             file_tell_dropped(f, status);
         file_fail(f, status);
         file_discard_pages(f); /* pages above us show what is lost */
-        if (lost_from < fd->fail_floor)
+        /* If the file ends there already, what is appended from now on stays. */
+        if (lost_from < fd->fail_floor && lost_from < f->dirty_end)
             fd->fail_floor = lost_from;
     }
     read_ahead_drop(fd, offset, offset + r->io.length);

@@ -1,4 +1,5 @@
 /* The data path with servers that fail: who is asked again, and what becomes an error. */
+#include "client/core/clock.h"
 #include "client/core/table.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
@@ -409,7 +410,7 @@ static void write_uncommitted(uint64_t offset, uint32_t size)
 static void recall_and_wait(void)
 {
     df.cluster->recalled = client_handle_inode(df.handle);
-    while (df.cluster->claimed != DELEG_MODE_NONE)
+    while (df.cluster->claimed != DELEG_MODE_NONE || df.handle->file->dirty)
         data_sleep_ms(1);
 }
 
@@ -529,31 +530,137 @@ static void late_sync_commits_nothing(void)
     expect_whole(8192);
 }
 
-#define TESTS(T)                        \
-    T(bad_block_is_read_elsewhere)      \
-    T(lost_chunk_is_an_error)           \
-    T(lost_end_is_an_error)             \
-    T(lost_end_of_a_new_chunk)          \
-    T(forgotten_chunk_is_not_committed) \
-    T(forgotten_growth_is_taken_back)   \
-    T(refused_write_takes_growth_back)  \
-    T(recall_takes_growth_back)         \
-    T(recall_syncs_small_growth)        \
-    T(later_growth_stays)               \
-    T(late_sync_commits_nothing)        \
-    T(full_store_is_told_once)          \
-    T(write_follows_the_new_head)       \
-    T(write_leaves_a_dead_head)         \
-    T(sync_has_one_deadline)            \
-    T(next_sync_waits_for_the_rest)     \
-    T(silent_replica_is_left)           \
-    T(deadline_is_kept)                 \
-    T(release_during_a_flush)           \
-    T(close_leaves_the_error)           \
-    T(lost_session_drops_data)          \
-    T(chunk_of_a_failed_commit)         \
-    T(chunk_of_a_lost_session)          \
-    T(late_sync_after_a_power_cut)      \
+static int append(uint32_t size, uint64_t seed)
+{
+    struct client_append place = {0};
+    data_begin();
+    client_append(df.handle, &place, data_pattern(size, seed), 0, size, data_on_done, NULL);
+    return data_wait();
+}
+
+/* D36: a refused write has ended the file. What another program appends then stays. */
+static void append_after_a_refused_write_stays(void)
+{
+    lose_growth();
+    write_uncommitted(8692, 500);
+    struct client_handle *first = df.handle;
+    data_open(2);
+    CU_ASSERT_EQUAL(append(100, 4), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8292);
+    client_release(df.handle);
+    client_release(first);
+}
+
+/* D36: the bytes have survived after all. They must not come back in a hole. */
+static void growth_taken_back_is_no_hole_with_data(void)
+{
+    data_be_mount();
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(8192, 500);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), 8192);
+    CU_ASSERT_EQUAL(data_write(9000, 100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(8192, 808), 0);
+    CU_ASSERT(data_is_zero(0, 808));
+    client_release(df.handle);
+}
+
+static void remove_chunk(uint32_t index)
+{
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        if (df.cluster->chunks[i].id.inode == 2 && df.cluster->chunks[i].id.index == index)
+            df.cluster->chunks[i].id.generation = UINT32_MAX;
+}
+
+/* D36: the loss of a whole new chunk is told once. */
+static void vanished_chunk_is_told_once(void)
+{
+    data_create("a");
+    write_uncommitted(0, 8720);
+    remove_chunk(0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    expect_whole(0);
+}
+
+/* D36: a write makes a new chunk while the periodic commit waits for its sync. */
+static void chunk_made_during_a_sync(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE - 1000, 500, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(CHUNK_SIZE - 500, 500);
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_BUSY;
+    head->fail_count = 1;
+    struct file_data *fd = df.handle->file->data;
+    flush_start(fd, FLUSH_ORDERED, client_deadline(df.client), flush_nobody_waits, NULL);
+    write_uncommitted(CHUNK_SIZE, 500);
+    while (!list_empty(&fd->flushes))
+        data_sleep_ms(1);
+    remove_chunk(1);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), CHUNK_SIZE);
+    CU_ASSERT_EQUAL(append(100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, CHUNK_SIZE + 100);
+    client_release(df.handle);
+}
+
+/* D36, L18: with the chunkservers away, a recall ends before the leader would end the session. */
+static void recall_outlasts_no_session(void)
+{
+    data_teardown();
+    data_setup_with(0, 35000);
+    data_be_mount();
+    data_create("a");
+    write_uncommitted(0, 500);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    uint64_t start_ms = loop_now_ms();
+    recall_and_wait();
+    CU_ASSERT(loop_now_ms() - start_ms < 25000);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    expect_whole(500);
+}
+
+#define TESTS(T)                              \
+    T(bad_block_is_read_elsewhere)            \
+    T(lost_chunk_is_an_error)                 \
+    T(lost_end_is_an_error)                   \
+    T(lost_end_of_a_new_chunk)                \
+    T(forgotten_chunk_is_not_committed)       \
+    T(forgotten_growth_is_taken_back)         \
+    T(refused_write_takes_growth_back)        \
+    T(recall_takes_growth_back)               \
+    T(recall_syncs_small_growth)              \
+    T(later_growth_stays)                     \
+    T(late_sync_commits_nothing)              \
+    T(append_after_a_refused_write_stays)     \
+    T(growth_taken_back_is_no_hole_with_data) \
+    T(vanished_chunk_is_told_once)            \
+    T(chunk_made_during_a_sync)               \
+    T(recall_outlasts_no_session)             \
+    T(full_store_is_told_once)                \
+    T(write_follows_the_new_head)             \
+    T(write_leaves_a_dead_head)               \
+    T(sync_has_one_deadline)                  \
+    T(next_sync_waits_for_the_rest)           \
+    T(silent_replica_is_left)                 \
+    T(deadline_is_kept)                       \
+    T(release_during_a_flush)                 \
+    T(close_leaves_the_error)                 \
+    T(lost_session_drops_data)                \
+    T(chunk_of_a_failed_commit)               \
+    T(chunk_of_a_lost_session)                \
+    T(late_sync_after_a_power_cut)            \
     T(sync_after_a_power_cut)
 
 CU_TestInfo tests_data_faults[] = {
