@@ -505,7 +505,7 @@ static CU_TestInfo tests[] = {
 #undef T
         CU_TEST_INFO_NULL};
 
-extern CU_TestInfo allowlist_tests[], order_tests[], own_store_tests[], pace_tests[];
+extern CU_TestInfo allowlist_tests[], order_tests[], own_store_tests[], pace_tests[], proof_tests[];
 
 int main(int argc, char **argv)
 {
@@ -515,6 +515,7 @@ int main(int argc, char **argv)
         {"chunkserver/chain/own_store", NULL, NULL, core_start, core_stop, own_store_tests},
         {"chunkserver/chain/resync", NULL, NULL, core_start, core_stop, tests},
         {"chunkserver/chain/pace", NULL, NULL, core_start, core_stop, pace_tests},
+        {"chunkserver/chain/proof", NULL, NULL, core_start, core_stop, proof_tests},
         CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }
