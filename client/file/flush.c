@@ -171,12 +171,21 @@ static bool needs_no_commit(const struct flush *flush)
            f->error_count == flush->errors_before && !has_made(flush->fd);
 }
 
-/* D36: the chunkservers and the leader are silent, perhaps without power. A commit could arrive
- * when they return, before a sync has found out. With a leader, other mounts may be waiting. */
+static bool is_recalled(const struct file_data *fd)
+{
+    LIST_EACH(node, &fd->flushes)
+    if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
+        return true;
+    return false;
+}
+
+/* D36: the chunkservers are silent, perhaps without power. Only a close or a recall cannot wait for
+ * them. If the leader is silent, too, a commit would help neither, and could arrive at any time. */
 static bool must_not_commit(const struct flush *flush)
 {
-    return flush->late && client_lease_ms() >= flush->f->c->cache.until_ms &&
-           growth_bytes(flush->fd) > 0;
+    bool is_awaited = flush->kind == FLUSH_CLOSE || is_recalled(flush->fd);
+    bool has_leader = client_lease_ms() < flush->f->c->cache.until_ms;
+    return flush->late && !(is_awaited && has_leader) && growth_bytes(flush->fd) > 0;
 }
 
 static void commit(struct flush *flush)
@@ -305,14 +314,6 @@ static void cancel_syncs(struct flush *flush)
         list_remove(&sync->node);
         free(sync);
     }
-}
-
-static bool is_recalled(const struct file_data *fd)
-{
-    LIST_EACH(node, &fd->flushes)
-    if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
-        return true;
-    return false;
 }
 
 /* To hold up a recall any longer would cost the session, with all its locks and unsent data. */

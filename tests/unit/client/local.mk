@@ -23,6 +23,7 @@ check_PROGRAMS += %D%/test-client-data
     %D%/test_copies.c \
     %D%/test_data.c \
     %D%/test_data_faults.c \
+    %D%/test_data_power.c \
     %D%/test_data_model.c \
     %D%/test_data_others.c \
     %D%/test_data_write_behind.c \

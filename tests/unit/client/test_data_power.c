@@ -1,0 +1,394 @@
+/* The data path after a power cut of the chunkservers: late syncs, lost ends, and growth. */
+#include "client/core/clock.h"
+#include "client/core/table.h"
+#include "client/file/data.h"
+#include "tests/unit/client/data_fixture.h"
+
+static void write_one(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 8192, 1), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+}
+
+/* P1: what was written, and not synced, when all its servers lost power may be gone: a sync later
+ * must not say that it is there. When only the processes died it is. */
+static void sync_after_a_power_cut(void)
+{
+    write_one();
+    fake_cluster_power_cut(df.cluster, false);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), 0); /* told once */
+    CU_ASSERT_EQUAL(data_write(0, 4096, 3), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    client_release(df.handle);
+    data_sleep_ms(50);
+    fake_cluster_power_cut(df.cluster, true);
+    data_open(2); /* the file was closed meanwhile */
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
+static void close_and_age(void)
+{
+    uint64_t until_ms = loop_now_ms() + 200;
+    df.client->data->unsynced_ms = 100;
+    client_release(df.handle);
+    while (df.client->data->heard_ms < until_ms)
+        data_sleep_ms(20);
+}
+
+/* D33: however late the sync comes. A file whose servers have stayed up is forgotten. */
+static void late_sync_after_a_power_cut(void)
+{
+    write_one();
+    close_and_age();
+    CU_ASSERT_EQUAL(df.client->data->unsynced.count, 0);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    fake_cluster_stop(df.cluster);
+    client_heard_table(df.client, df.cluster->table.version);
+    close_and_age();
+    fake_cluster_start(df.cluster, true);
+    client_heard_table(df.client, df.cluster->table.version);
+    data_open(2);
+    close_and_age();
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    client_release(df.handle);
+}
+
+static void on_seek(void *arg, int status, uint64_t offset)
+{
+    (void)offset;
+    data_on_done(arg, status);
+}
+
+/* All copies of the file's chunks end there, as after a power cut. */
+static void lose_end(uint32_t length)
+{
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        if (df.cluster->chunks[i].id.inode == 2 && df.cluster->chunks[i].length > length)
+            df.cluster->chunks[i].length = length;
+}
+
+/* D8: what was committed and is not there is an error, until a truncate takes it away. */
+static void lost_end_is_an_error(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_truncate(1 << 20), 0);
+    client_release(df.handle);
+    lose_end(5000);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 8192), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT_EQUAL(data_read(4096, 904), 0); /* a stream, which reads ahead */
+    CU_ASSERT_EQUAL(data_read(4096, 905), -ERR_LOST_CHUNK);
+    data_begin();
+    client_seek(df.handle, 0, CLIENT_SEEK_HOLE, on_seek, NULL);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_truncate(5000), 0);
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(0, 8292), 0);
+    CU_ASSERT(data_is_pattern(0, 5000, 1) && data_is_zero(5000, 3192));
+    client_release(df.handle);
+}
+
+/* D8: the same of a new chunk that the leader has not heard of. The file ends before it. */
+static void lost_end_of_a_new_chunk(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0);
+    while (df.handle->file->data->piece_count != 0)
+        data_sleep_ms(1);
+    lose_end(0);
+    CU_ASSERT_EQUAL(data_write(WINDOW_SIZE, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
+    client_release(df.handle);
+}
+
+/* The chunkservers have it, and the leader has not heard of it. */
+static void write_uncommitted(uint64_t offset, uint32_t size)
+{
+    CU_ASSERT_EQUAL(data_write(offset, size, 2), 0);
+    df.handle->file->data->push = true;
+    write_send(df.handle->file->data);
+    while (df.handle->file->data->piece_count != 0)
+        data_sleep_ms(1);
+}
+
+static void recall_and_wait(void)
+{
+    df.cluster->recalled = client_handle_inode(df.handle);
+    while (df.cluster->claimed != DELEG_MODE_NONE || df.handle->file->dirty)
+        data_sleep_ms(1);
+}
+
+/* The file has that size, all of it can be read, and it can grow. */
+static void expect_whole(uint32_t size)
+{
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, size);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), size);
+    CU_ASSERT_EQUAL(data_write(size, 100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_read(0, 1 << 20), 0);
+    CU_ASSERT_EQUAL(df.read_size, size + 100);
+    CU_ASSERT(data_is_pattern(size, 100, 3));
+    client_release(df.handle);
+}
+
+/* D36: SQLite's journal. The fsync that reports the loss must not commit it. */
+static void forgotten_chunk_is_not_committed(void)
+{
+    data_create("a");
+    write_uncommitted(0, 8720);
+    lose_end(0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(df.cluster->slot_count[2], 0);
+    expect_whole(0);
+}
+
+static void lose_growth(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(8192, 500);
+    lose_end(8192);
+    fake_cluster_power_cut(df.cluster, true);
+}
+
+/* D36: a log, whose loss is found by an fsync, by the next write, or by a recall. */
+static void forgotten_growth_is_taken_back(void)
+{
+    lose_growth();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+static void refused_write_takes_growth_back(void)
+{
+    lose_growth();
+    CU_ASSERT_EQUAL(data_write(8692, 500, 2), 0);
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    expect_whole(8192);
+}
+
+static void recall_takes_growth_back(void)
+{
+    data_be_mount();
+    lose_growth();
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+/* D36: a recall syncs growth, sent or not. It syncs no overwrite and no stream; nor does a close.
+ */
+static void recall_syncs_small_growth(void)
+{
+    data_be_mount();
+    data_create("a");
+    write_uncommitted(0, 8192);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(df.cluster->commit_unsynced, 0);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 2);
+    CU_ASSERT_EQUAL(data_write(0, 100, 2), 0);
+    recall_and_wait();
+    for (unsigned i = 1; i <= 5; i++)
+        CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_write(6 << 20, 100, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->syncs, 2);
+    client_release(df.handle);
+}
+
+/* D36: growth that came after the power cut stays. An older write is still reported by fsync. */
+static void later_growth_stays(void)
+{
+    data_be_mount();
+    write_one();
+    fake_cluster_power_cut(df.cluster, true);
+    write_uncommitted(8192, 500);
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8692);
+}
+
+/* D36: the blackout outlasts the fsync. Neither that nor the close after it commits the loss. */
+static void late_sync_commits_nothing(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    lose_growth();
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    df.cluster->is_silent = true;
+    df.client->cache.until_ms = 0;
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    df.cluster->is_silent = false;
+    CU_ASSERT_EQUAL(data_flush(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+/* D36: the same while the leader is up. */
+static void late_sync_leaves_the_leader_alone(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    lose_growth();
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_whole(8192);
+}
+
+static int append(uint32_t size, uint64_t seed)
+{
+    struct client_append place = {0};
+    data_begin();
+    client_append(df.handle, &place, data_pattern(size, seed), 0, size, data_on_done, NULL);
+    return data_wait();
+}
+
+/* D36: a refused write has ended the file. What another program appends then stays. */
+static void append_after_a_refused_write_stays(void)
+{
+    lose_growth();
+    write_uncommitted(8692, 500);
+    struct client_handle *first = df.handle;
+    data_open(2);
+    CU_ASSERT_EQUAL(append(100, 4), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8292);
+    client_release(df.handle);
+    client_release(first);
+}
+
+/* D36: the bytes have survived after all. They must not come back in a hole. */
+static void growth_taken_back_is_no_hole_with_data(void)
+{
+    data_be_mount();
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(8192, 500);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), 8192);
+    CU_ASSERT_EQUAL(data_write(9000, 100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(8192, 808), 0);
+    CU_ASSERT(data_is_zero(0, 808));
+    client_release(df.handle);
+}
+
+static void remove_chunk(uint32_t index)
+{
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        if (df.cluster->chunks[i].id.inode == 2 && df.cluster->chunks[i].id.index == index)
+            df.cluster->chunks[i].id.generation = UINT32_MAX;
+}
+
+/* D36: the loss of a whole new chunk is told once. */
+static void vanished_chunk_is_told_once(void)
+{
+    data_create("a");
+    write_uncommitted(0, 8720);
+    remove_chunk(0);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    expect_whole(0);
+}
+
+/* D36: a write makes a new chunk while the periodic commit waits for its sync. */
+static void chunk_made_during_a_sync(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE - 1000, 500, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    write_uncommitted(CHUNK_SIZE - 500, 500);
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_BUSY;
+    head->fail_count = 1;
+    struct file_data *fd = df.handle->file->data;
+    flush_start(fd, FLUSH_ORDERED, client_deadline(df.client), flush_nobody_waits, NULL);
+    write_uncommitted(CHUNK_SIZE, 500);
+    while (!list_empty(&fd->flushes))
+        data_sleep_ms(1);
+    remove_chunk(1);
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(file_size(df.handle->file), CHUNK_SIZE);
+    CU_ASSERT_EQUAL(append(100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, CHUNK_SIZE + 100);
+    client_release(df.handle);
+}
+
+/* D36, L18: with the chunkservers away, a recall ends before the leader would end the session. */
+static void recall_outlasts_no_session(void)
+{
+    data_teardown();
+    data_setup_with(0, 35000);
+    data_be_mount();
+    data_create("a");
+    write_uncommitted(0, 500);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    uint64_t start_ms = loop_now_ms();
+    recall_and_wait();
+    CU_ASSERT(loop_now_ms() - start_ms < 25000);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    expect_whole(500);
+}
+
+#define TESTS(T)                              \
+    T(sync_after_a_power_cut)                 \
+    T(late_sync_after_a_power_cut)            \
+    T(lost_end_is_an_error)                   \
+    T(lost_end_of_a_new_chunk)                \
+    T(forgotten_chunk_is_not_committed)       \
+    T(forgotten_growth_is_taken_back)         \
+    T(refused_write_takes_growth_back)        \
+    T(recall_takes_growth_back)               \
+    T(recall_syncs_small_growth)              \
+    T(later_growth_stays)                     \
+    T(late_sync_commits_nothing)              \
+    T(late_sync_leaves_the_leader_alone)      \
+    T(append_after_a_refused_write_stays)     \
+    T(growth_taken_back_is_no_hole_with_data) \
+    T(vanished_chunk_is_told_once)            \
+    T(chunk_made_during_a_sync)               \
+    T(recall_outlasts_no_session)
+
+CU_TestInfo tests_data_power[] = {
+#define T(name) {#name, name},
+    TESTS(T)
+#undef T
+        CU_TEST_INFO_NULL};
