@@ -141,11 +141,21 @@ def metadata_is_whole(s):
         must(s, 'fsck')
 
 
+def garbage(s):
+    """The chunks of removed files, and those of an earlier generation."""
+    inodes = {status.st_ino for status in files_below(s, '')[0]}
+    ids = {chunk: [int(part, 16) for part in chunk[1].split('.')] for chunk in chunk_files.everything(s.site.work)}
+    newest = {(inode, index): generation for inode, index, generation in sorted(ids.values())}
+    return {chunk for chunk, (inode, index, generation) in ids.items() if inode not in inodes or generation < newest[inode, index]}
+
+
 def space_returns(s):
     """removing everything gives the space back, and health is OK"""
     def left():
-        return sorted(chunk_files.everything(s.site.work))
+        return sorted(set(chunk_files.everything(s.site.work)) - revived)
 
+    # Deletes are not flushed. A power cut brings the last ones back, and the inventory takes ten minutes to remove them.
+    revived = garbage(s) if may_have_lost_unsynced(s) else set()
     mount = s.site.admin.mount
     if subprocess.run(['rm', '-r', *glob.glob(f'{mount}/*')]).returncode != 0 or subprocess.run(['sync', mount]).returncode != 0:
         journal.finding('rm -r has failed')
