@@ -95,7 +95,10 @@ static void reply(struct chain *c, const struct shard *s, uint64_t request, uint
 {
     CHECK(c->read_count > 0);
     c->read_count--;
-    work_reply(c, request, status ? status : serve_check(c, s));
+    /* "No such chunk" is a result, too. A member that has left the chain cannot know it. */
+    if ((status == 0 || status == -ERR_LOST_CHUNK) && serve_check(c, s) != 0)
+        status = serve_check(c, s);
+    work_reply(c, request, status);
     c->work->items[c->work->count - 1].result = result;
 }
 

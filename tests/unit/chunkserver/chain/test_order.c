@@ -471,6 +471,17 @@ static void read_waits_for_the_ack(void)
     CU_ASSERT_EQUAL(reply_of(12), -ERR_NO_LEASE);
 }
 
+/* A resync may have removed the copy while the read was at the store. */
+static void late_read_says_no_lost_chunk(void)
+{
+    view(1, 2, CHAIN_OF(1, 2));
+    client_read(10, 1);
+    struct chain_work read = work_at(CHAIN_WORK_STORE_READ, 0);
+    view(2, 1, CHAIN_OF(1, 2));
+    done(read.id, -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(reply_of(10), -ERR_NOT_SYNCED);
+}
+
 /* A member that is not in sync never serves (D2). */
 static void syncing_member_refuses(void)
 {
@@ -558,6 +569,7 @@ static void malformed_requests_are_refused(void)
     T(failed_store_is_out_of_sync)           \
     T(failed_store_alone_is_an_error)        \
     T(read_waits_for_the_ack)                \
+    T(late_read_says_no_lost_chunk)          \
     T(syncing_member_refuses)                \
     T(memory_is_bounded)                     \
     T(malformed_requests_are_refused)
