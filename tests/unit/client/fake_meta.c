@@ -87,7 +87,7 @@ static void with_caller(struct fake_meta *m, struct rpc_request *req)
         return;
     struct fake_reply a = {0};
     fake_execute(m, &a, req);
-    req->is_leased = true;
+    req->is_leased = !m->leases_nothing;
     if (sequence == 0 && m->is_slow) {
         m->is_slow = false;
         m->late = req;

@@ -47,6 +47,7 @@ struct fake_meta {
 
     /* leases: all that is answered is leased under this number */
     uint64_t leased;
+    bool leases_nothing;       /* as a leader whose table of leases is full */
     struct rpc_request *alive; /* a keep-alive that waits */
     uint64_t alive_ms;         /* since then */
     struct loop_timer alive_timer;

@@ -427,6 +427,24 @@ static void numbers_are_given_up_before_others_come(void)
     CU_ASSERT(fx.meta->private_from >= end);
 }
 
+/* Others may change what is no longer private. Without a lease no recall would tell of that. */
+static void what_is_not_leased_is_forgotten(void)
+{
+    uint64_t d = begin("d");
+    fx.meta->leases_nothing = true;
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    uint64_t a = fx.attr.inode;
+    sync_all();
+    CU_ASSERT_PTR_NOT_NULL(client_known_attr(fx.client, a));
+    write_behind_recalled(fx.client);
+    for (unsigned i = 0; i < WAITS_MAX && inode_is_private(fx.client, a); i++)
+        fx_sleep_ms(1);
+    fx.meta->inodes[a].attr.mode = S_IFDIR | 0701;
+    fx.meta->inodes[a].attr.version += 1000;
+    CU_ASSERT_EQUAL(fx_getattr(a), 0);
+    CU_ASSERT_EQUAL(fx.attr.mode, S_IFDIR | 0701);
+}
+
 /* What was made, closed and removed at once is no orphan; and what is large is removed by itself,
  * for it is work for the leader. */
 static void removes_what_is_closed(void)
@@ -467,6 +485,7 @@ CU_TestInfo tests_write_behind[] = {
     {"what is gone is not remembered", what_is_gone_is_not_remembered},
     {"a directory knows itself", a_dir_knows_itself},
     {"numbers are given up before others come", numbers_are_given_up_before_others_come},
+    {"what is not leased is forgotten", what_is_not_leased_is_forgotten},
     {"removes what is closed", removes_what_is_closed},
     CU_TEST_INFO_NULL,
 };

@@ -549,6 +549,17 @@ static void random_operations_equal_a_model(void)
         free(models[i].bytes);
 }
 
+/* D31: a kill loses no write, so the suspect's header is not ahead of its blocks. */
+static void killed_suspect_keeps_its_version(void)
+{
+    struct store_entry e;
+    struct chunk_id id = id_of(1);
+    CU_ASSERT_EQUAL(put(1, 0, "a", 1, 1), 0);
+    reopen_killed();
+    CU_ASSERT_EQUAL_FATAL(store_stat(f.store, &id, &e), 0);
+    CU_ASSERT((e.flags & STORE_ENTRY_SUSPECT) && store_version_holds(f.store, &e));
+}
+
 #define TESTS(T)                          \
     T(failed_flush_is_final)              \
     T(failed_flush_is_told)               \
@@ -561,6 +572,7 @@ static void random_operations_equal_a_model(void)
     T(half_made_chunk_is_none)            \
     T(torn_write_is_suspect)              \
     T(resolved_suspect_has_real_holes)    \
+    T(killed_suspect_keeps_its_version)   \
     T(rot_is_no_torn_write)               \
     T(torn_append_is_cut_off)             \
     T(suspects_are_few)                   \
