@@ -5,7 +5,7 @@ import journal
 from cluster import wait_for
 from events import PATIENCE_S, Busy, Row
 from faults import all_of
-from machines import CHUNK, META, join_line
+from machines import CHUNK, META, join_line, read_text
 from workloads import DIRECTORIES, QUOTA
 
 NOT_FOUND, REFUSED, NOTHING_TO_DO = 3, 7, 10  # exit codes
@@ -69,6 +69,7 @@ def replace_metaserver(e):
     with open(f'{new.directory}/config/metaserver.conf', 'w') as file:
         file.write(f'[node]\nid = {number}\ndata = /var/lib/cairn/m{number}\njoin = yes\n[net]\nlisten = {new.address}:7001\n')
     new.start(META)
+    wait_for(PATIENCE_S, lambda: f'meta.start id=m{number} ' in read_text(new.log(META)))  # a first start needs room
     new.meta_number = number
     e.release((new, META), (new, 'system'))
     e.insist('meta', 'add', f'{number}={new.address}:7001', '-t', 60)
@@ -93,13 +94,14 @@ def maintenance(e):
 
 
 def change_key(e):
-    """A host that is away is shut out, by design. So no process or link fails meanwhile; disks do, and jobs run."""
+    """A host that is away is shut out, by design. So no process, link or disk fails meanwhile; jobs run."""
     def is_everybody_there():
         lines = e.site.health()
         return (lines is not None and not any(re.match(r'\w*(_DOWN|LEADER|HANGS)', line) for line in lines) and
                 all(client.has_session() for client in e.site.clients))
 
-    e.claim('members', *e.site.daemons(), *((host, 'link') for host in e.site.hosts), within_s=20)
+    e.claim('members', *e.site.daemons(), *((host, 'link') for host in e.site.hosts),
+            *((server, disk) for server in e.site.servers for disk in server.DISKS), within_s=20)
     if wait_for(30, is_everybody_there, 1):
         e.begin('of the cluster')
         e.insist('key', 'change', '--yes', host=e.chance.choice(e.site.servers))
