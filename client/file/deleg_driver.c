@@ -367,7 +367,7 @@ static void write_out(struct file_deleg *t)
         return;
     }
     t->is_writing = true;
-    flush_start(fd, FLUSH_ORDERED, client_deadline(t->c), on_written, t);
+    flush_start(fd, FLUSH_RECALL, client_deadline(t->c), on_written, t);
 }
 
 static int compare(const void *a, const void *b)

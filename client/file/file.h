@@ -102,6 +102,7 @@ void file_data_release(struct client_file *f);
 enum flush_kind {
     FLUSH_CLOSE,   /* commits what the chunkservers have acknowledged */
     FLUSH_ORDERED, /* no program has asked for it. Syncs an open file's growth first (growth.c) */
+    FLUSH_RECALL,  /* the same, while another client waits for the file */
     FLUSH_FSYNC,
     FLUSH_FDATASYNC,
 };

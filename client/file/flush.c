@@ -429,9 +429,9 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
 {
     struct client_file *f = fd->f;
     struct flush *flush = xcalloc(1, sizeof *flush);
-    bool is_for_recall = kind == FLUSH_ORDERED && done != flush_nobody_waits;
-    if (kind == FLUSH_ORDERED && !(file_has_writer(f) && growth_is_ordered(fd)))
-        kind = FLUSH_CLOSE;
+    bool is_for_recall = kind == FLUSH_RECALL;
+    if (kind == FLUSH_ORDERED || is_for_recall)
+        kind = file_has_writer(f) && growth_is_ordered(fd) ? FLUSH_ORDERED : FLUSH_CLOSE;
     bool syncs_data = is_fsync(kind) || (kind == FLUSH_ORDERED && f->dirty_end > f->attr.size);
     *flush = (struct flush){
         .fd = fd,
