@@ -33,8 +33,9 @@ static bool session_is_up(const struct client *c)
  * one. */
 static bool is_void(const struct meta_call *call)
 {
-    return (call->code == MSG_meta_many || call->code == MSG_meta_commit) && call->asked_in != 0 &&
-           call->asked_in != call->c->session.id;
+    return (call->code == MSG_meta_many || call->code == MSG_meta_commit ||
+            call->ends_with_session) &&
+           call->asked_in != 0 && call->asked_in != call->c->session.id;
 }
 
 /* L39: a program's change that is about to be sent in a session for the first time. The program may

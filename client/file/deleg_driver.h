@@ -52,7 +52,8 @@ bool delegs_may_show(const struct client *c, uint64_t inode);
  * than what other mounts write now (L16). */
 bool delegs_was_lost(const struct client *c, uint64_t inode);
 /* D9: a dead client may have left uncommitted bytes in chunks. The leader reports that with each
- * open and delegation request. A new chunk generation ends it. */
+ * open and delegation request. So may this mount, after a failed write (D40). A new chunk
+ * generation ends it. */
 bool delegs_is_unclean(const struct client *c, uint64_t inode);
 void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 

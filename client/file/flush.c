@@ -7,7 +7,9 @@
 
 #include "client/core/clock.h"
 #include "client/core/queue.h"
+#include "client/file/attr.h"
 #include "client/file/data.h"
+#include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -29,6 +31,7 @@ struct flush {
     enum flush_kind kind;
     bool abandoned;
     bool is_for_recall;
+    bool has_renewed;
     bool stays_dirty; /* it has left the commit to the next one */
     int late;         /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
     uint64_t deadline_ms;    /* of the whole call */
@@ -95,24 +98,66 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
     return slots;
 }
 
-static void finish(struct flush *flush)
+static bool has_made(const struct file_data *fd)
 {
-    struct file_data *fd = flush->fd;
-    struct client_file *f = file_hold(flush->f);
-    bool failed = f->error_count != flush->errors_before;
-    uint64_t abandons = fd->abandons;
-    if (!flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
-        fd->piece_count == 0 && f->dirty)
-        file_data_clean(fd);
-    flush_end(flush, failed ? f->error : flush->late);
-    if (f->data == fd && fd->abandons == abandons)
-        advance(fd);
-    file_drop(f);
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
+        if (((const struct chunk_state *)e->value)->made)
+            return true;
+    return false;
 }
 
 static bool is_late(int status)
 {
     return status != 0 && err_retry(status) == RETRY_LATER;
+}
+
+static void finish(struct flush *flush);
+
+static void on_renewed(void *arg, int status, const struct wire_attr *attr)
+{
+    struct flush *flush = arg;
+    (void)attr;
+    if (flush->abandoned) {
+        flush_free(flush);
+        return;
+    }
+    if (status == 0)
+        delegs_set_unclean(flush->f->c, flush->f->inode, false);
+    else if (is_late(status))
+        flush->late = status;
+    finish(flush);
+}
+
+/* D40: chunks may have bytes behind the file's end, and only this mount knows. A new generation
+ * makes each later writer zero a gap. The file stays dirty until then, which holds up a recall. */
+static void renew(struct flush *flush)
+{
+    struct client_file *f = flush->f;
+    struct client_caller writer = {.uid = f->writer_uid, .gid = f->writer_gid};
+    flush->has_renewed = true;
+    file_renew(f, &writer, true, client_deadline(f->c), on_renewed, flush);
+}
+
+static void finish(struct flush *flush)
+{
+    struct file_data *fd = flush->fd;
+    bool is_last = !flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
+                   fd->piece_count == 0 && flush->f->dirty;
+    if (is_last && !flush->has_renewed && delegs_is_unclean(flush->f->c, flush->f->inode) &&
+        !has_made(fd)) {
+        renew(flush);
+        return;
+    }
+    struct client_file *f = file_hold(flush->f);
+    bool failed = f->error_count != flush->errors_before;
+    uint64_t abandons = fd->abandons;
+    if (is_last)
+        file_data_clean(fd);
+    flush_end(flush, failed ? f->error : flush->late);
+    if (f->data == fd && fd->abandons == abandons)
+        advance(fd);
+    file_drop(f);
 }
 
 static void on_committed(void *arg, int status)
@@ -150,15 +195,6 @@ static void on_committed(void *arg, int status)
         flush->f->growth_told = flush->growth;
     }
     finish(flush);
-}
-
-static bool has_made(const struct file_data *fd)
-{
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
-        if (((const struct chunk_state *)e->value)->made)
-            return true;
-    return false;
 }
 
 /* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
@@ -368,8 +404,11 @@ void flush_check(struct file_data *fd)
         return;
     fd->flushes_of_data = 0;
     /* Nothing behind a write that failed is said to be there. What is written from now on is. */
-    if (fd->fail_floor < fd->f->dirty_end)
+    if (fd->fail_floor < fd->f->dirty_end) {
+        if (fd->f->dirty_end > fd->f->attr.size)
+            delegs_set_unclean(fd->f->c, fd->f->inode, true);
         fd->f->dirty_end = fd->fail_floor;
+    }
     fd->fail_floor = UINT64_MAX;
     LIST_EACH(node, &fd->flushes)
     {

@@ -277,7 +277,12 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
     } else if (req->code == MSG_meta_setattr) {
         DECODE(meta_setattr, req);
         k->setattrs++;
-        set_size(k, r.inode, r.size);
+        if (r.valid & SETATTR_GENERATION) {
+            k->files[r.inode].chunk_generation++;
+            changed(k, r.inode);
+        } else {
+            set_size(k, r.inode, r.size);
+        }
         reply_entry(req, &k->files[r.inode]);
     } else {
         DECODE(meta_chunks, req);

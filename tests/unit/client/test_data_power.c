@@ -289,21 +289,58 @@ static void append_after_a_refused_write_stays(void)
     client_release(first);
 }
 
-/* D36: the bytes have survived after all. They must not come back in a hole. */
-static void growth_taken_back_is_no_hole_with_data(void)
+/* The file ends at 8192, and its chunk has more. A write leaves a gap there. */
+static void expect_zeros_in_gap(void)
+{
+    CU_ASSERT_EQUAL(file_size(df.handle->file), 8192);
+    CU_ASSERT_EQUAL(data_write(9000, 100, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_read(8192, 808), 0);
+    CU_ASSERT(data_is_zero(0, 808));
+    CU_ASSERT_EQUAL(data_read(0, 8192), 0);
+    CU_ASSERT(data_is_pattern(0, 8192, 1));
+    client_release(df.handle);
+}
+
+static void keep_forgotten_growth(void)
 {
     data_be_mount();
     write_one();
     CU_ASSERT_EQUAL(data_fsync(), 0);
     write_uncommitted(8192, 500);
     fake_cluster_power_cut(df.cluster, true);
+}
+
+/* D36: the bytes have survived after all. They must not come back in a hole. */
+static void growth_taken_back_is_no_hole_with_data(void)
+{
+    keep_forgotten_growth();
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
-    CU_ASSERT_EQUAL(file_size(df.handle->file), 8192);
-    CU_ASSERT_EQUAL(data_write(9000, 100, 3), 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(data_read(8192, 808), 0);
-    CU_ASSERT(data_is_zero(0, 808));
-    client_release(df.handle);
+    expect_zeros_in_gap();
+}
+
+/* D40: nor for the next writer. After a recall this mount knows no more than any other. */
+static void next_writer_sees_no_growth_taken_back(void)
+{
+    keep_forgotten_growth();
+    recall_and_wait();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    expect_zeros_in_gap();
+}
+
+/* D40: the same for a write that arrived behind one that failed. */
+static void next_writer_sees_nothing_behind_a_failed_write(void)
+{
+    data_be_mount();
+    write_one();
+    write_uncommitted(8500, 400);
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_FILE_TOO_BIG;
+    head->fail_count = 1;
+    write_uncommitted(8192, 100);
+    recall_and_wait();
+    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    expect_zeros_in_gap();
 }
 
 static void remove_chunk(uint32_t index)
@@ -368,23 +405,25 @@ static void recall_outlasts_no_session(void)
     expect_whole(500);
 }
 
-#define TESTS(T)                              \
-    T(sync_after_a_power_cut)                 \
-    T(late_sync_after_a_power_cut)            \
-    T(lost_end_is_an_error)                   \
-    T(lost_end_of_a_new_chunk)                \
-    T(forgotten_chunk_is_not_committed)       \
-    T(forgotten_growth_is_taken_back)         \
-    T(refused_write_takes_growth_back)        \
-    T(recall_takes_growth_back)               \
-    T(recall_syncs_small_growth)              \
-    T(later_growth_stays)                     \
-    T(late_sync_commits_nothing)              \
-    T(late_sync_leaves_the_leader_alone)      \
-    T(append_after_a_refused_write_stays)     \
-    T(growth_taken_back_is_no_hole_with_data) \
-    T(vanished_chunk_is_told_once)            \
-    T(chunk_made_during_a_sync)               \
+#define TESTS(T)                                      \
+    T(sync_after_a_power_cut)                         \
+    T(late_sync_after_a_power_cut)                    \
+    T(lost_end_is_an_error)                           \
+    T(lost_end_of_a_new_chunk)                        \
+    T(forgotten_chunk_is_not_committed)               \
+    T(forgotten_growth_is_taken_back)                 \
+    T(refused_write_takes_growth_back)                \
+    T(recall_takes_growth_back)                       \
+    T(recall_syncs_small_growth)                      \
+    T(later_growth_stays)                             \
+    T(late_sync_commits_nothing)                      \
+    T(late_sync_leaves_the_leader_alone)              \
+    T(append_after_a_refused_write_stays)             \
+    T(growth_taken_back_is_no_hole_with_data)         \
+    T(next_writer_sees_no_growth_taken_back)          \
+    T(next_writer_sees_nothing_behind_a_failed_write) \
+    T(vanished_chunk_is_told_once)                    \
+    T(chunk_made_during_a_sync)                       \
     T(recall_outlasts_no_session)
 
 CU_TestInfo tests_data_power[] = {
