@@ -94,6 +94,12 @@ void private_recall(struct metaserver *m, uint64_t session)
     leasing_go_on(m);
 }
 
+uint64_t private_wanted_since(const struct metaserver *m, uint64_t session)
+{
+    const struct private_block *p = sessions_private(m, session);
+    return p && p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS ? p->since_ms : 0;
+}
+
 static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t inode)
 {
     uint64_t owner = private_session(m, inode);

@@ -27,6 +27,8 @@ void private_ended(struct metaserver *m, const struct private_block *block);
 bool private_said(struct metaserver *m, uint64_t session, uint64_t from);
 /* Asks a live session to give up its private inodes. */
 void private_recall(struct metaserver *m, uint64_t session);
+/* Since when others wait for the session's private inodes; 0 = none does. */
+uint64_t private_wanted_since(const struct metaserver *m, uint64_t session);
 /* The session's `from` (struct private_block). While it is 0 the leader accepts no queued changes,
  * because the last leader may have shown these inodes to other clients. */
 uint64_t private_from(const struct metaserver *m, uint64_t session);

@@ -66,6 +66,8 @@ void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status
         uint64_t since_ms = claims_awaits_unknown(m->claims, s->id)
                                 ? m->leader_ready_ms
                                 : claims_wanted_since(m->claims, s->id);
+        if (since_ms == 0)
+            since_ms = private_wanted_since(m, s->id);
         if (since_ms != 0 && loop_now_ms() - since_ms > status->awaited_ms) {
             status->awaited_ms = loop_now_ms() - since_ms;
             status->awaited_session = s->id;
@@ -252,6 +254,13 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
     bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, s->moved_ms, now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         session_expire(m, s);
+}
+
+void sessions_held_up(struct metaserver *m, uint64_t session)
+{
+    struct session_state *s = session_find(m, session);
+    if (s)
+        s->moved_ms = loop_now_ms();
 }
 
 /* It has not said yet what it has, to this leader or since it got another number. */

@@ -23,7 +23,6 @@ enum {
     PEER_FRESH_MS = 3000,     /* what a peer said is worth so long */
     HAND_OVER_MS = 3000,      /* between two attempts */
     HAND_OVER_FOR_MS = 10000, /* so long a change is asked to come again rather than refused */
-    BATCH_WAIT_MS = 45000,    /* less than a call's limit: that mount's removals wait behind it */
     PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* in log and database, of what a client has answered */
     TIGHT_RESERVES = 4,       /* so the trash gives way well before new files are refused */
@@ -57,9 +56,7 @@ struct space {
     const char *place; /* the directory to free space in; "" = the limit is database_max */
     struct space_peer peers[RAFT_MEMBERS_MAX]; /* those heard last, members or not any more */
     uint64_t hand_over_at_ms;
-    /* Both count only while this node leads: it may have become leader with a full disk. */
-    uint64_t low_since_ms;   /* its own level is not OK */
-    uint64_t short_since_ms; /* the cluster has no room for write-behind's batches */
+    uint64_t low_since_ms; /* counts only while it leads: it may have begun with a full disk */
 };
 
 /* ---- looking ---- */
@@ -215,8 +212,6 @@ static void done(struct work *work)
     bool is_leader = raft_driver_is_leader(s->m->driver);
     if (!is_leader || s->level == SPACE_OK)
         s->low_since_ms = loop_now_ms();
-    if (!is_leader || !fs_is_refused_at(MSG_meta_many, space_of_cluster(s->m)))
-        s->short_since_ms = loop_now_ms();
     enum space_level level = judge(s);
     if (level != s->level)
         change(s, level);
@@ -304,9 +299,8 @@ int space_refusal(const struct metaserver *m, uint16_t code)
     enum space_level level = space_of_cluster(m);
     if (!fs_is_refused_at(code, level))
         return 0;
-    /* L44: programs were told that these changes are made. A refusal loses them, and the session.
-     */
-    if (code == MSG_meta_many && loop_now_ms() < s->short_since_ms + BATCH_WAIT_MS)
+    /* L44: programs were told that these changes are made. A refusal would lose them. */
+    if (code == MSG_meta_many)
         return -ERR_BUSY;
     bool is_new = s->level == SPACE_OK || loop_now_ms() < s->low_since_ms + HAND_OVER_FOR_MS;
     return is_new && find_successor(s) != 0 ? -ERR_BUSY : -ERR_NO_SPACE;

@@ -6,6 +6,10 @@ begin t0128-queue-waits-for-room
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 few_shards 16 --meta 3 --chunk 2
 cluster_up
+second=$work/second
+mkdir "$second"
+trap '"$cairn" umount --force "$second" > /dev/null 2>&1; finish' EXIT
+check "a second mount" "$cairn" mount "$D" "$second"
 all_metas() { for node in m1 m2 m3; do "$cairn" dev "$1" $node || return; done; }
 is_full() { "$cairn" status | grep -q META_DISK_FULL; }
 
@@ -15,7 +19,12 @@ check "a change is acknowledged without a leader" timeout 3 mkdir "$M/private/qu
 printf '[store]\nreserve = 1000TiB\n' | tee -a "$D"/m?/metaserver.conf > /dev/null
 check "they start with full disks" eval 'all_metas start && wait_for 60 is_full'
 check "the change is neither committed nor refused" eval '! timeout 5 sync "$M" && ! grep changes.lost "$D/mount/log"'
+is_awaited() { "$cairn" status | grep -q "CLIENT_AWAITED  others have waited [4-9][0-9] s"; }
+timeout 200 ls "$second/private" > /dev/null 2>&1 &
+check "another client waits longer than for a mount that is stuck" wait_for 100 is_awaited
+check "the change is still kept" eval '! grep changes.lost "$D/mount/log"'
 sed -i '/^reserve = 1000TiB/d' "$D"/m?/metaserver.conf
 check "they start with room" eval 'all_metas kill && all_metas start'
 check "the change is committed" timeout 60 sync "$M"
-check "and others see it" "$cairn" ls cairn:/private/queued
+wait
+check "and others see it" test -d "$second/private/queued"
