@@ -11,12 +11,13 @@ mkdir "$second"
 trap '"$cairn" umount --force "$second" > /dev/null 2>&1; finish' EXIT
 check "a second mount" "$cairn" mount "$D" "$second"
 all_metas() { for node in m1 m2 m3; do "$cairn" dev "$1" $node || return; done; }
+fill_disks() { printf '[store]\nreserve = 1000TiB\n' | tee -a "$D"/m?/metaserver.conf > /dev/null; }
 is_full() { "$cairn" status | grep -q META_DISK_FULL; }
 
 mkdir "$M/private" && sync "$M"
 check "the metaservers die" all_metas kill
 check "a change is acknowledged without a leader" timeout 3 mkdir "$M/private/queued"
-printf '[store]\nreserve = 1000TiB\n' | tee -a "$D"/m?/metaserver.conf > /dev/null
+fill_disks
 check "they start with full disks" eval 'all_metas start && wait_for 60 is_full'
 check "the change is neither committed nor refused" eval '! timeout 5 sync "$M" && ! grep changes.lost "$D/mount/log"'
 is_awaited() { "$cairn" status | grep -q "CLIENT_AWAITED  others have waited [4-9][0-9] s"; }
@@ -28,3 +29,7 @@ check "they start with room" eval 'all_metas kill && all_metas start'
 check "the change is committed" timeout 60 sync "$M"
 wait
 check "and others see it" test -d "$second/private/queued"
+
+fill_disks
+check "the disks are full again" eval 'all_metas kill && all_metas start && wait_for 60 is_full'
+check "the tool gets a session, and deletes" timeout 60 "$cairn" rm -r cairn:/private
