@@ -112,6 +112,13 @@ static bool is_late(int status)
     return status != 0 && err_retry(status) == RETRY_LATER;
 }
 
+/* L44: also a leader without room has done nothing. The file stays dirty, and the next flush asks
+ * again. */
+static bool is_put_off(int leader_status)
+{
+    return is_late(leader_status) || leader_status == -ERR_NO_SPACE;
+}
+
 static void finish(struct flush *flush);
 
 static void on_renewed(void *arg, int status, const struct wire_attr *attr)
@@ -124,7 +131,7 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
     }
     if (status == 0)
         delegs_set_unclean(flush->f->c, flush->f->inode, false);
-    else if (is_late(status))
+    else if (is_put_off(status))
         flush->late = status;
     finish(flush);
 }
@@ -168,7 +175,7 @@ static void on_committed(void *arg, int status)
         flush_free(flush);
         return;
     }
-    if (is_late(status)) {
+    if (is_put_off(status)) {
         flush->late = status;
     } else if (status != 0) {
         file_tell_dropped(flush->f, status);
@@ -188,7 +195,7 @@ static void on_committed(void *arg, int status)
         if ((uint64_t)state->index * CHUNK_SIZE + flush->slots[i].length > flush->f->attr.size)
             state->blocks_new = true;
     }
-    if (!is_late(status))
+    if (!is_put_off(status))
         fd->committed_count = flush->write_count;
     if (status == 0) {
         flush->f->blocks_told = flush->blocks_written;

@@ -258,6 +258,19 @@ static void expect_kept(uint64_t offset, uint64_t seed)
     CU_ASSERT(data_is_pattern(0, 8192, seed));
 }
 
+/* L44: the file is committed when the leader has room again. */
+static void commit_waits_for_room(void)
+{
+    write_one();
+    df.cluster->commit_fails = -ERR_NO_SPACE;
+    CU_ASSERT_EQUAL(data_write(8192, 500, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    df.cluster->commit_fails = 0;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 8692);
+    client_release(df.handle);
+}
+
 /* P1: the metadata was full, or did not answer, when a new chunk was committed. What is written to
  * that chunk afterwards and flushed without an error is there, for others, too. */
 static void chunk_of_a_failed_commit(void)
@@ -301,6 +314,7 @@ static void chunk_of_a_lost_session(void)
     T(release_during_a_flush)       \
     T(close_leaves_the_error)       \
     T(lost_session_drops_data)      \
+    T(commit_waits_for_room)        \
     T(chunk_of_a_failed_commit)     \
     T(chunk_of_a_lost_session)
 
