@@ -285,6 +285,22 @@ static void on_goodbye(void *arg, int status, uint16_t code, struct slice body, 
         loop_timer_start_ms(&closing->timer, 0);
 }
 
+static void note_dirty(struct client_file *f, void *arg)
+{
+    bool *is_any_dirty = arg;
+    *is_any_dirty = *is_any_dirty || f->dirty;
+}
+
+/* D40: a mount that leaves uncommitted bytes in chunks lets its session expire, as if it had been
+ * killed. That tells the next writers. */
+static bool may_close_session(struct client *c)
+{
+    bool is_any_dirty = false;
+    if (client_is_mount(c))
+        files_each(c, note_dirty, &is_any_dirty);
+    return c->session.state == SESSION_UP && !is_any_dirty;
+}
+
 static void say_goodbye(struct client_end *closing)
 {
     struct client *c = closing->c;
@@ -295,8 +311,9 @@ static void say_goodbye(struct client_end *closing)
         closing->status = (int)(intptr_t)untold->value;
     if (closing->status == 0 && c->queue.losses != c->queue.losses_told)
         closing->status = -ERR_IO;
-    loop_timer_start_ms(&closing->timer, c->session.state == SESSION_UP ? GOODBYE_MS : 0);
-    if (c->session.state != SESSION_UP)
+    bool closes = may_close_session(c);
+    loop_timer_start_ms(&closing->timer, closes ? GOODBYE_MS : 0);
+    if (!closes)
         return;
     c->session.is_leaving = true;
     struct bytes body = {0};

@@ -502,7 +502,10 @@ static void on_flushed(void *arg, int status)
     if (r->fd->abandons != r->abandons)
         return; /* resize_abandon comes next */
     r->deadline_ms = flush_deadline(r->fd, r->deadline_ms);
-    if (r->fd->piece_count != 0) { /* writes are under way still, and must not meet ours (B14) */
+    /* Writes under way must not meet ours (B14). Nor may the file grow over a failed one (D40). */
+    bool shows_failed =
+        status != 0 && r->size > file_size(r->f) && delegs_is_unclean(r->f->c, r->f->inode);
+    if (r->fd->piece_count != 0 || shows_failed) {
         r->status = status;
         tell_leader(r);
     } else {

@@ -67,7 +67,8 @@ struct fake_cluster {
     bool hold;                /* chunk writes are not answered until it is false */
 
     /* what was seen */
-    unsigned writes, reads, changes, syncs, commits, setattrs, overlaps, crc_wrong, repeats;
+    unsigned writes, reads, changes, syncs, commits, setattrs, goodbyes, overlaps, crc_wrong,
+        repeats;
     bool refuses_claims; /* -ERR_BUSY */
     unsigned claims, refused;
     uint8_t claimed;          /* enum deleg_mode, by the last claim */

@@ -348,6 +348,7 @@ static void dispatch(void *arg, struct rpc_request *req)
         shard_table_encode(&k->table, 0, &body);
         reply(req, MSG_shard_table_r, &body);
     } else if (req->code == MSG_session_close || req->code == MSG_late) {
+        k->goodbyes += req->code == MSG_session_close;
         encode_done_r(&body, &(struct msg_done_r){0});
         reply(req, MSG_done_r, &body);
     } else if (req->code == MSG_meta_credit && k->credit_bytes == 0) {

@@ -343,6 +343,18 @@ static void next_writer_sees_nothing_behind_a_failed_write(void)
     expect_zeros_in_gap();
 }
 
+/* D40: only a session that expires makes the next writer renew the file. */
+static void mount_with_uncommitted_bytes_closes_no_session(void)
+{
+    data_be_mount();
+    write_one();
+    write_uncommitted(8192, 500);
+    df.cluster->commit_fails = -ERR_NO_SPACE;
+    client_release(df.handle);
+    CU_ASSERT_EQUAL(data_close(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(df.cluster->goodbyes, 0);
+}
+
 static void remove_chunk(uint32_t index)
 {
     for (unsigned i = 0; i < FAKE_CHUNKS; i++)
@@ -422,6 +434,7 @@ static void recall_outlasts_no_session(void)
     T(growth_taken_back_is_no_hole_with_data)         \
     T(next_writer_sees_no_growth_taken_back)          \
     T(next_writer_sees_nothing_behind_a_failed_write) \
+    T(mount_with_uncommitted_bytes_closes_no_session) \
     T(vanished_chunk_is_told_once)                    \
     T(chunk_made_during_a_sync)                       \
     T(recall_outlasts_no_session)
