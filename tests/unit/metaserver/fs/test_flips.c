@@ -84,7 +84,7 @@ static void look_up_all(void)
 static void scan_all(void)
 {
     struct kv_view *view;
-    struct kv_cursor *cursor;
+    struct kv_cursor *cursor = NULL;
     struct slice found, value;
     uint8_t key[3];
     expect(kv->ops->read_begin(kv, &view) == 0 && kv->ops->cursor_open(view, &cursor) == 0);
