@@ -41,6 +41,15 @@ void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id
         l->rows[l->count++] = (struct rec_chunk_lacking){.target = target, .id = *id};
 }
 
+/* A resync flushes its copies at its end. So an unclean stop before that may leave one without a
+ * header, however old the chunk is. That is no fault of the disk. */
+void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect)
+{
+    const struct shard *s = shard_table_shard(&cs->table, w->copies, w->shard);
+    if (!is_suspect || (s && shard_has_in_sync(s, w->copies, cs->target)))
+        lacking_note(cs, cs->target, &w->chunk);
+}
+
 void lacking_told(struct chunkserver *cs, uint64_t end)
 {
     struct lacking *l = &cs->lacking;

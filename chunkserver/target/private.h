@@ -66,6 +66,7 @@ struct store_action {
     uint8_t *states;
     struct block_map *reserved; /* NULL = none */
     bool was_damaged;           /* an unusable copy was replaced by the source's */
+    bool was_suspect;           /* the index said so of that copy */
     bool put_away;              /* a copy of another version was replaced by a loss */
 };
 
@@ -537,6 +538,8 @@ void adopt_start(struct chunkserver *cs, const struct chain_work *item);
 /* CHAIN_WORK_STORE_EXPORT, on a worker. */
 int adopt_export(struct store_action *a);
 void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id);
+/* The same for an unusable copy on this disk, unless an unclean stop explains it. */
+void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect);
 /* The leader has the rows before `end`, which is first + count of the time of a heartbeat. */
 void lacking_told(struct chunkserver *cs, uint64_t end);
 

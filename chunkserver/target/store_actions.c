@@ -219,6 +219,7 @@ static int run_crcs(struct store_action *a)
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
         /* The source asks: nothing of a chunk without header can be used, it is copied again. */
         a->was_damaged = true;
+        a->was_suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
         status = store_delete(a->cs->store, &w->chunk, true);
         return status == -ERR_LOST_CHUNK ? 0 : status;
     }
@@ -435,14 +436,15 @@ static void action_free(struct driver_action *take_action)
 }
 
 /* The core keeps asking for an unusable copy to be rebuilt. This logs it once. */
-static void log_damaged(struct chunkserver *cs, const struct chain_work *w)
+static void log_damaged(struct chunkserver *cs, const struct store_action *a)
 {
+    const struct chain_work *w = &a->item;
     char chunk[CHUNK_ID_TEXT_SIZE];
     if (cs->damaged_epoch == w->epoch && chunk_id_equal(&cs->damaged, &w->chunk))
         return;
     cs->damaged_epoch = w->epoch;
     cs->damaged = w->chunk;
-    lacking_note(cs, cs->target, &w->chunk);
+    lacking_note_own(cs, w, a->was_suspect || a->action.done.suspect);
     chunk_id_format(&w->chunk, chunk);
     log_warn("chunk.damaged", "chunk=%s shard=%u-%x: its file or header is gone here", chunk,
              w->copies, w->shard);
@@ -466,7 +468,7 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&a->item.chunk, chunk);
     if (a->action.done.damaged || a->was_damaged)
-        log_damaged(cs, &a->item);
+        log_damaged(cs, a);
     else if (a->put_away)
         log_warn("chunk.put_away",
                  "chunk=%s shard=%u-%x: another copy of what is lost stays in trash/ as kept.*",
