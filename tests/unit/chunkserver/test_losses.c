@@ -246,11 +246,19 @@ static void killed_stray_repairs_a_lost_header(void)
     all_is_repaired();
 }
 
+static bool holder_has_checkpoint(void)
+{
+    return store_counters(chunkserver_store(f.servers[holder])).checkpoints > 0;
+}
+
+/* The first write brings a checkpoint. Only what is written after it is sure to be suspect. */
 static void server_loses_power(unsigned server)
 {
     char path[128];
     struct store *store;
     struct store_options options = {.cluster = f.cluster, .boot_id = "another boot"};
+    CU_ASSERT_TRUE_FATAL(run_until(holder_has_checkpoint, 20000));
+    write_block(0, 1);
     server_kill(server);
     (void)snprintf(path, sizeof path, "%s/c%u", f.dir, server + 1);
     for (unsigned start = 0; start < 2; start++) { /* the second follows a mere kill */
