@@ -510,23 +510,25 @@ uint64_t claims_wanted_since(const struct claims *c, uint64_t session)
     return since;
 }
 
-bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms)
+bool claims_is_stuck(uint64_t since_ms, struct claims_progress progress, uint64_t now_ms)
 {
+    if (since_ms < progress.blocked_ms)
+        since_ms = progress.blocked_ms;
     if (now_ms >= since_ms + CLAIMS_LONGEST_MS)
         return true;
-    return now_ms >= since_ms + CLAIMS_SLOW_MS && now_ms >= moved_ms + CLAIMS_SLOW_MS;
+    return now_ms >= since_ms + CLAIMS_SLOW_MS && now_ms >= progress.moved_ms + CLAIMS_SLOW_MS;
 }
 
-bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t moved_ms,
+bool claims_must_end(struct claims *c, uint64_t session, struct claims_progress progress,
                      uint64_t now_ms)
 {
-    bool is_silent = now_ms >= heard_ms + CLAIMS_SILENT_MS;
+    bool is_silent = now_ms >= progress.heard_ms + CLAIMS_SILENT_MS;
     uint64_t since = claims_wanted_since(c, session);
     if (since == 0)
         return false;
     if (is_silent)
         take_back_reads(c, session, now_ms);
-    bool is_overdue = is_silent || claims_is_stuck(since, moved_ms, now_ms);
+    bool is_overdue = is_silent || claims_is_stuck(since, progress, now_ms);
     return is_overdue && claims_wanted_since(c, session) != 0;
 }
 

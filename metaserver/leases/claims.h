@@ -90,18 +90,25 @@ void claims_release(struct claims *c, uint64_t inode, uint64_t now_ms);
  * when the session reports its open files again, or when it has ended and no chunkserver accepts
  * its writes any more (L16). */
 void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms);
+
+/* What the leader knows of a session's progress. Each is the last such moment; 0 = never. */
+struct claims_progress {
+    uint64_t heard_ms;   /* a message came */
+    uint64_t moved_ms;   /* its writes made progress, by its own word */
+    uint64_t blocked_ms; /* the leader had no room for its commits */
+};
 /* Checks whether others have waited too long for this session. True: the caller must end the
  * session, and then call claims_drop.
  *
  * A silent session no longer trusts its cache, so this call revokes its read delegations. Its
  * writes may still be in flight, so a wanted write delegation makes it end. A session that is heard
  * is working, perhaps over a slow link (L18). It gets CLAIMS_SLOW_MS from the recall, and from
- * `moved_ms`, when its writes last made progress; but CLAIMS_LONGEST_MS at most. */
-bool claims_must_end(struct claims *c, uint64_t session, uint64_t heard_ms, uint64_t moved_ms,
+ * `moved_ms`; but CLAIMS_LONGEST_MS at most. Both times begin anew at `blocked_ms`: a mount cannot
+ * return a file that it cannot commit, and would lose its changes with the session (L44). */
+bool claims_must_end(struct claims *c, uint64_t session, struct claims_progress progress,
                      uint64_t now_ms);
-/* That rule alone, for other things that the leader asked of a session at
- * `since_ms`. */
-bool claims_is_stuck(uint64_t since_ms, uint64_t moved_ms, uint64_t now_ms);
+/* That rule alone, for other things that the leader asked of a session at `since_ms`. */
+bool claims_is_stuck(uint64_t since_ms, struct claims_progress progress, uint64_t now_ms);
 /* The file is gone. Drops its delegations, unless a request waits for it. */
 void claims_forget(struct claims *c, uint64_t inode);
 /* Since when a request waits for a delegation of this session; 0 = none does. */

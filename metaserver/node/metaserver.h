@@ -294,8 +294,6 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
 /* Somebody waits for what it has: if it is silent, it ends before its time. So it does when it only
  * has to say something, and has not done so for long; `since_ms`: since it was asked, or 0. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
-/* L44: the leader has no room for its changes. That counts as progress, not as stuck. */
-void sessions_held_up(struct metaserver *m, uint64_t session);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under

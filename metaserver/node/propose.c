@@ -311,8 +311,6 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
     if (p->request->code == MSG_meta_many && private_from(m, p->change.change.session) == 0)
         return -ERR_BUSY;
     int refusal = space_refusal(m, p->request->code);
-    if (refusal != 0)
-        sessions_held_up(m, p->change.change.session);
     if (refusal == -ERR_NO_SPACE)
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
     return refusal ? refusal : tickets_refusal(m, p->request, &p->ticket, why);

@@ -247,20 +247,19 @@ unsigned sessions_behind(const struct metaserver *m)
     return count;
 }
 
+static struct claims_progress progress_of(const struct session_state *s)
+{
+    return (struct claims_progress){
+        .heard_ms = s->heard_ms, .moved_ms = s->moved_ms, .blocked_ms = s->blocked_ms};
+}
+
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
     uint64_t now = loop_now_ms();
-    bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, s->moved_ms, now);
+    bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, progress_of(s), now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         session_expire(m, s);
-}
-
-void sessions_held_up(struct metaserver *m, uint64_t session)
-{
-    struct session_state *s = session_find(m, session);
-    if (s)
-        s->moved_ms = loop_now_ms();
 }
 
 /* It has not said yet what it has, to this leader or since it got another number. */
@@ -332,8 +331,8 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
 {
     uint64_t now = loop_now_ms();
     bool is_silent = now >= s->heard_ms + CLAIMS_SILENT_MS;
-    bool is_slow = claims_is_stuck(m->leader_ready_ms, s->moved_ms, now);
-    return claims_must_end(m->claims, s->id, s->heard_ms, s->moved_ms, now) ||
+    bool is_slow = claims_is_stuck(m->leader_ready_ms, progress_of(s), now);
+    return claims_must_end(m->claims, s->id, progress_of(s), now) ||
            ((is_silent || is_slow) && claims_awaits_unknown(m->claims, s->id));
 }
 
@@ -351,11 +350,14 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
 
 void sessions_tick(struct metaserver *m)
 {
+    bool is_full = space_refusal(m, MSG_meta_commit) != 0;
     uint64_t now = loop_now_ms();
     size_t cursor = 0;
     struct map_entry *e;
     while ((e = map_next(&m->sessions, &cursor))) {
         struct session_state *s = e->value;
+        if (is_full && !(s->rights & CLIENT_READ_ONLY))
+            s->blocked_ms = now;
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
         if (!s->expiring && (is_given_up(s, now) || is_in_others_way(m, s)))

@@ -123,7 +123,8 @@ static void on_tick(void *arg, uint64_t number)
             end_session(i);
             continue;
         }
-        if (claims_must_end(claims, s->id, s->heard_us / 1000, 0, now_us / 1000)) {
+        struct claims_progress progress = {.heard_ms = s->heard_us / 1000};
+        if (claims_must_end(claims, s->id, progress, now_us / 1000)) {
             if (!is_silent)
                 fail("mount %d works, but its session ends", i);
             end_session(i);

@@ -36,6 +36,12 @@ static void asked_back(uint64_t session)
     CU_ASSERT_FALSE(claims_next_recall(c, &who, &inode));
 }
 
+static bool must_end(uint64_t session, uint64_t heard_ms, uint64_t moved_ms, uint64_t at_ms)
+{
+    struct claims_progress progress = {.heard_ms = heard_ms, .moved_ms = moved_ms};
+    return claims_must_end(c, session, progress, at_ms);
+}
+
 static void start(void)
 {
     now_ms = 1000;
@@ -98,22 +104,22 @@ static void silent_or_slow(void)
     start();
     CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
     CU_ASSERT_EQUAL(claims_take(c, A, FILE_2, DELEG_MODE_READ), DELEG_MODE_READ);
-    CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, 1000000)); /* nobody waits */
+    CU_ASSERT_FALSE(must_end(A, 0, 0, 1000000)); /* nobody waits */
     ask(&a, B, FILE_1, DELEG_MODE_READ);
     ask(&b, C, FILE_2, DELEG_MODE_WRITE);
-    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS - 1));
+    CU_ASSERT_FALSE(must_end(A, now_ms, 0, now_ms + CLAIMS_SILENT_MS - 1));
     nobody_answered();
-    CU_ASSERT_TRUE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
+    CU_ASSERT_TRUE(must_end(A, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
     answered(
         &b,
         DELEG_MODE_WRITE); /* what it has read is old now; what it has written may be on its way */
     nobody_answered();
     uint64_t heard_ms = now_ms + CLAIMS_SLOW_MS - 1;
-    CU_ASSERT_FALSE(claims_must_end(c, A, heard_ms, 0, heard_ms));
-    CU_ASSERT_TRUE(claims_must_end(c, A, heard_ms, 0, heard_ms + 1));
+    CU_ASSERT_FALSE(must_end(A, heard_ms, 0, heard_ms));
+    CU_ASSERT_TRUE(must_end(A, heard_ms, 0, heard_ms + 1));
     uint64_t stuck_ms = heard_ms + CLAIMS_SLOW_MS; /* its writes have made progress meanwhile */
-    CU_ASSERT_FALSE(claims_must_end(c, A, stuck_ms - 1, heard_ms, stuck_ms - 1));
-    CU_ASSERT_TRUE(claims_must_end(c, A, stuck_ms, heard_ms, stuck_ms));
+    CU_ASSERT_FALSE(must_end(A, stuck_ms - 1, heard_ms, stuck_ms - 1));
+    CU_ASSERT_TRUE(must_end(A, stuck_ms, heard_ms, stuck_ms));
     claims_drop(c, A, heard_ms);
     answered(&a, DELEG_MODE_READ);
     stop();
@@ -168,9 +174,34 @@ static void progress_has_an_end(void)
     ask(&b, B, FILE_1, DELEG_MODE_READ);
     asked_back(A);
     uint64_t end_ms = claims_wanted_since(c, A) + CLAIMS_LONGEST_MS;
-    CU_ASSERT_FALSE(claims_must_end(c, A, end_ms - 1, end_ms - 1, end_ms - 1));
-    CU_ASSERT_TRUE(claims_must_end(c, A, end_ms, end_ms, end_ms));
+    CU_ASSERT_FALSE(must_end(A, end_ms - 1, end_ms - 1, end_ms - 1));
+    CU_ASSERT_TRUE(must_end(A, end_ms, end_ms, end_ms));
     claims_drop(c, A, end_ms);
+    answered(&b, DELEG_MODE_READ);
+    stop();
+}
+
+/* L44 */
+static void a_full_leader_stops_the_clock(void)
+{
+    struct claim b;
+    start();
+    CU_ASSERT_EQUAL(claims_take(c, A, FILE_1, DELEG_MODE_WRITE), DELEG_MODE_WRITE);
+    ask(&b, B, FILE_1, DELEG_MODE_READ);
+    asked_back(A);
+    uint64_t room_ms = now_ms + 10ull * CLAIMS_LONGEST_MS;
+    struct claims_progress p = {.heard_ms = room_ms, .blocked_ms = room_ms};
+    CU_ASSERT_FALSE(claims_must_end(c, A, p, room_ms));
+    CU_ASSERT_TRUE(claims_must_end(c, A, p, room_ms + CLAIMS_SILENT_MS));
+
+    p.heard_ms = room_ms + CLAIMS_SLOW_MS - 1;
+    CU_ASSERT_FALSE(claims_must_end(c, A, p, p.heard_ms));
+    CU_ASSERT_TRUE(claims_must_end(c, A, p, p.heard_ms + 1));
+
+    p.heard_ms = p.moved_ms = room_ms + CLAIMS_LONGEST_MS - 1;
+    CU_ASSERT_FALSE(claims_must_end(c, A, p, p.heard_ms));
+    CU_ASSERT_TRUE(claims_must_end(c, A, p, p.heard_ms + 1));
+    claims_drop(c, A, p.heard_ms + 1);
     answered(&b, DELEG_MODE_READ);
     stop();
 }
@@ -224,7 +255,7 @@ static void who_has_it_open(void)
     CU_ASSERT_TRUE(claims_next_recall(c, &who, &inode) && who == A && inode == FILE_1);
     CU_ASSERT_TRUE(claims_next_recall(c, &who, &inode) && who == C);
     CU_ASSERT_FALSE(claims_next_recall(c, &who, &inode));
-    CU_ASSERT_FALSE(claims_must_end(c, A, now_ms, 0, now_ms + CLAIMS_SLOW_MS)); /* nobody waits */
+    CU_ASSERT_FALSE(must_end(A, now_ms, 0, now_ms + CLAIMS_SLOW_MS)); /* nobody waits */
     ask(&a, A, FILE_1, DELEG_MODE_NONE);
     answered(&a, DELEG_MODE_NONE);
     b = (struct claim){.session = C, .inode = FILE_1, .is_open = true};
@@ -235,7 +266,7 @@ static void who_has_it_open(void)
     /* What is only read is taken back from who is silent, but it has it open all the same. */
     CU_ASSERT_EQUAL(claims_take(c, C, FILE_1, DELEG_MODE_READ), DELEG_MODE_READ);
     ask(&a, A, FILE_1, DELEG_MODE_WRITE);
-    CU_ASSERT_FALSE(claims_must_end(c, C, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
+    CU_ASSERT_FALSE(must_end(C, now_ms, 0, now_ms + CLAIMS_SILENT_MS));
     answered(&a, DELEG_MODE_WRITE);
     CU_ASSERT_TRUE(claims_may_have_open(c, C, FILE_1));
     claims_forget(c, FILE_1);
@@ -256,7 +287,7 @@ static void reserved(void)
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
     asked_back(A);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), -ERR_BUSY);
-    CU_ASSERT_FALSE(claims_must_end(c, A, 0, 0, now_ms + CLAIMS_SLOW_MS));
+    CU_ASSERT_FALSE(must_end(A, 0, 0, now_ms + CLAIMS_SLOW_MS));
     ask(&a, A, FILE_1, DELEG_MODE_NONE);
     answered(&a, DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(claims_reserve(c, FILE_1, now_ms), 0);
@@ -300,6 +331,7 @@ CU_TestInfo tests_claims[] = {
     {"new_leader", new_leader},
     {"unknown_session_holds_up_only_its_own", unknown_session_holds_up_only_its_own},
     {"progress_has_an_end", progress_has_an_end},
+    {"a_full_leader_stops_the_clock", a_full_leader_stops_the_clock},
     {"who_has_it_open", who_has_it_open},
     {"asked_while_it_waits", asked_while_it_waits},
     {"reserved", reserved},
