@@ -363,7 +363,8 @@ static void look_at_jobs(struct metaserver *m)
  * told a new leader what they have open; each file's ticket waits for the others. */
 static bool may_begin(struct metaserver *m)
 {
-    return space_refusal(m, MSG_meta_set_copies) == 0 && !sessions_may_write_untold(m, ROOT_INODE);
+    return space_refusal(m, 0, MSG_meta_set_copies) == 0 &&
+           !sessions_may_write_untold(m, ROOT_INODE);
 }
 
 void copies_hurry(struct copies *c)

@@ -294,6 +294,8 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
 /* Somebody waits for what it has: if it is silent, it ends before its time. So it does when it only
  * has to say something, and has not done so for long; `since_ms`: since it was asked, or 0. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
+/* True until a mount has returned the delegations of the last leader. */
+bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under
@@ -366,8 +368,8 @@ void space_destroy(struct space *s); /* NULL is allowed */
 void space_tick(struct metaserver *m);
 void space_on_told(struct metaserver *m, struct rpc_request *take_request);
 /* 0: a change of this kind may be proposed. -ERR_NO_SPACE; -ERR_BUSY while the leadership goes to a
- * metaserver that has free space. */
-int space_refusal(const struct metaserver *m, uint16_t code);
+ * metaserver that has free space. `session` asks for the change; 0 = the leader does. */
+int space_refusal(const struct metaserver *m, uint64_t session, uint16_t code);
 /* What this leader refuses for lack of free space. */
 enum space_level space_of_cluster(const struct metaserver *m);
 /* The fields about free space and the release; borrowed until the loop goes on. */

@@ -310,7 +310,7 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
 {
     if (p->request->code == MSG_meta_many && private_from(m, p->change.change.session) == 0)
         return -ERR_BUSY;
-    int refusal = space_refusal(m, p->request->code);
+    int refusal = space_refusal(m, p->change.change.session, p->request->code);
     if (refusal == -ERR_NO_SPACE)
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
     return refusal ? refusal : tickets_refusal(m, p->request, &p->ticket, why);

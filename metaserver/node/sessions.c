@@ -319,6 +319,12 @@ bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t
     return s && s->said != 0 && s->said == leases_said(m->leases, session, connection);
 }
 
+bool sessions_is_unknown(const struct metaserver *m, uint64_t session)
+{
+    const struct session_state *s = session_find(m, session);
+    return s && s->may_hold;
+}
+
 bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 {
     const struct session_state *s = session_find(m, session);
@@ -350,13 +356,12 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
 
 void sessions_tick(struct metaserver *m)
 {
-    bool is_full = space_refusal(m, MSG_meta_commit) != 0;
     uint64_t now = loop_now_ms();
     size_t cursor = 0;
     struct map_entry *e;
     while ((e = map_next(&m->sessions, &cursor))) {
         struct session_state *s = e->value;
-        if (is_full && !(s->rights & CLIENT_READ_ONLY))
+        if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->id, MSG_meta_commit) != 0)
             s->blocked_ms = now;
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);

@@ -293,10 +293,13 @@ enum space_level space_of_cluster(const struct metaserver *m)
     return is_stuck ? SPACE_NONE : level_of_cluster(m->space);
 }
 
-int space_refusal(const struct metaserver *m, uint16_t code)
+int space_refusal(const struct metaserver *m, uint64_t session, uint16_t code)
 {
     const struct space *s = m->space;
     enum space_level level = space_of_cluster(m);
+    /* L45: all files wait until this mount has committed what it wrote under the last leader. */
+    if (level == SPACE_SHORT && sessions_is_unknown(m, session))
+        level = SPACE_LOW;
     if (!fs_is_refused_at(code, level))
         return 0;
     /* L44: programs were told that these changes are made. A refusal would lose them. */

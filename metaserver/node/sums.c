@@ -22,7 +22,7 @@ void sums_tick(struct metaserver *m)
         log_info(is_complete ? "sums.complete" : "sums.counting", "applied=%llu",
                  (unsigned long long)meta_applied(m));
     m->was_counting = !is_complete;
-    if (is_complete || space_refusal(m, MSG_sums_count) != 0)
+    if (is_complete || space_refusal(m, 0, MSG_sums_count) != 0)
         return;
     m->is_counting = true;
     meta_propose_command(m, MSG_sums_count, slice_of("", 0), on_counted, NULL);

@@ -209,9 +209,9 @@ const char *raft_driver_peer_address(const struct raft_driver *d, uint32_t id)
 
 /* ---- what else the node asks: there is room, and the database is good ---- */
 
-int space_refusal(const struct metaserver *of, uint16_t code)
+int space_refusal(const struct metaserver *of, uint64_t session, uint16_t code)
 {
-    (void)of, (void)code;
+    (void)of, (void)session, (void)code;
     return 0;
 }
 

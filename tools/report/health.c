@@ -437,10 +437,11 @@ static void judge_awaited(const struct msg_status_r *s, struct health_report *r)
     char name[NAME_SIZE];
     if (s->awaited_ms > LONG_MS)
         add(r, HEALTH_WARN,
-            "CLIENT_AWAITED  others have waited %llu s for files of the client %s; to end its "
-            "session: cairn client evict %llu",
+            "CLIENT_AWAITED  others have waited %llu s for files of the client %s; %s"
+            "to end its session and lose its unsent changes: cairn client evict %llu",
             (unsigned long long)(s->awaited_ms / 1000),
             escape_text(s->awaited_client, name, sizeof name),
+            s->space_level >= SPACE_SHORT ? "free space on the metaservers, or " : "",
             (unsigned long long)s->awaited_session);
 }
 

@@ -1,37 +1,42 @@
 #!/bin/bash
-# L44: a mount has acknowledged changes, and the next leader's disk is full. They wait until it has room, and the session stays.
-# A reserve beyond the size of the disk stands for a full one. AWAITED= is how long another client waits, in seconds.
+# L44: a mount has acknowledged changes, and the leader's disk is full. They wait until it has room, and the session stays.
+# L45: a new leader takes them, since all files would wait. AWAITED= is how long another client waits, in seconds.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0128-queue-waits-for-room
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
-few_shards 16 --meta 3 --chunk 2
+few_shards 16 --meta 1 --chunk 2
+disk=$D/m1/data second=$work/second awaited=${AWAITED:-40}
+mkdir "$disk" "$second"
+trap '"$cairn" umount --force "$second" > /dev/null 2>&1; umount -l "$disk"; finish' EXIT
+mount -t tmpfs -o size=1G meta "$disk"
+printf '[store]\nreserve = 64MiB\n' >> "$D/m1/metaserver.conf"
 cluster_up
-second=$work/second
-mkdir "$second"
-trap '"$cairn" umount --force "$second" > /dev/null 2>&1; finish' EXIT
 check "a second mount" "$cairn" mount "$D" "$second"
-all_metas() { for node in m1 m2 m3; do "$cairn" dev "$1" $node || return; done; }
-fill_disks() { printf '[store]\nreserve = 1000TiB\n' | tee -a "$D"/m?/metaserver.conf > /dev/null; }
-is_full() { "$cairn" status | grep -q META_DISK_FULL; }
+says() { "$cairn" status | grep -q "$1"; }
+fill_disk() { mount -o "remount,size=$(($(df -k --output=used "$disk" | tail -1) + 10000))k" "$disk" && wait_for 60 says META_DISK_FULL; }
+is_kept() { ! grep -E 'changes.lost|data.dropped|session.lost' "$D/mount/log"; }
 
-mkdir "$M/private" && sync "$M"
-check "the metaservers die" all_metas kill
-check "a change is acknowledged without a leader" timeout 3 mkdir "$M/private/queued"
-fill_disks
-check "they start with full disks" eval 'all_metas start && wait_for 60 is_full'
-check "the change is neither committed nor refused" eval '! timeout 5 sync "$M" && ! grep changes.lost "$D/mount/log"'
-awaited=${AWAITED:-40}
-is_awaited() { "$cairn" status | grep -q CLIENT_AWAITED && [ $SECONDS -ge $((asked + awaited)) ]; }
-asked=$SECONDS
-timeout $((awaited + 160)) sh -c "until ls '$second/private'; do sleep 0.1; done" > /dev/null 2>&1 &
-check "another client waits longer than for a mount that is stuck" wait_for $((awaited + 60)) is_awaited
-check "the change is still kept" eval '! grep changes.lost "$D/mount/log"'
-sed -i '/^reserve = 1000TiB/d' "$D"/m?/metaserver.conf
-check "they start with room" eval 'all_metas kill && all_metas start'
-check "the change is committed" timeout 60 sync "$M"
+echo old | tee "$M/dirty" > "$M/other" && mkdir "$M/private" && sync "$M"
+kill -STOP $(cat "$D"/c?/pid) # the queue waits for the data of a closed file
+check "changes are acknowledged" timeout 10 sh -c "echo text > '$M/private/file' && mkdir '$M/private/queued'"
+check "the disk fills up" fill_disk
+kill -CONT $(cat "$D"/c?/pid)
+check "they are neither committed nor refused" eval '! timeout 8 sync "$M" && is_kept'
+if [ "$awaited" -gt 0 ]; then
+    asked=$SECONDS
+    is_awaited() { [ $SECONDS -ge $((asked + awaited)) ] && says 'CLIENT_AWAITED.*free space on the metaservers'; }
+    timeout $((awaited + 160)) sh -c "until ls '$second/private'; do sleep 0.1; done" > /dev/null 2>&1 &
+    check "another client waits longer than for a mount that is stuck" wait_for $((awaited + 60)) is_awaited
+fi
+mount -o remount,size=1G "$disk"
+check "with room the changes are committed" eval 'timeout 60 sync "$M" && is_kept'
 wait
-check "and others see it" test -d "$second/private/queued"
+check "and others see them" eval 'test -d "$second/private/queued" && grep text "$second/private/file"'
 
-fill_disks
-check "the disks are full again" eval 'all_metas kill && all_metas start && wait_for 60 is_full'
+check "the disk is full again" fill_disk
+refuse "a commit is refused" 1 'No space' sh -c "echo new | dd of='$M/dirty' oflag=append conv=notrunc"
+check "a new leader" eval '"$cairn" dev kill m1 && "$cairn" dev start m1'
+check "other files can be read" timeout -s KILL 25 grep old "$second/other"
+check "and so can the new data" eval 'timeout -s KILL 25 grep new "$second/dirty" && is_kept'
+refuse "further changes are refused" 1 'No space' chmod 600 "$M/other"
 check "the tool gets a session, and deletes" timeout 60 "$cairn" rm -r cairn:/private
