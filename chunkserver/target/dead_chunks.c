@@ -1,7 +1,7 @@
 /* Chunks that no file has: all chunks that this target holds in sync are offered to the leader, a
  * thousand at a time. A round takes an hour, or longer if the leader says so. What it calls dead
  * twice, some time apart, goes into the quarantine through the core, like a chunk of a delete
- * batch.
+ * batch. The other members of its shard follow at once.
  *
  * An answer counts only while we have a lease, and only of a leader that is not behind (D4); and
  * only chunks of shards count that are whole now, so that no resync brings back what goes. What was
@@ -62,6 +62,52 @@ static void delete_chunk(struct chunkserver *cs, const struct rec_chunk_ref *row
     driver_event(cs, &e);
 }
 
+/* A member that has not heard it finds the chunk in its own round. */
+static void on_told(void *arg, struct rpc_reply *reply)
+{
+    (void)arg, (void)reply;
+}
+
+/* S37: the rounds of two members are up to an hour apart. A client's write to a chunk that only one
+ * of them has looks like a lost copy, and would take a member out of the shard. */
+static void tell_members(struct chunkserver *cs, const struct rec_chunk_ref *row,
+                         const struct msg_inventory_check_r *verdict)
+{
+    struct chain_view chain = shard_table_chain(&cs->table, row->copies, row->shard);
+    struct msg_chunk_dead m = {.id = row->id,
+                               .copies = row->copies,
+                               .shard = row->shard,
+                               .term = verdict->term,
+                               .index = verdict->index};
+    bytes_clear(&cs->body);
+    encode_chunk_dead(&cs->body, &m);
+    for (unsigned i = 0; i < chain.insync_count; i++)
+        if (chain.member[i] != cs->target)
+            (void)peers_call(cs, chain.member[i], MSG_chunk_dead, NULL, on_told, NULL);
+}
+
+static bool is_believed(const struct chunkserver *cs, uint64_t term, uint64_t index)
+{
+    return chunkserver_has_lease(cs) &&
+           stray_position_is_good(cs, (struct store_position){.term = term, .index = index});
+}
+
+void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_request)
+{
+    struct msg_chunk_dead m;
+    int status = decode_chunk_dead(take_request->body, &m);
+    if (status == 0 && !(is_believed(cs, m.term, m.index) && is_settled(cs, m.copies, m.shard)))
+        status = -ERR_STALE;
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    delete_chunk(cs, &(struct rec_chunk_ref){.id = m.id, .copies = m.copies, .shard = m.shard});
+    bytes_clear(&cs->body);
+    encode_done_r(&cs->body, &(struct msg_done_r){0});
+    rpc_reply(take_request, MSG_done_r, bytes_slice(&cs->body), NULL, 0);
+}
+
 /* True when it was the second time, long enough after the first. */
 static bool doubt_again(struct chunkserver *cs, const struct rec_chunk_ref *row)
 {
@@ -106,6 +152,7 @@ static void take_answer(struct chunkserver *cs, const struct msg_inventory_check
         if (!doubt_again(cs, row))
             continue;
         deleted++;
+        tell_members(cs, row, r);
         delete_chunk(cs, row);
     }
     if (said > 0)
@@ -126,8 +173,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         status = decode_inventory_check_r(reply->body, &r);
     if (status == 0)
         v->round_ms = r.round_ms;
-    struct store_position heard = {.term = r.term, .index = r.index};
-    if (status == 0 && chunkserver_has_lease(cs) && stray_position_is_good(cs, heard))
+    if (status == 0 && is_believed(cs, r.term, r.index))
         take_answer(cs, &r);
     else if (status != 0)
         log_debug("inventory.failed", "error=%s", err_name(status));

@@ -529,6 +529,8 @@ void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_reque
 
 void dead_chunks_start(struct chunkserver *cs);
 void dead_chunks_tick(struct chunkserver *cs);
+/* Serves chunk_dead, under the conditions of a verdict that this target has asked for. */
+void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_request);
 void dead_chunks_release(struct chunkserver *cs);
 
 /* ---- adopt.c ---- */

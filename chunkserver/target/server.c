@@ -448,6 +448,10 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         losses_on_offer(cs, q);
         return;
     }
+    if (q->code == MSG_chunk_dead) {
+        dead_chunks_on_told(cs, q);
+        return;
+    }
     int status = event_decode(q, &m, &e);
     if (status == 0)
         status = limits_check(cs, &e);

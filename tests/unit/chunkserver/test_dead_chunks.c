@@ -80,6 +80,15 @@ static void dead_twice_is_quarantined(void)
     }
 }
 
+/* S37 */
+static void all_members_go_together(void)
+{
+    begin(1);
+    f.servers[1]->dead_chunks.due_ms = UINT64_MAX; /* its round is far off */
+    say_dead();
+    CU_ASSERT_TRUE(run_until(the_dead_are_gone, 10000));
+}
+
 /* What was called dead and is not any more begins anew. */
 static void doubt_is_forgotten(void)
 {
@@ -136,6 +145,7 @@ static void leader_sets_the_pace(void)
 }
 
 CU_TestInfo dead_chunks_tests[] = {{"dead_twice_is_quarantined", dead_twice_is_quarantined},
+                                   {"all_members_go_together", all_members_go_together},
                                    {"doubt_is_forgotten", doubt_is_forgotten},
                                    {"leader_sets_the_pace", leader_sets_the_pace},
                                    {"only_when_all_is_well", only_when_all_is_well},
