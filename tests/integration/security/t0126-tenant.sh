@@ -44,9 +44,10 @@ wants jobs && check "and its jobs, whatever its uid" hostile jobs 16
 wants sequence && check "the last sequence number is refused" hostile sequence
 
 if wants replies; then
+    before_mib=$(peak_mib c)
     check "it asks for 64 GiB, and reads nothing" begins replies 16
     check "others are served" works second
-    check "no chunkserver has taken 400 MiB" test "$(peak_mib c)" -lt 400
+    check "no chunkserver has taken much more than the limit of 128 MiB" test "$(peak_mib c)" -lt $((before_mib + 220))
     kill $attacker
 fi
 

@@ -1,5 +1,6 @@
 """web_garbage.py URL PID SECONDS: the attack of t0081-web-garbage.sh. SEED= repeats its bytes."""
 import collections
+import contextlib
 import json
 import os
 import random
@@ -99,11 +100,11 @@ def load_page():
 
 
 def endless_line():
-    try:
-        with connect() as sender:
-            sender.sendall(KINDS['chunks'](None) + b'1' * (100 << 20))
-    except OSError:
-        pass
+    """The server hangs up at once, and not at its limit of 10 s for a request. On a busy machine memory alone would not show that."""
+    with contextlib.suppress(ConnectionError), connect() as sender:
+        sender.settimeout(7)
+        sender.sendall(KINDS['chunks'](None))
+        sender.recv(1)
 
 
 while not load_page():
