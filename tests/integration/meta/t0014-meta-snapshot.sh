@@ -26,7 +26,7 @@ cp "$work/m$lead/checkpoints/$first" "$work/first.ckpt"
 late=$(( $(leader) % 3 + 1 ))
 meta_end $late 9; rm -rf "$work/m$late"
 begun=$SECONDS
-check "$NAMES names are made" timeout 600 "$load" "$addresses" names "$NAMES"
+check "$NAMES names are made" timeout $((300 + NAMES / 1000)) "$load" "$addresses" names "$NAMES"
 echo "# $NAMES names in $((SECONDS - begun)) s"
 lead=$(leader)
 check "a checkpoint was made" wait_for 60 grep -aq checkpoint.done "$work/m$lead.log"
