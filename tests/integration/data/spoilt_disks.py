@@ -122,9 +122,11 @@ def copy(source, target):
     run('cp', '-a', '--sparse=always', source, target)
 
 
-def back_up(generation):
+def back_up(generation, with_index=True):
     for server in servers:
         copy(data_of(server), f'{top}/backup{generation % 3}.{server}')
+        if not with_index:
+            shutil.rmtree(f'{top}/backup{generation % 3}.{server}/index')
 
 
 def spoil_shard(kind, server, shard, generation):
@@ -233,7 +235,8 @@ def one_round(number, how, kind, may_keep_index):
     drained = begin_drain() if rng.random() < 0.3 else None
     stop_all(how)
     print(f'# round {number}: {how}, {kind}{", during a drain" if drained else ""}', flush=True)
-    back_up(number)
+    # Before such a round an index may list chunks that are gone. A later round must not bring that hidden fault back.
+    back_up(number, with_index=kind != 'index')
     must, may, keeps_index = spoil(kind, number - 2, may_keep_index)
     run('sync', '-f', disk)  # or the next power cut takes the files that were put back: a second fault
     start_all()
