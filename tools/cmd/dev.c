@@ -16,7 +16,8 @@
 #include "tools/host/dev_cluster.h"
 #include "tools/report/health.h"
 
-enum { LEADER_LIMIT_MS = 20000, SERVERS_LIMIT_MS = 30000, STOP_LIMIT_MS = 20000, POLL_US = 50000 };
+enum { LEADER_LIMIT_MS = 120000 }; /* after a power cut the leader first replays its log */
+enum { SERVERS_LIMIT_MS = 30000, STOP_LIMIT_MS = 20000, POLL_US = 50000 };
 
 static uint64_t now_ms(void)
 {
