@@ -1,5 +1,8 @@
 /* A placement plan: targets that joined, came back or grew take slots up to their share. */
+#include <stdlib.h>
+
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
 
@@ -76,15 +79,31 @@ static void claim_anywhere(struct plan_state *s, uint32_t claimant, enum giver g
         claim(s, (start + i) % shard_count, claimant, giver);
 }
 
+static unsigned count_hosts_with_points(const struct ring *r)
+{
+    unsigned count = 0;
+    bool *is_seen = xcalloc(r->host_count + 1, sizeof *is_seen);
+    for (uint32_t i = 0; i < r->member_count; i++)
+        if (r->members[i].has_points && !is_seen[r->members[i].host]) {
+            is_seen[r->members[i].host] = true;
+            count++;
+        }
+    free(is_seen);
+    return count;
+}
+
 void plan_claims(struct plan_state *s)
 {
+    /* A walk that looks for more hosts goes round the whole ring, for each shard. That outlasts an
+     * election, and the next leader makes the same plan. */
+    unsigned hosts = count_hosts_with_points(s->ring);
     bool any = false;
     for (uint32_t i = 0; i < s->ring->member_count; i++)
         any = any || plan_wants(s, i);
     /* Beyond its natural place a claimant fills up a little further down the walks. */
     for (unsigned window = s->copies; any && window <= s->copies + 2; window++)
         for (uint32_t shard = 0; shard < s->in->shard_count; shard++)
-            claim_on_walk(s, shard, window);
+            claim_on_walk(s, shard, window < hosts ? window : hosts);
     for (int giver = GIVER_ABOVE_SHARE; any && giver <= GIVER_BUSIER; giver++)
         for (uint32_t i = 0; i < s->ring->member_count; i++)
             if (plan_wants(s, i))

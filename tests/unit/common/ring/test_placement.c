@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "common/base/check.h"
 #include "common/base/prng.h"
@@ -494,6 +495,38 @@ static void random_lives(void)
     }
 }
 
+/* The CPU time of a plan in which the last of 36 disks joins; the least of three. */
+static clock_t cost_of_a_join(unsigned hosts)
+{
+    enum { DISKS = 36, COPIES = 3 };
+    static struct cluster c;
+    uint32_t joins = DISKS;
+    clock_t least = 0;
+    for (unsigned round = 0; round < 3; round++) {
+        cluster_init(&c, DISKS, DISKS / hosts, 1, 1);
+        c.count = DISKS - 1;
+        CU_ASSERT_EQUAL(follow(&c, COPIES, (struct placement){0}), 0);
+        struct ring *r = ring_create(c.targets, DISKS);
+        struct placement p = {.ring = r, .shard_count = SHARDS, .copies = COPIES};
+        p.changed = &joins;
+        p.changed_count = 1;
+        clock_t begun = clock();
+        CU_ASSERT_EQUAL(placement_plan(&p, c.ids, NULL), 0);
+        clock_t took = clock() - begun;
+        least = round == 0 || took < least ? took : least;
+        ring_destroy(r);
+    }
+    return least;
+}
+
+/* The leader plans on its event loop. */
+static void few_hosts_cost_no_more(void)
+{
+    clock_t few = cost_of_a_join(3), many = cost_of_a_join(12);
+    printf("# a plan for 3 hosts: %ld us, for 12: %ld us\n", (long)few, (long)many);
+    CU_ASSERT(few <= 5 * many);
+}
+
 #define TESTS(T)                          \
     T(domains_are_parsed)                 \
     T(weights_follow_capacities)          \
@@ -509,6 +542,7 @@ static void random_lives(void)
     T(weight_changes_move_the_difference) \
     T(balance_is_asked_for)               \
     T(wrong_slots_are_filled)             \
+    T(few_hosts_cost_no_more)             \
     T(random_lives)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
