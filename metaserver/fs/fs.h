@@ -44,6 +44,7 @@ enum {
     FS_DEPTH_MAX = 4096,   /* of directories: each change updates the sums of all above it (Q5) */
     FS_QUOTAS_MAX = 16384, /* each status reads them all */
     LEVEL_SUMS = 2,        /* brought sums and quotas */
+    LEVEL_LEFTOVERS = 3,   /* brought the limits on the work of one log entry (leftover.h) */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -189,6 +190,8 @@ int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint6
 
 /* True if the sums of all directories are complete. Else sums_count has work to do. */
 bool fs_has_sums(struct fs_view *view);
+/* True if `sweep` has work to do; never below LEVEL_LEFTOVERS. */
+bool fs_has_leftovers(struct fs_view *view);
 
 struct fs_quota {
     uint64_t dir;

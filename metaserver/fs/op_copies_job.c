@@ -1,7 +1,7 @@
 /* Another number of copies for a whole tree: what its job changes, one command after the other
  * (docs/internals/replicas.md). The leader proposes what it saw; here stands what must hold when it
  * is applied. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
@@ -116,6 +116,8 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     if (i.chunk_generation > UINT32_MAX - 4096 * FS_MOVE_STEP) /* the rest is for truncates */
         return -ERR_FILE_TOO_BIG;
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
+        return -ERR_FILE_OPEN;
+    if (fence_index(o->view, i.number) != UINT32_MAX) /* its dropped chunks are in the old table */
         return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;

@@ -77,6 +77,15 @@ static int run_one(struct op *o, const struct rec_change *c)
     return status ? status : op_run(o, c->code, c->body);
 }
 
+/* S35: an honest mount obeys the recall for fs_result.is_too_deep before it has queued as many
+ * levels again. */
+static int check_depth(struct op *o)
+{
+    sums_flush(o);
+    return o->fs->state.level >= LEVEL_LEFTOVERS && o->depth > 3 * FS_DEPTH_MAX ? -ERR_NAME_TOO_LONG
+                                                                                : 0;
+}
+
 /* The changes before the failed one stay. The client has acknowledged later ones, which are lost
  * (L8). So its session ends here, and no other client waits for its private inodes. */
 int op_meta_many(struct op *o, const struct msg_meta_many *m)
@@ -96,6 +105,8 @@ int op_meta_many(struct op *o, const struct msg_meta_many *m)
         status = run_one(o, &change);
         bytes_clear(o->reply);
     }
+    if (status == 0)
+        status = check_depth(o);
     if (status == 0)
         return reply_done(o);
     (void)op_session_expire(o, &(struct msg_session_expire){.session = m->caller.session});

@@ -1,5 +1,5 @@
 /* Sessions: who they are, the answers they may ask for again (R22), the orphans they hold. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash.h"
 
 #include "common/base/check.h"
@@ -55,7 +55,12 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-static void forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
+void answer_drop(struct op *o, uint64_t session, uint64_t sequence)
+{
+    row_remove(o->fs, key_of_pair('A', session, sequence));
+}
+
+void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
 {
     struct slice key, value;
     struct row_key from = key_of_pair('A', session, 0);
@@ -72,7 +77,7 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
     if (c->lowest_unanswered > w.lowest) {
         w.lowest = c->lowest_unanswered;
         window_put(fs, c->session, &w);
-        forget_below(fs, c->session, c->lowest_unanswered);
+        answers_forget_below(fs, c->session, c->lowest_unanswered);
     }
     struct bytes answer = {0};
     put_u16(&answer, (uint16_t)-status);
@@ -218,17 +223,13 @@ int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
 
 void session_end(struct op *o, uint64_t session)
 {
-    struct slice key, value;
+    struct slice value;
     struct fs *fs = o->fs;
     if (row_get(o->view, key_of_u64('S', session), &value) == 0 && value.size >= 2 * UUID_SIZE) {
         struct uuid client, owner;
         memcpy(client.bytes, value.data, UUID_SIZE);
         memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
-        while (row_seek(o->view, key_of_u64('H', session), 9, &key, &value) == 0)
-            hold_drop(o, session, key_u64(key, 9));
-        locks_end(o, session);
-        credits_end_of_session(o, session);
-        forget_below(fs, session, UINT64_MAX);
+        leftover_end_session(o, session);
         row_remove(fs, key_of_u64('W', session));
         row_remove(fs, key_of_uuid('U', &client));
         row_remove(fs, key_of_u64('S', session));

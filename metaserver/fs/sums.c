@@ -124,6 +124,7 @@ static void climb(struct op *o, struct sums_change c)
         sums_put(o->fs, c.dir, &s);
         if (c.height > FS_DEPTH_MAX && o->block != 0)
             o->result->is_too_deep = true;
+        o->depth = c.height > o->depth ? c.height : o->depth;
         c.height += c.height != 0;
         c.dir = s.parent;
     }

@@ -229,7 +229,26 @@ static void depth_is_bounded(void)
     machine_stop(&m);
 }
 
-CU_TestInfo sums_tests[] = {{"a_file_counts_once", a_file_counts_once},
+/* S35: a client that ignores the recall. */
+static void private_depth_is_bounded(void)
+{
+    struct bytes body = {0};
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t top = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("top"), .number = top), 0);
+    uint64_t end = dig(top, 3 * FS_DEPTH_MAX - 1);
+    encode_meta_mkdir(&body, &(struct msg_meta_mkdir){.parent = end, S("d"), .number = end + 1});
+    struct rec_change change = {MSG_meta_mkdir, 1, bytes_slice(&body)};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_many, ROOT, {.count = 1, .items = &change}), -ERR_NAME_TOO_LONG);
+    CU_ASSERT_EQUAL(m.result.session_ended, m.session);
+    bytes_release(&body);
+    machine_stop(&m);
+}
+
+CU_TestInfo sums_tests[] = {{"private_depth_is_bounded", private_depth_is_bounded},
+                            {"a_file_counts_once", a_file_counts_once},
                             {"sums_equal_a_recount", sums_equal_a_recount},
                             {"level_1_is_counted_under_changes", level_1_is_counted_under_changes},
                             {"check_finds_wrong_sums", check_finds_wrong_sums},
