@@ -13,8 +13,8 @@ enum {
     ENTRY_MAX = 2 << 20, /* bytes: a commit of 120,000 chunks, which are 7 TiB */
     ACL_MAX = 4096,      /* bytes, as FUSE passes them on most systems: 507 named entries */
     BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
-    CONFINED_CHUNKS =
-        262144, /* 16 TiB. One entry moves all of them to other replicas, in a second */
+    /* 16 TiB. One entry moves all of them to other replicas, in a second. */
+    CONFINED_CHUNKS = 262144,
 };
 
 /* ---- chunks ---- */

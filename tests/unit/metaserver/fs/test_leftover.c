@@ -114,6 +114,21 @@ static void a_truncate_shows_at_once(void)
     machine_stop(&m);
 }
 
+static void a_forged_file_does_not_move(void)
+{
+    struct inode i;
+    begin(&m, LEVEL_LEFTOVERS);
+    CU_ASSERT_EQUAL_FATAL(inode_get(m.view, make_file("f", 2), &i), 0);
+    i.chunk_total = FILE_CHUNKS_MAX + 1;
+    CU_ASSERT_EQUAL_FATAL(fs_begin_batch(m.fs), 0);
+    inode_put(m.fs, &i);
+    CU_ASSERT_EQUAL_FATAL(fs_commit_batch(m.fs), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = i.number, .copies = 2), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, i.number, i.chunk_generation, i.data_version),
+                    -ERR_FILE_TOO_BIG);
+    machine_stop(&m);
+}
+
 static void a_commit_moves_the_fence(void)
 {
     enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
@@ -238,6 +253,7 @@ static void a_restore_leaves_none(void)
 
 CU_TestInfo leftover_tests[] = {{"a_removal_takes_steps", a_removal_takes_steps},
                                 {"a_truncate_shows_at_once", a_truncate_shows_at_once},
+                                {"a_forged_file_does_not_move", a_forged_file_does_not_move},
                                 {"a_commit_moves_the_fence", a_commit_moves_the_fence},
                                 {"steps_equal_the_whole", steps_equal_the_whole},
                                 {"a_session_ends_in_steps", a_session_ends_in_steps},
