@@ -194,15 +194,12 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-int fs_get_extent(struct fs_view *view, uint64_t inode, uint64_t *ret_size,
-                  uint32_t *ret_chunk_count)
+int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret)
 {
     struct inode i;
     int status = inode_get(view, inode, &i);
-    if (status == 0) {
-        *ret_size = i.size;
-        *ret_chunk_count = i.chunk_total;
-    }
+    if (status == 0)
+        *ret = (struct fs_extent){i.size, i.chunk_total, fence_index(view, inode) != UINT32_MAX};
     return status;
 }
 

@@ -182,9 +182,12 @@ void fs_view_end(struct fs_view *view);
 int fs_query(struct fs *fs, struct fs_view *view, uint16_t code, struct slice body,
              uint16_t *ret_code, struct bytes *out);
 int fs_get_attr(struct fs_view *view, uint64_t inode, struct wire_attr *ret_attr);
-/* The size of a file in bytes, and the number of its chunks. -ERR_NO_ENTRY. */
-int fs_get_extent(struct fs_view *view, uint64_t inode, uint64_t *ret_size,
-                  uint32_t *ret_chunk_count);
+struct fs_extent {
+    uint64_t size; /* bytes */
+    uint32_t chunk_count;
+    bool has_leftovers; /* the count includes dropped chunks, until they are swept */
+};
+int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret); /* -ERR_NO_ENTRY */
 /* -ERR_NO_ENTRY for no such name; used by the leader to learn what an unlink or rename will hit. */
 int fs_find_name(struct fs_view *view, uint64_t parent, struct slice name, uint64_t *ret_inode);
 

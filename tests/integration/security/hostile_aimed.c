@@ -168,8 +168,9 @@ bool attack_huge(uint64_t count)
                         count * CHUNK_SIZE);
         CHECK(ASK(a, NULL, NULL, session_alive, .session = a->session) == 0);
     }
-    return expect("its commits", status, 0) &&
-           ASK(a, NULL, NULL, session_close, .session = a->session) == 0;
+    CHECK(ASK(a, NULL, NULL, session_close, .session = a->session) == 0);
+    actor_remove(a);
+    return expect("its commits", status, 0);
 }
 
 static void send_set(struct actor *a, const struct rec_inode_ref *refs, uint32_t count)
