@@ -321,7 +321,7 @@ static void promise(struct client_file *f)
 
 /* Starts the flush of a private file, and returns true: close need not wait for it.
  * Not for a file without a name: it may be gone at the leader before its last commit, which would
- * be refused then. Nor for a large one, whose commit may have to wait (S35). */
+ * be refused then. */
 static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
@@ -329,8 +329,6 @@ static bool close_behind(struct client_handle *h)
     if (!queue_may_add(c) || !inode_is_private(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
         f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
-        return false;
-    if (f->dirty_end > (uint64_t)MANY_CHUNKS_MAX * CHUNK_SIZE)
         return false;
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */

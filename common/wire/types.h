@@ -377,7 +377,6 @@ enum { FILE_CHUNKS_MAX = 1 << 20 };
 /* An entry of the log must not hold up the others. */
 enum {
     MANY_MAX = 128,        /* changes in one meta_many */
-    MANY_CHUNKS_MAX = 128, /* a commit among them names only the first so many chunks (S35) */
     READ_TIMES_MAX = 1024, /* files in one meta_read_times */
 };
 

@@ -13,9 +13,8 @@
 
 enum {
     LEFTOVER_ROWS = 1024, /* that one entry removes: about 4 ms */
-    /* The same for commits, which need the places of dropped slots. A meta_many cannot wait, so
-     * this is enough for any that a mount sends. */
-    LEFTOVER_COMMIT_ROWS = LEFTOVER_ROWS + MANY_MAX * MANY_CHUNKS_MAX,
+    /* The same for commits, which need the places of dropped slots. A program waits for them. */
+    LEFTOVER_COMMIT_ROWS = 16 * LEFTOVER_ROWS,
 };
 
 /* True if the entry may remove another row, and then counts it. `rows_max` is of the whole entry.

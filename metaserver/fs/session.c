@@ -6,7 +6,7 @@
 
 #include "common/base/banned.h"
 
-enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20 };
+enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20, WINDOW_BATCH_SIZE = 29 };
 
 bool session_exists(struct fs_view *v, uint64_t session)
 {
@@ -18,22 +18,29 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('W', session), &value);
-    if (status == 0 && value.size != WINDOW_SIZE)
+    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE)
         status = -ERR_CORRUPT;
     if (status)
         return status;
-    *ret =
-        (struct window){load_u64(value.data), load_u64(value.data + 8), load_u32(value.data + 16)};
+    *ret = (struct window){.lowest = load_u64(value.data),
+                           .number = load_u64(value.data + 8),
+                           .generation = load_u32(value.data + 16)};
+    if (value.size == WINDOW_BATCH_SIZE) {
+        ret->batch = load_u64(value.data + 20);
+        ret->batch_done = value.data[28];
+    }
     return 0;
 }
 
 void window_put(struct fs *fs, uint64_t session, const struct window *w)
 {
-    uint8_t row[WINDOW_SIZE];
+    uint8_t row[WINDOW_BATCH_SIZE];
     store_u64(row, w->lowest);
     store_u64(row + 8, w->number);
     store_u32(row + 16, w->generation);
-    row_put(fs, key_of_u64('W', session), slice_of(row, sizeof row));
+    store_u64(row + 20, w->batch);
+    row[28] = w->batch_done;
+    row_put(fs, key_of_u64('W', session), slice_of(row, w->batch ? sizeof row : WINDOW_SIZE));
 }
 
 /* ---- exactly once ---- */

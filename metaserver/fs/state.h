@@ -23,7 +23,8 @@
  *   T target               a target of the shard table
  *   U uuid                 u64 session
  *   V row                  a name in the trash: struct trash_row (trash.h)
- *   W session              struct window: u64 lowest, u64 number, u32 generation
+ *   W session              struct window: u64 lowest, u64 number, u32 generation;
+ *                          within a batch also u64 its sequence, u8 changes done
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
  *   a session              it has ended, and has left rows (leftover.h); empty
@@ -144,6 +145,7 @@ struct op {
     uint64_t block, private_from;
     uint64_t paid_dir, paid_quota; /* where the last of them has paid; 0 = none has */
     uint32_t removed_rows;         /* counted by leftover_spend */
+    uint32_t climbed_levels;       /* counted by op_many.c */
     uint32_t depth;                /* of its deepest new directory, after sums_flush */
     struct fs_result *result;
     struct bytes *reply;
@@ -424,6 +426,10 @@ struct window {
      * them; 0 = it has no block. */
     uint64_t number;
     uint32_t generation; /* of the chunks of files with these numbers */
+    /* The sequence of a meta_many that is applied in part, and the number of its changes that are
+     * done. Both are 0 without one. */
+    uint64_t batch;
+    uint8_t batch_done;
 };
 int window_get(struct fs_view *v, uint64_t session, struct window *ret); /* -ERR_NO_ENTRY */
 void window_put(struct fs *fs, uint64_t session, const struct window *w);

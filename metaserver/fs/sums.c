@@ -192,6 +192,18 @@ int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved)
     return -ERR_NAME_TOO_LONG;
 }
 
+uint32_t sums_depth_beyond(const struct op *o, uint64_t inode, uint32_t shallow)
+{
+    struct inode i;
+    uint32_t height_max = sums_get(o->view, ROOT_INODE).height;
+    for (unsigned n = 0; n < o->fs->pending_count; n++)
+        height_max += o->fs->pending[n].height;
+    if (height_max <= shallow || inode_get(o->view, inode, &i) != 0)
+        return 0;
+    uint32_t depth = depth_of(o->view, S_ISDIR(i.mode) ? inode : i.counted_in);
+    return depth > shallow ? depth : 0;
+}
+
 /* ---- all other inodes ---- */
 
 /* 0: it counts in no directory. */

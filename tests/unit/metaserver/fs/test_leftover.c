@@ -145,6 +145,34 @@ static void a_commit_moves_the_fence(void)
     machine_stop(&m);
 }
 
+/* The commit was acknowledged, so the session must not end. */
+static void a_batch_moves_the_fence(void)
+{
+    enum { COUNT = 2 * LEFTOVER_COMMIT_ROWS };
+    struct bytes bodies[2] = {{0}};
+    begin(&m, LEVEL_LEFTOVERS);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT(&m)), 0);
+    uint64_t file = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT(&m), ROOT_INODE, S("f"), .number = file), 0);
+    CU_ASSERT_EQUAL(commit(&m, file, 0, COUNT, 1, 1), 0);
+    struct rec_chunk_slot slot = {COUNT - 10, attr_of(&m, file).chunk_generation + 1, 1, 1};
+    encode_meta_setattr(&bodies[0],
+                        &(struct msg_meta_setattr){.inode = file, .valid = SETATTR_SIZE});
+    encode_meta_commit(&bodies[1], &(struct msg_meta_commit){
+                                       .inode = file, .added = {.count = 1, .items = &slot}});
+    struct rec_change changes[] = {{MSG_meta_setattr, 1, bytes_slice(&bodies[0])},
+                                   {MSG_meta_commit, 1, bytes_slice(&bodies[1])}};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_many, ROOT(&m), {.count = 2, .items = changes}), -ERR_BUSY);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(machine_apply(&m, MSG_meta_many), 0); /* the same request */
+    sweep_all();
+    CU_ASSERT_EQUAL(fs_find_chunk(m.view, &(struct chunk_id){file, slot.index, slot.generation}),
+                    0);
+    bytes_release(&bodies[0]);
+    bytes_release(&bodies[1]);
+    machine_stop(&m);
+}
+
 static void expect_same_slots(struct machine *whole, uint64_t file)
 {
     CU_ASSERT_EQUAL(ASK(whole, meta_chunks, .inode = file, .count_max = FS_CHUNKS_MAX), 0);
@@ -255,6 +283,7 @@ CU_TestInfo leftover_tests[] = {{"a_removal_takes_steps", a_removal_takes_steps}
                                 {"a_truncate_shows_at_once", a_truncate_shows_at_once},
                                 {"a_forged_file_does_not_move", a_forged_file_does_not_move},
                                 {"a_commit_moves_the_fence", a_commit_moves_the_fence},
+                                {"a_batch_moves_the_fence", a_batch_moves_the_fence},
                                 {"steps_equal_the_whole", steps_equal_the_whole},
                                 {"a_session_ends_in_steps", a_session_ends_in_steps},
                                 {"a_restore_leaves_none", a_restore_leaves_none},
