@@ -132,7 +132,6 @@ static void on_tick(void *arg)
         return;
     sessions_tick(m);
     sums_tick(m);
-    sweep_tick(m);
     slow_tick(m);
     targets_tick(m);
     jobs_tick(m);
