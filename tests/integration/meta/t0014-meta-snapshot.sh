@@ -11,6 +11,7 @@ begin t0014-meta-snapshot
 load=$build/tests/lib/load-names
 [ -x "$load" ] || { echo "not ok $test_name: make check-programs first"; exit 1; }
 NAMES=${NAMES:-300000}
+patience=$((60 + NAMES / 5000)) # seconds for a step that reads or writes the whole state
 # A longer election than usual: a blocked leader shows all the same, a busy machine does not.
 metas_begin --checkpoint-log 8MiB --election 1500ms
 for i in 1 2 3; do meta_start $i; done
@@ -29,14 +30,14 @@ begun=$SECONDS
 check "$NAMES names are made" timeout $((300 + NAMES / 1000)) "$load" "$addresses" names "$NAMES"
 echo "# $NAMES names in $((SECONDS - begun)) s"
 lead=$(leader)
-check "a checkpoint was made" wait_for 60 grep -aq checkpoint.done "$work/m$lead.log"
+check "a checkpoint was made" wait_for $patience grep -aq checkpoint.done "$work/m$lead.log"
 sleep 2
 elections() { cat "$work/m$lead.log" "$work/m$((6 - lead - late)).log" | grep -ac raft.role; }
 before=$(elections)
 quiet=$(timeout 60 "$load" "$addresses" quiet latency 4000 "$work/never")
 : > "$work/m$late.log"; meta_start $late --snapshot-rate 1MiB
-timeout 120 "$load" "$addresses" during latency 100000 "$work/stop" > "$work/during" 2>&1 & measurer=$!
-check "the wiped one is refilled" wait_for 90 grep -aq snapshot.installed "$work/m$late.log"
+timeout $((2 * patience)) "$load" "$addresses" during latency 100000 "$work/stop" > "$work/during" 2>&1 & measurer=$!
+check "the wiped one is refilled" wait_for $patience grep -aq snapshot.installed "$work/m$late.log"
 touch "$work/stop"
 if wait $measurer; then ok "creates went on"; else not_ok "creates went on"; fi
 after=$(elections)
@@ -56,8 +57,8 @@ lead=$(leader)
 meta_start $late --snapshot-rate 1MiB
 fetched() { cat "$work/m$late"/checkpoints/* | wc -c; }
 has_grown() { fetched >> "$work/sizes"; [ "$(tail -1 "$work/sizes")" -gt "$1" ]; }
-(for _ in 1 2 3; do wait_for 30 has_grown "$(fetched 2> /dev/null)"; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
-check "refilled over connections that break" wait_for 90 grep -aq snapshot.installed "$work/m$late.log"
+(for _ in 1 2 3; do wait_for $patience has_grown "$(fetched 2> /dev/null)"; ss -K dst 127.0.0.1 dport = ":$((port + lead))"; done) > "$work/broken" 2>&1 & breaker=$!
+check "refilled over connections that break" wait_for $patience grep -aq snapshot.installed "$work/m$late.log"
 grep -ao 'snapshot.installed.*' "$work/m$late.log" | sed 's/^/# /'
 wait $breaker
 if grep -q ESTAB "$work/broken"; then
@@ -69,18 +70,18 @@ check "it was one fetch" test "$(grep -ac 'snapshot.fetch ' "$work/m$late.log")"
 meta_end $late 15
 : > "$work/m$late.log"; meta_start $late
 settled() { grep -aq meta.start "$work/m$late.log" && timeout 5 mkdir "$M/s$RANDOM"; }
-check "and it starts from that" wait_for 30 settled
+check "and it starts from that" wait_for $patience settled
 
 # two checkpoints of its own; the newest is damaged, and the kernel that knew the database is gone
 ckpts() { ls "$work/m$late/checkpoints" | grep -c ckpt; }
-check "more names" timeout 300 "$load" "$addresses" more 250000
+check "more names" timeout $((3 * patience)) "$load" "$addresses" more 250000
 two() { [ "$(ckpts)" = 2 ] && [ "$(grep -ac checkpoint.done "$work/m$late.log")" -ge 2 ]; }
 # A slow disk ends the first so late that too little log is left for a second. A large state waits for more log.
 for round in 1 2 3 4; do
     wait_for 15 two && break
-    timeout 300 "$load" "$addresses" "more$round" $((100000 + ${NAMES:-0} / 2)) > "$work/step.out" 2>&1
+    timeout $((3 * patience)) "$load" "$addresses" "more$round" $((100000 + ${NAMES:-0} / 2)) > "$work/step.out" 2>&1
 done
-check "two checkpoints are kept" wait_for 60 two
+check "two checkpoints are kept" wait_for $patience two
 meta_end $late 9
 listing before
 python3 - "$work/m$late" <<'P'
@@ -92,7 +93,7 @@ with open(f'{directory}/{newest}', 'r+b') as f:
 open(sys.argv[1] + '/database.state', 'w').write('open boot=another mount=0\n')
 P
 : > "$work/m$late.log"; meta_start $late
-check "it starts from the older one" wait_for 60 grep -aq meta.start "$work/m$late.log"
+check "it starts from the older one" wait_for $patience grep -aq meta.start "$work/m$late.log"
 check "it found the newest damaged" grep -aq checkpoint.bad "$work/m$late.log"
 check "the log behind the older one was there" bash -c "! grep -aqE 'snapshot.fetch|log is damaged' '$work/m$late.log' '$work/m$late.err'"
 # With one other gone, the second hands over to it when it leads.
@@ -100,7 +101,7 @@ equal_at_late() {
     local other=$(( late % 3 + 1 )) third=$(( (late + 1) % 3 + 1 )) result=1
     meta_end $third 9
     for _ in 1 2 3 4 5; do
-        wait_for 20 touch "$M/first" || break
+        wait_for $patience touch "$M/first" || break
         [ "$(leader)" = "$late" ] && { listing now; cmp -s "$work/before" "$work/now"; result=$?; break; }
         meta_end $other 15; meta_start $other; sleep 1
     done
@@ -123,7 +124,7 @@ done
 echo "# killed in $rebuilds rebuilds, ${done_early:-0} of them had ended (seed=$seed)"
 check "each start built it anew" test $rebuilds = 6
 : > "$work/m$late.log"; meta_start $late
-check "the next one ends" wait_for 60 grep -aq meta.start "$work/m$late.log"
+check "the next one ends" wait_for $patience grep -aq meta.start "$work/m$late.log"
 check "it leads and has all names" equal_at_late
 
 # Only a checkpoint from before the log's first entry is left: what was between them is not here
