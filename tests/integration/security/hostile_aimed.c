@@ -186,8 +186,11 @@ bool attack_opens(uint64_t count)
     CHECK(actor_begin(a, false) == 0);
     send_set(a, refs, FALSE_FILES);
     bool is_right = expect("an open after a million false ones", open_file(a, last), 0);
-    for (uint32_t i = 0; i < FILES; i++)
+    for (uint32_t i = 0; i < FILES; i++) {
         refs[i].inode = create(a, a->root, i).inode;
+        if (i % 256 == 0)
+            (void)ASK(a, NULL, NULL, session_alive, .session = a->session);
+    }
     for (unsigned i = 0; status == 0 && i < SESSIONS; i++) {
         CHECK(actor_begin(a, false) == 0);
         sessions[i] = a->session;
