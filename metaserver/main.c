@@ -132,6 +132,7 @@ static void on_tick(void *arg)
         return;
     sessions_tick(m);
     sums_tick(m);
+    sweep_tick(m);
     slow_tick(m);
     targets_tick(m);
     jobs_tick(m);

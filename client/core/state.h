@@ -35,8 +35,7 @@ _Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIEN
                    1024,
                "one for meta_many, which waits for no room");
 
-/* The largest file: LIST_COUNT_MAX chunk indexes (64 TiB), so a chunk map is bounded. */
-#define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE << 20)
+#define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE * FILE_CHUNKS_MAX)
 
 enum { CLIENT_UNSYNCED_MS = 15000 }; /* chunkservers flush in the background within 5 s */
 

@@ -5,7 +5,7 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 1, .level_max = 2};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 1, .level_max = 3};
 
 struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max)
 {

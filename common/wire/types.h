@@ -371,6 +371,9 @@ enum {
     XATTR_ALL_MAX = 256 << 10, /* names and values of a file together */
 };
 
+/* The largest file that a client writes or opens: 64 TiB. So its chunk map fits into one list. */
+enum { FILE_CHUNKS_MAX = 1 << 20 };
+
 /* An entry of the log must not hold up the others. */
 enum {
     MANY_MAX = 128,        /* changes in one meta_many */

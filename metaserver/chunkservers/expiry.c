@@ -54,7 +54,7 @@ bool expiry_frees_space(const struct metaserver *m)
     return counts.trash_bytes > 0;
 }
 
-static struct trash_sight look(const struct metaserver *m, const struct fs_status *counts)
+static struct trash_sight look(struct metaserver *m, const struct fs_status *counts)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t in_checkpoints = 2 * counts->trash_names * TRASH_NAME_BYTES; /* the next two */
@@ -63,6 +63,7 @@ static struct trash_sight look(const struct metaserver *m, const struct fs_statu
                             .bytes = counts->trash_bytes,
                             .garbage_made = counts->garbage_made,
                             .garbage_done = counts->garbage_made - counts->garbage_count,
+                            .has_leftovers = fs_has_leftovers(meta_view(m)),
                             .is_meta_tight = space_is_tight(m, in_checkpoints),
                             .meta_bytes = counts->store_bytes};
     for (unsigned i = 0; i < t->target_count; i++) {

@@ -71,8 +71,12 @@ static void go_on(struct trash_plan *p, const struct trash_sight *s)
 {
     if (p->phase == TRASH_PURGING && has_purged(p, s)) {
         p->phase = TRASH_DELETING;
-        p->garbage_end = s->garbage_made;
+        p->awaits_sweeps = true;
         p->garbage_done = UINT64_MAX;
+    }
+    if (p->phase == TRASH_DELETING && p->awaits_sweeps) {
+        p->awaits_sweeps = s->has_leftovers;
+        p->garbage_end = s->has_leftovers ? UINT64_MAX : s->garbage_made;
     }
     if (p->phase == TRASH_DELETING && s->garbage_done != p->garbage_done) {
         p->garbage_done = s->garbage_done;

@@ -22,6 +22,7 @@ struct trash_sight {
     uint64_t now_ms;
     uint64_t names, bytes;               /* in the trash; bytes with all copies */
     uint64_t garbage_made, garbage_done; /* rows since the cluster began */
+    bool has_leftovers;                  /* sweeps will make more of them */
     bool is_refused;     /* a write or a repair found no space, whatever the figures say */
     bool is_meta_tight;  /* the metaservers will refuse new files if their database grows much */
     uint64_t meta_bytes; /* its size, which never falls */
@@ -39,6 +40,7 @@ struct trash_plan {
     bool is_capped;   /* the metaservers' space limits the names */
     enum { TRASH_IDLE, TRASH_PURGING, TRASH_DELETING, TRASH_MEASURING } phase;
     /* private */
+    bool awaits_sweeps; /* garbage_end is not final yet */
     uint64_t until_ms, garbage_end, garbage_done, bytes_seen, names_seen;
     uint64_t cap, capped_ms, meta_bytes_seen;
     bool was_emptied, is_spent;

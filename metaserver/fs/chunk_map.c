@@ -1,5 +1,5 @@
 /* The chunks a file has: slots (index -> generation), and the garbage table of dropped ones. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
@@ -37,6 +37,17 @@ void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot)
     row_put(fs, key_of_chunk(inode, slot->index), slice_of(value, size));
 }
 
+int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret)
+{
+    struct slice key, value;
+    int status = row_seek(v, key_of_chunk(inode, from), CHUNK_PREFIX, &key, &value);
+    if (status == 0)
+        status = view_fail(v, slot_unpack(value, ret));
+    if (status == 0)
+        ret->index = (uint32_t)key_u64(key, 5);
+    return status;
+}
+
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
 {
     struct slice value;
@@ -48,7 +59,7 @@ int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct r
     if (index != 0)
         status = row_get(v, key_of_chunk(i->number, index), &value);
     if (status == 0 && index != 0)
-        status = slot_unpack(value, &slot);
+        status = index < fence_index(v, i->number) ? slot_unpack(value, &slot) : -ERR_NO_ENTRY;
     if (status == 0)
         *ret = slot;
     return status;
@@ -101,27 +112,22 @@ static void garbage_add(struct op *o, const struct inode *i, uint8_t copies, uin
     copies_count_garbage(o->fs, copies, 1);
 }
 
+void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
+{
+    row_remove(o->fs, key_of_chunk(i->number, slot->index));
+    garbage_add(o, i, i->copies, slot->index, slot->generation);
+}
+
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 {
-    uint32_t before = i->chunk_total;
-    if (first == 0 && i->first_generation) {
+    bool drops_first = first == 0 && i->first_generation;
+    if (drops_first) {
         garbage_add(o, i, i->copies, 0, i->first_generation);
         i->blocks -= i->first_blocks;
         i->first_generation = i->first_blocks = i->first_length = 0;
         i->chunk_total--;
     }
-    struct slice key, value;
-    struct rec_chunk_slot slot;
-    struct row_key from = key_of_chunk(i->number, first);
-    while (i->chunk_total > 0 && row_seek(o->view, from, CHUNK_PREFIX, &key, &value) == 0 &&
-           slot_unpack(value, &slot) == 0) {
-        uint32_t index = (uint32_t)(key_u64(key, 5));
-        row_remove(o->fs, key_of_chunk(i->number, index));
-        garbage_add(o, i, i->copies, index, slot.generation);
-        i->blocks -= slot.blocks;
-        i->chunk_total--;
-    }
-    return i->chunk_total < before;
+    return fence_drop(o, i, first) || drops_first;
 }
 
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
@@ -132,14 +138,8 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
         i->first_generation = generation;
         left--;
     }
-    struct slice key, value;
     struct rec_chunk_slot slot;
-    for (uint32_t next = 1; left > 0; left--) {
-        struct row_key from = key_of_chunk(i->number, next);
-        if (row_seek(o->view, from, CHUNK_PREFIX, &key, &value) != 0 ||
-            slot_unpack(value, &slot) != 0)
-            return;
-        slot.index = (uint32_t)(key_u64(key, 5));
+    for (uint32_t next = 1; left > 0 && slot_seek(o->view, i->number, next, &slot) == 0; left--) {
         garbage_add(o, i, i->copies, slot.index, slot.generation);
         slot.generation = generation;
         slot_put(o->fs, i->number, &slot);
@@ -150,20 +150,13 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                    uint32_t generation)
 {
-    struct slice key, value;
+    struct rec_chunk_slot slot = {.index = 0};
     if (i->first_generation && i->first_generation != generation && end > 0)
         garbage_add(o, i, copies, 0, generation);
-    for (uint32_t next = 1; next < end;) {
-        struct row_key from = key_of_chunk(i->number, next);
-        if (row_seek(o->view, from, CHUNK_PREFIX, &key, &value) != 0)
-            return;
-        uint32_t index = (uint32_t)(key_u64(key, 5));
-        if (index >= end)
-            return;
-        if (load_u32(value.data) != generation)
-            garbage_add(o, i, copies, index, generation);
-        next = index + 1;
-    }
+    while (slot_seek(o->view, i->number, slot.index + 1, &slot) == 0 && slot.index < end &&
+           leftover_spend(o, LEFTOVER_COMMIT_ROWS))
+        if (slot.generation != generation)
+            garbage_add(o, i, copies, slot.index, generation);
 }
 
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
@@ -183,8 +176,11 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     int status = i->chunk_total > count && i->chunk_total > (i->first_generation ? 1u : 0u)
                      ? row_seek(v, from, CHUNK_PREFIX, &key, &value)
                      : -ERR_NO_ENTRY;
+    uint32_t fence = status == 0 ? fence_index(v, i->number) : 0;
     for (; status == 0; status = row_next(v, from, CHUNK_PREFIX, &key, &value)) {
         struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
+        if (slot.index >= fence)
+            break;
         if (slot_unpack(value, &slot) != 0)
             return -ERR_CORRUPT;
         if (count == count_max) {
@@ -198,15 +194,12 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-int fs_get_extent(struct fs_view *view, uint64_t inode, uint64_t *ret_size,
-                  uint32_t *ret_chunk_count)
+int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret)
 {
     struct inode i;
     int status = inode_get(view, inode, &i);
-    if (status == 0) {
-        *ret_size = i.size;
-        *ret_chunk_count = i.chunk_total;
-    }
+    if (status == 0)
+        *ret = (struct fs_extent){i.size, i.chunk_total, fence_index(view, inode) != UINT32_MAX};
     return status;
 }
 

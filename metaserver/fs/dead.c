@@ -3,6 +3,17 @@
 
 #include "common/base/banned.h"
 
+/* S36: a client can make chunks with any inode number of its export, also one that is never given
+ * out. An export whose last inode is gone gets no other, so removing it frees these chunks. */
+static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t inode)
+{
+    struct slice key, value;
+    uint16_t export_id = export_of(inode);
+    struct row_key first = key_of_u64('i', (uint64_t)export_id << EXPORT_SHIFT);
+    return export_id < s->export_next &&
+           row_seek(v, first, 1 + sizeof export_id, &key, &value) == -ERR_NO_ENTRY;
+}
+
 /* The rule, in docs/internals/placement.md ("Dead chunks"). A commit adds only slots of the file's
  * present generation, which never falls, so what is older and in no slot stays outside for ever.
  * But a file that gets another number of copies is filled under the one before the present. */
@@ -22,7 +33,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
         /* A number that was not given out yet is of another state than this one (D4, D14). */
         status = state_read(v, &s);
         if (status == 0)
-            *ret_dead = inode_was_given(&s, id->inode);
+            *ret_dead = inode_was_given(&s, id->inode) || is_export_gone(v, &s, id->inode);
         return status == -ERR_NO_ENTRY ? -ERR_UNAVAILABLE : status;
     }
     if (status != 0)

@@ -1,7 +1,7 @@
 /* The namespace as records, for dumps. */
 #include "metaserver/fs/dump.h"
 
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
@@ -166,6 +166,20 @@ uint64_t fs_dump_owner(struct slice key)
     return table && strchr("EKLi", table) ? key_u64(key, 1) : 0;
 }
 
+uint32_t fs_dump_fence(struct slice key, struct slice value, uint64_t *ret_inode)
+{
+    struct fence f;
+    if (key.size != 9 || key.data[0] != 'd' || fence_unpack(value, &f) != 0)
+        return 0;
+    *ret_inode = key_u64(key, 1);
+    return f.first;
+}
+
+uint32_t fs_dump_chunk_index(struct slice key)
+{
+    return key.size == 13 && key.data[0] == 'K' ? (uint32_t)key_u64(key, 5) : 0;
+}
+
 /* ---- pieces of a snapshot ---- */
 
 /* An inode that is not there counts as living: a dump shows damage, and does not hide it. */
@@ -173,6 +187,15 @@ static bool is_orphan(struct fs_view *v, uint64_t number)
 {
     struct inode i;
     return inode_get(v, number, &i) == 0 && i.nlink == 0;
+}
+
+/* True of a row if it is of all later ones of the inode in that table, too. */
+static bool is_left_out(struct fs_view *v, struct slice key)
+{
+    uint64_t owner = fs_dump_owner(key);
+    uint32_t index = fs_dump_chunk_index(key);
+    return key.data[0] != 'i' && owner != 0 && owner != UINT64_MAX &&
+           (is_orphan(v, owner) || (index != 0 && index >= fence_index(v, owner)));
 }
 
 static bool is_full(const struct fs_dump_rows *r)
@@ -188,17 +211,20 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
 {
     struct slice key, value;
     int status = row_seek(v, from, 1, &key, &value);
-    for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
-        uint64_t owner = fs_dump_owner(key);
-        int added = key.data[0] != 'i' && owner && is_orphan(v, owner)
-                        ? 0
-                        : fs_dump_add_row(key, value, rows);
+    while (status == 0) {
+        if (is_left_out(v, key)) { /* a removed file may have millions of rows */
+            status =
+                row_seek(v, key_of_u64((char)key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
+            continue;
+        }
+        int added = fs_dump_add_row(key, value, rows);
         if (added < 0)
             return added;
         if (is_full(rows)) {
             bytes_append(ret_last, key.data, key.size);
             return 0;
         }
+        status = row_next(v, from, 1, &key, &value);
     }
     return status == -ERR_NO_ENTRY ? 0 : status;
 }

@@ -3,6 +3,7 @@
 #define CAIRN_METASERVER_FS_FS_CHECK_PRIVATE_H
 
 #include "metaserver/fs/fs_check.h"
+#include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash.h"
 
 /* What the walk learns about one inode. */
@@ -62,6 +63,7 @@ void walk_counted_name(const struct walk *w, struct seen *s, struct name_place a
 int walk_quotas(struct walk *w); /* and credit */
 /* Everything else (fs_check_rows.c). */
 int walk_sessions(struct walk *w);
+bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */
 int walk_garbage(struct walk *w);
 int walk_jobs(struct walk *w); /* and the policy; w->table is loaded */
 

@@ -8,6 +8,19 @@
 
 #include "common/base/banned.h"
 
+bool walk_knows_session(struct walk *w, uint64_t session)
+{
+    return session_exists(w->view, session) || leftover_has_session(w->view, session);
+}
+
+static int see_ended(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t session = key_u64(key, 1);
+    if (key.size != 9 || value.size != 0 || session_exists(w->view, session))
+        return WRONG(w, "session %llu lives, and counts as ended", (unsigned long long)session);
+    return 0;
+}
+
 static int see_held(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 ||
@@ -20,7 +33,7 @@ static int see_held(struct walk *w, struct slice key, struct slice value)
 static int see_locks(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
-    if (key.size != 17 || !locks_are_sane(value) || !session_exists(w->view, key_u64(key, 9)) ||
+    if (key.size != 17 || !locks_are_sane(value) || !walk_knows_session(w, key_u64(key, 9)) ||
         row_get(w->view, key_of_pair('Q', key_u64(key, 9), key_u64(key, 1)), &row) != 0)
         return WRONG(w, "locks of inode %llu: unreadable, or of no session",
                      (unsigned long long)key_u64(key, 1));
@@ -86,6 +99,8 @@ static int see_answer(struct walk *w, struct slice key, struct slice value)
     if (key.size == 17 &&
         sequence == UINT64_MAX) /* harmless; release 0.3.0 let a client leave it */
         return 0;
+    if (leftover_has_session(w->view, session))
+        return 0;
     if (key.size != 17 || value.size < 4 || window_get(w->view, session, &window) != 0 ||
         sequence < window.lowest || sequence - window.lowest >= FS_SESSION_WINDOW)
         return WRONG(w, "answer %llu of session %llu outside its window",
@@ -112,8 +127,9 @@ int walk_sessions(struct walk *w)
         char table;
         row_fn *fn;
     } passes[] = {
-        {'H', see_held},   {'S', see_session}, {'U', see_client}, {'A', see_answer},
-        {'W', see_window}, {'P', see_host},    {'F', see_locks},  {'Q', see_locked},
+        {'H', see_held},   {'S', see_session}, {'U', see_client},
+        {'A', see_answer}, {'W', see_window},  {'P', see_host},
+        {'F', see_locks},  {'Q', see_locked},  {'a', see_ended},
     };
     int status = 0;
     for (unsigned i = 0; status == 0 && i < sizeof passes / sizeof passes[0]; i++)

@@ -172,6 +172,8 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
     uint64_t number = key_u64(key, 1);
     struct seen *s = walk_find(w, number);
     struct rec_chunk_slot slot;
+    if (!s && key.size == 13 && (uint32_t)key_u64(key, 5) >= fence_index(w->view, number))
+        return 0; /* a leftover */
     w->counts->chunks++;
     if (key.size != 13 || slot_unpack(value, &slot) != 0 || !s || !S_ISREG(s->mode))
         return WRONG(w, "chunk slot of %llu, which is no file", (unsigned long long)number);
@@ -180,6 +182,23 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
     if (slot.generation == 0 || slot.generation > s->chunk_generation)
         return WRONG(w, "chunk slot of %llu: generation %u", (unsigned long long)number,
                      slot.generation);
+    return 0;
+}
+
+static int see_fence(struct walk *w, struct slice key, struct slice value)
+{
+    uint64_t number = key_u64(key, 1);
+    struct seen *s = walk_find(w, number);
+    struct fence f;
+    struct inode i;
+    if (key.size != 9 || fence_unpack(value, &f) != 0 ||
+        row_get(w->view, key_of_chunk(number, f.first), &value) != 0 ||
+        (s && (inode_get(w->view, number, &i) != 0 || i.copies != f.copies)))
+        return WRONG(w, "fence of %llu: unreadable, or not at a chunk of that file",
+                     (unsigned long long)number);
+    w->by_copies[f.copies]++;
+    if (s)
+        s->blocks += f.blocks;
     return 0;
 }
 
@@ -205,7 +224,7 @@ static int see_hold(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t inode = key_u64(key, 1), session = key_u64(key, 9);
     struct seen *s = walk_find(w, inode);
-    if (key.size != 17 || !s || s->nlink != 0 || !session_exists(w->view, session) ||
+    if (key.size != 17 || !s || s->nlink != 0 || !walk_knows_session(w, session) ||
         row_get(w->view, key_of_pair('H', session, inode), &value) != 0)
         return WRONG(w, "hold of %llu by session %llu", (unsigned long long)inode,
                      (unsigned long long)session);
@@ -293,6 +312,8 @@ static int walk_range(struct walk *w)
         status = walk_rows(w, key_of_u64('E', w->first), w->last, see_xattrs);
     if (status == 0)
         status = walk_rows(w, key_of_u64('K', w->first), w->last, see_slot);
+    if (status == 0)
+        status = walk_rows(w, key_of_u64('d', w->first), w->last, see_fence);
     if (status == 0)
         status = walk_rows(w, key_of_u64('L', w->first), w->last, see_link_target);
     if (status == 0)

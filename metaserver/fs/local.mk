@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/kv.h %D%/kv_lmdb.c \
     %D%/kv_lmdb_pair.c \
     %D%/kv_lmdb_pair.h %D%/kv_mem.c \
+    %D%/leftover.c %D%/leftover.h \
     %D%/mode.h \
     %D%/note.c \
     %D%/op_chunk.c \

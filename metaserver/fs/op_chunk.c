@@ -1,5 +1,5 @@
 /* Contents: commit of what was written, open and its slots, collected garbage. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
@@ -39,6 +39,20 @@ static int commit_check(struct fs_view *v, const struct msg_meta_commit *m, stru
     return slots_check(v, i, m);
 }
 
+/* S35: a slot behind the fence would count as dropped. The client repeats the commit after
+ * -ERR_BUSY, and each try moves the fence. */
+static int make_room(struct op *o, struct inode *i, const struct msg_meta_commit *m)
+{
+    struct rec_chunk_slot slot;
+    uint32_t last = 0;
+    for (struct slice at = m->added.raw; rec_chunk_slot_next(&at, &slot);)
+        last = slot.index > last ? slot.index : last;
+    int status = last > 0 ? fence_make_room(o, i, last) : 0;
+    if (status != 0)
+        inode_put(o->fs, i);
+    return status;
+}
+
 static void take_slots(struct op *o, struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_chunk_slot slot;
@@ -53,6 +67,8 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 {
     struct inode i;
     int status = commit_check(o->view, m, &i);
+    if (status == 0 && !o->check_only)
+        status = make_room(o, &i, m);
     if (status || o->check_only)
         return status;
     if (m->size_min > i.size) {

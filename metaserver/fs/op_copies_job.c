@@ -1,7 +1,7 @@
 /* Another number of copies for a whole tree: what its job changes, one command after the other
  * (docs/internals/replicas.md). The leader proposes what it saw; here stands what must hold when it
  * is applied. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
@@ -117,6 +117,11 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return -ERR_FILE_TOO_BIG;
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
         return -ERR_FILE_OPEN;
+    if (fence_index(o->view, i.number) != UINT32_MAX) /* its dropped chunks are in the old table */
+        return -ERR_FILE_OPEN;
+    /* S35: one entry rewrites all slots at the end. Only a forged file has more. */
+    if (fs_level(o->fs) >= LEVEL_LEFTOVERS && i.chunk_total > FILE_CHUNKS_MAX)
+        return -ERR_FILE_TOO_BIG;
     if (o->check_only)
         return 0;
     /* Of a leader that is gone, and perhaps of another job. */

@@ -48,6 +48,8 @@ int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock
     bool is_found = false;
     for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
         struct fs_lock other = {.session = key_u64(key, 9), .inode = wanted->inode};
+        if (other.session != wanted->session && !session_exists(v, other.session))
+            continue; /* a leftover */
         while (rec_lock_next(&value, &other.lock))
             if (is_in_the_way(wanted, other.session, &other.lock) &&
                 (!is_found || other.lock.first < ret->lock.first)) {
@@ -115,10 +117,10 @@ static unsigned replace(struct slice row, const struct rec_lock *taken, struct b
     return count;
 }
 
-static void drop_row(struct fs *fs, uint64_t session, uint64_t inode)
+void locks_drop(struct op *o, uint64_t session, uint64_t inode)
 {
-    row_remove(fs, key_of_pair('F', inode, session));
-    row_remove(fs, key_of_pair('Q', session, inode));
+    row_remove(o->fs, key_of_pair('F', inode, session));
+    row_remove(o->fs, key_of_pair('Q', session, inode));
 }
 
 static void put_locks(struct op *o, uint64_t session, uint64_t inode, bool is_new, struct slice row)
@@ -128,7 +130,7 @@ static void put_locks(struct op *o, uint64_t session, uint64_t inode, bool is_ne
     if (row.size > 0 && is_new)
         row_put(o->fs, key_of_pair('Q', session, inode), slice_of(NULL, 0));
     if (row.size == 0 && !is_new)
-        drop_row(o->fs, session, inode);
+        locks_drop(o, session, inode);
 }
 
 int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
@@ -156,11 +158,4 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
     }
     bytes_release(&row);
     return is_too_many ? -ERR_NO_LOCKS : reply_done(o);
-}
-
-void locks_end(struct op *o, uint64_t session)
-{
-    struct slice key, value;
-    while (row_seek(o->view, key_of_u64('Q', session), 9, &key, &value) == 0)
-        drop_row(o->fs, session, key_u64(key, 9));
 }

@@ -56,15 +56,23 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
 
 /* ---- many changes ---- */
 
+/* S35: a change may climb from each inode that it names to the root, for sums and quotas. An entry
+ * ends after so many levels; those of shallow inodes do not count. */
+enum { CLIMBED_LEVELS_MAX = 16384, SHALLOW_LEVELS = 256 };
+_Static_assert(MANY_MAX <= UINT8_MAX, "window.batch_done");
+
 bool may_touch(const struct op *o, uint64_t inode)
 {
     return o->block == 0 ||
            (block_of_inode(inode) == o->block && number_of_inode(inode) >= o->private_from);
 }
 
-static bool is_own(void *arg, uint64_t *inode)
+static bool admit_inode(void *arg, uint64_t *inode)
 {
-    return may_touch(arg, *inode);
+    struct op *o = arg;
+    if (fs_level(o->fs) >= LEVEL_LEFTOVERS)
+        o->climbed_levels += sums_depth_beyond(o, *inode, SHALLOW_LEVELS);
+    return may_touch(o, *inode);
 }
 
 static int run_one(struct op *o, const struct rec_change *c)
@@ -73,31 +81,76 @@ static int run_one(struct op *o, const struct rec_change *c)
                     c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
                     c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
                     c->code == MSG_meta_setattr || c->code == MSG_meta_commit;
-    int status = is_plain ? msg_each_inode(c->code, c->body, is_own, o, NULL) : -ERR_INVALID;
+    int status = is_plain ? msg_each_inode(c->code, c->body, admit_inode, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
+}
+
+/* Runs the changes behind the first `*done`, and counts them there. -ERR_BUSY: the entry has no
+ * time for the next one. It has then done a change, or moved a fence. */
+static int run_rest(struct op *o, struct slice changes, uint8_t *done)
+{
+    struct rec_change change;
+    int64_t now_ns = o->now_ns;
+    for (unsigned n = 0; rec_change_next(&changes, &change); n++) {
+        if (n < *done)
+            continue;
+        if (o->climbed_levels >= CLIMBED_LEVELS_MAX)
+            return -ERR_BUSY;
+        o->now_ns = change.time_ns < now_ns ? change.time_ns : now_ns;
+        o->number = 0;
+        int status = run_one(o, &change);
+        bytes_clear(o->reply);
+        if (status != 0)
+            return status;
+        ++*done;
+    }
+    return 0;
+}
+
+/* S35: an honest mount obeys the recall for fs_result.is_too_deep before it has queued as many
+ * levels again. */
+static bool ignores_depth(struct op *o)
+{
+    sums_flush(o);
+    return fs_level(o->fs) >= LEVEL_LEFTOVERS && o->depth > 3 * FS_DEPTH_MAX;
+}
+
+static void note_progress(struct op *o, uint64_t batch, uint8_t done)
+{
+    struct window w;
+    if (window_get(o->view, o->result->session, &w) != 0)
+        return;
+    w.batch = batch;
+    w.batch_done = done;
+    window_put(o->fs, o->result->session, &w);
 }
 
 /* The changes before the failed one stay. The client has acknowledged later ones, which are lost
  * (L8). So its session ends here, and no other client waits for its private inodes. */
+static int refuse(struct op *o, const struct msg_meta_many *m, int status)
+{
+    (void)op_session_expire(o, &(struct msg_session_expire){.session = m->caller.session});
+    return status;
+}
+
+/* After -ERR_BUSY the same request goes on where it stopped. A session has one such batch at a
+ * time: two would undo each other's progress for ever. */
 int op_meta_many(struct op *o, const struct msg_meta_many *m)
 {
-    struct slice cursor = m->changes.raw;
-    struct rec_change change;
-    int64_t now_ns = o->now_ns;
-    int status = 0;
-    o->block = fs_block_of(o->view, m->caller.session);
-    if (o->block == 0 || m->changes.count > MANY_MAX)
+    struct window w;
+    o->block = window_get(o->view, m->caller.session, &w) == 0 ? block_of_inode(w.number) : 0;
+    if (o->block == 0 || m->changes.count > MANY_MAX ||
+        (w.batch != 0 && w.batch != m->caller.sequence))
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    while (status == 0 && rec_change_next(&cursor, &change)) {
-        o->now_ns = change.time_ns < now_ns ? change.time_ns : now_ns;
-        o->number = 0;
-        status = run_one(o, &change);
-        bytes_clear(o->reply);
-    }
-    if (status == 0)
-        return reply_done(o);
-    (void)op_session_expire(o, &(struct msg_session_expire){.session = m->caller.session});
-    return status;
+    int status = run_rest(o, m->changes.raw, &w.batch_done);
+    bool goes_on = status == -ERR_BUSY && fs_level(o->fs) >= LEVEL_LEFTOVERS;
+    if (status != 0 && !goes_on)
+        return refuse(o, m, status);
+    if (ignores_depth(o))
+        return refuse(o, m, -ERR_NAME_TOO_LONG);
+    if (goes_on || w.batch != 0)
+        note_progress(o, goes_on ? m->caller.sequence : 0, w.batch_done);
+    return goes_on ? status : reply_done(o);
 }

@@ -138,6 +138,24 @@ static int renew_files(struct fs *fs, uint32_t generation, int64_t *changed_ns)
     return 0;
 }
 
+/* The chunks of a move are compared with the inode's count, which must be of slots alone. */
+static int sweep_all(struct op *o)
+{
+    for (bool has_more = true; has_more;) {
+        int status = fs_begin_batch(o->fs);
+        if (status != 0)
+            return status;
+        o->removed_rows = 0;
+        int swept = op_sweep(o, &(struct msg_sweep){0});
+        bytes_clear(o->reply);
+        has_more = fs_has_leftovers(o->view);
+        status = fs_commit_batch(o->fs);
+        if (status != 0 || swept != 0)
+            return status != 0 ? status : swept;
+    }
+    return 0;
+}
+
 static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
                         struct fs_restored *restored)
 {
@@ -185,6 +203,8 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
+    if (status == 0)
+        status = sweep_all(&o);
     if (status == 0)
         status = follow_files(&o, seen->newer, seen->newer_count, ret);
     return status != 0 ? status : renew_files(fs, (uint32_t)generation, &ret->changed_ns);

@@ -1,12 +1,12 @@
 /* Sessions: who they are, the answers they may ask for again (R22), the orphans they hold. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash.h"
 
 #include "common/base/check.h"
 
 #include "common/base/banned.h"
 
-enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20 };
+enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20, WINDOW_BATCH_SIZE = 29 };
 
 bool session_exists(struct fs_view *v, uint64_t session)
 {
@@ -18,22 +18,29 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('W', session), &value);
-    if (status == 0 && value.size != WINDOW_SIZE)
+    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE)
         status = -ERR_CORRUPT;
     if (status)
         return status;
-    *ret =
-        (struct window){load_u64(value.data), load_u64(value.data + 8), load_u32(value.data + 16)};
+    *ret = (struct window){.lowest = load_u64(value.data),
+                           .number = load_u64(value.data + 8),
+                           .generation = load_u32(value.data + 16)};
+    if (value.size == WINDOW_BATCH_SIZE) {
+        ret->batch = load_u64(value.data + 20);
+        ret->batch_done = value.data[28];
+    }
     return 0;
 }
 
 void window_put(struct fs *fs, uint64_t session, const struct window *w)
 {
-    uint8_t row[WINDOW_SIZE];
+    uint8_t row[WINDOW_BATCH_SIZE];
     store_u64(row, w->lowest);
     store_u64(row + 8, w->number);
     store_u32(row + 16, w->generation);
-    row_put(fs, key_of_u64('W', session), slice_of(row, sizeof row));
+    store_u64(row + 20, w->batch);
+    row[28] = w->batch_done;
+    row_put(fs, key_of_u64('W', session), slice_of(row, w->batch ? sizeof row : WINDOW_SIZE));
 }
 
 /* ---- exactly once ---- */
@@ -55,7 +62,12 @@ int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-static void forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
+void answer_drop(struct op *o, uint64_t session, uint64_t sequence)
+{
+    row_remove(o->fs, key_of_pair('A', session, sequence));
+}
+
+void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
 {
     struct slice key, value;
     struct row_key from = key_of_pair('A', session, 0);
@@ -72,7 +84,7 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
     if (c->lowest_unanswered > w.lowest) {
         w.lowest = c->lowest_unanswered;
         window_put(fs, c->session, &w);
-        forget_below(fs, c->session, c->lowest_unanswered);
+        answers_forget_below(fs, c->session, c->lowest_unanswered);
     }
     struct bytes answer = {0};
     put_u16(&answer, (uint16_t)-status);
@@ -218,17 +230,13 @@ int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
 
 void session_end(struct op *o, uint64_t session)
 {
-    struct slice key, value;
+    struct slice value;
     struct fs *fs = o->fs;
     if (row_get(o->view, key_of_u64('S', session), &value) == 0 && value.size >= 2 * UUID_SIZE) {
         struct uuid client, owner;
         memcpy(client.bytes, value.data, UUID_SIZE);
         memcpy(owner.bytes, value.data + UUID_SIZE, UUID_SIZE);
-        while (row_seek(o->view, key_of_u64('H', session), 9, &key, &value) == 0)
-            hold_drop(o, session, key_u64(key, 9));
-        locks_end(o, session);
-        credits_end_of_session(o, session);
-        forget_below(fs, session, UINT64_MAX);
+        leftover_end_session(o, session);
         row_remove(fs, key_of_u64('W', session));
         row_remove(fs, key_of_uuid('U', &client));
         row_remove(fs, key_of_u64('S', session));

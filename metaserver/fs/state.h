@@ -23,11 +23,14 @@
  *   T target               a target of the shard table
  *   U uuid                 u64 session
  *   V row                  a name in the trash: struct trash_row (trash.h)
- *   W session              struct window: u64 lowest, u64 number, u32 generation
+ *   W session              struct window: u64 lowest, u64 number, u32 generation;
+ *                          within a batch also u64 its sequence, u8 changes done
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
+ *   a session              it has ended, and has left rows (leftover.h); empty
  *   b inode directory      u32 spare names: those there besides the one by which the inode counts
  *   c session directory    credit of that quota: u64 bytes, u64 files
+ *   d inode                struct fence (leftover.h)
  *   e                      struct sums_state
  *   f directory            struct sums
  *   g directory            struct quota_row
@@ -141,6 +144,9 @@ struct op {
      * this one on. */
     uint64_t block, private_from;
     uint64_t paid_dir, paid_quota; /* where the last of them has paid; 0 = none has */
+    uint32_t removed_rows;         /* counted by leftover_spend */
+    uint32_t climbed_levels;       /* counted by op_many.c */
+    uint32_t depth;                /* of its deepest new directory, after sums_flush */
     struct fs_result *result;
     struct bytes *reply;
 };
@@ -308,17 +314,22 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
 
 /* -ERR_NO_ENTRY: a hole. */
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret);
-/* A row K; not of chunk 0. */
 /* Bytes of that chunk that lie before the end of the file. */
 uint32_t chunk_part(const struct inode *i, uint32_t index);
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the index */
+/* A row K; not of chunk 0. */
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
+/* The first row K with index >= from, also behind a fence; -ERR_NO_ENTRY. */
+int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
+/* Removes a row K, and makes its chunk garbage. The counts of the inode are the caller's duty. */
+void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
 /* What a writer tells: a new chunk, if `may_add`, and how many of its blocks have data. A chunk of
  * another generation is passed over. */
 void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot, bool may_add);
 /* Blocks of 4 KiB up to `size`. */
 uint64_t blocks_of(uint64_t size);
-/* Drops all slots >= first into the garbage table. True when there was one. */
+/* Drops all slots >= first; their chunks become garbage, now or by a sweep. True when there was
+ * one. */
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first);
 /* The slots from `first` on, at most count_max, appended to `list` as records. */
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
@@ -327,7 +338,8 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
 void file_resize(struct op *o, struct inode *i, uint64_t size);
 
 /* Of each slot below `end` a chunk of this generation was made, or may have been, in the table with
- * so many copies: garbage, but for those that a slot has. */
+ * so many copies: garbage, but for those that a slot has. Of a large file, inventories find the
+ * rest. */
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                    uint32_t generation);
 /* All slots get `generation`; the chunks they named become garbage. */
@@ -414,9 +426,15 @@ struct window {
      * them; 0 = it has no block. */
     uint64_t number;
     uint32_t generation; /* of the chunks of files with these numbers */
+    /* The sequence of a meta_many that is applied in part, and the number of its changes that are
+     * done. Both are 0 without one. */
+    uint64_t batch;
+    uint8_t batch_done;
 };
 int window_get(struct fs_view *v, uint64_t session, struct window *ret); /* -ERR_NO_ENTRY */
 void window_put(struct fs *fs, uint64_t session, const struct window *w);
+void answer_drop(struct op *o, uint64_t session, uint64_t sequence);
+void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest);
 /* With all that it holds. */
 void session_end(struct op *o, uint64_t session);
 /* Takes back one hold; frees the inode when it was the last, and the trash does not have it. */
@@ -432,8 +450,8 @@ bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode);
 /* ---- locks (op_lock.c) ---- */
 
 bool locks_are_sane(struct slice row);
-/* The session has none any more. */
-void locks_end(struct op *o, uint64_t session);
+/* All that the session has in this file. */
+void locks_drop(struct op *o, uint64_t session, uint64_t inode);
 
 /* ---- clients (op_client.c) ---- */
 

@@ -124,6 +124,7 @@ static void climb(struct op *o, struct sums_change c)
         sums_put(o->fs, c.dir, &s);
         if (c.height > FS_DEPTH_MAX && o->block != 0)
             o->result->is_too_deep = true;
+        o->depth = c.height > o->depth ? c.height : o->depth;
         c.height += c.height != 0;
         c.dir = s.parent;
     }
@@ -189,6 +190,18 @@ int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved)
     if (depth + height <= FS_DEPTH_MAX || (moved && depth <= depth_of(o->view, moved)))
         return 0;
     return -ERR_NAME_TOO_LONG;
+}
+
+uint32_t sums_depth_beyond(const struct op *o, uint64_t inode, uint32_t shallow)
+{
+    struct inode i;
+    uint32_t height_max = sums_get(o->view, ROOT_INODE).height;
+    for (unsigned n = 0; n < o->fs->pending_count; n++)
+        height_max += o->fs->pending[n].height;
+    if (height_max <= shallow || inode_get(o->view, inode, &i) != 0)
+        return 0;
+    uint32_t depth = depth_of(o->view, S_ISDIR(i.mode) ? inode : i.counted_in);
+    return depth > shallow ? depth : 0;
 }
 
 /* ---- all other inodes ---- */

@@ -10,10 +10,11 @@
 #include "common/base/banned.h"
 
 enum {
-    ENTRY_MAX = 2 << 20,      /* bytes: a commit of 120,000 chunks, which are 7 TiB */
-    ACL_MAX = 4096,           /* bytes, as FUSE passes them on most systems: 507 named entries */
-    BEYOND_MAX = 65536,       /* chunks of a file beyond its end, as fallocate can make them */
-    CONFINED_CHUNKS = 262144, /* 16 TiB. One entry drops all chunks of a file, in about a second */
+    ENTRY_MAX = 2 << 20, /* bytes: a commit of 120,000 chunks, which are 7 TiB */
+    ACL_MAX = 4096,      /* bytes, as FUSE passes them on most systems: 507 named entries */
+    BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
+    /* 16 TiB. One entry moves all of them to other replicas, in a second. */
+    CONFINED_CHUNKS = 262144,
 };
 
 /* ---- chunks ---- */
@@ -32,21 +33,22 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
                         struct err_text *why)
 {
     struct msg_meta_commit commit;
-    uint64_t size = 0;
-    uint32_t chunk_count = 0;
+    struct fs_extent file = {0};
     if (decode_meta_commit(body, &commit) != 0)
         return 0;
     if (is_confined && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
         return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
     if (!adds_beyond(&commit, commit.size_min))
         return 0;
-    (void)fs_get_extent(meta_view(m), commit.inode, &size, &chunk_count);
-    size = commit.size_min > size ? commit.size_min : size;
-    if (adds_beyond(&commit, size) &&
-        (uint64_t)chunk_count + commit.added.count > size / CHUNK_SIZE + BEYOND_MAX)
-        return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks beyond its end",
-                       BEYOND_MAX);
-    return 0;
+    (void)fs_get_extent(meta_view(m), commit.inode, &file);
+    uint64_t size = commit.size_min > file.size ? commit.size_min : file.size;
+    if (!adds_beyond(&commit, size) ||
+        (uint64_t)file.chunk_count + commit.added.count <= size / CHUNK_SIZE + BEYOND_MAX)
+        return 0;
+    if (file.has_leftovers)
+        return -ERR_BUSY;
+    return err_set(ERR_FILE_TOO_BIG, why, "a file has at most %d chunks beyond its end",
+                   BEYOND_MAX);
 }
 
 static int check_entry(struct metaserver *m, const struct rpc_request *request,

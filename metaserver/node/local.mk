@@ -23,6 +23,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/space.c \
     %D%/state_hash.c \
     %D%/sums.c \
+    %D%/sweep.c \
     %D%/tickets.c \
     %D%/told.c \
     %D%/delegs.c %D%/delegs.h

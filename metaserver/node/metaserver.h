@@ -126,6 +126,7 @@ struct metaserver {
     uint64_t session_lost_ms; /* when one may have ended last; 0 = none has */
     /* sums.c: a step is in the log; the last look found sums that were not complete. */
     bool is_counting, was_counting;
+    bool is_sweeping;      /* sweep.c: a step is in the log */
     struct quotas *quotas; /* leader: of quotas.c; NULL = not ready */
     struct map tickets;    /* leader: inode -> struct ticket */
     /* A process of a chunkserver has registered. */
@@ -341,6 +342,9 @@ int tickets_check_jobs(struct metaserver *m, const struct job_copies *wanted, st
 
 /* ---- sums.c ---- */
 void sums_tick(struct metaserver *m);
+
+/* ---- sweep.c ---- */
+void sweep_tick(struct metaserver *m);
 
 /* ---- checkpoint.c ---- */
 struct checkpointer *checkpointer_create(struct metaserver *m);

@@ -212,6 +212,12 @@ static void on_applied(void *arg, int status, uint64_t index)
     struct slice body = {NULL, 0};
     uint16_t code = 0;
     bool is_same_term = m->is_leader && m->leader_term == p->term;
+    /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
+    if (status == 0 && is_same_term && p->request->code == MSG_meta_many &&
+        find_result(m, index, &code, &body) == -ERR_BUSY) {
+        p->change.propose(&p->change);
+        return;
+    }
     list_remove(&p->node);
     leasing_end(m, &p->change);
     if (status == 0) {

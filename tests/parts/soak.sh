@@ -49,6 +49,7 @@ t0075-catch-up               STATE_KIB=1400
 t0081-web-garbage            LENGTH=600
 t0101-database-flips         FLIPS=1000
 t0125-hostile                REQUESTS=1000000 SANITIZED=1
+t0127-huge-file              CHUNKS=20000000
 t0128-queue-waits-for-room   AWAITED=630
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000

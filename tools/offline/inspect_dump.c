@@ -1,5 +1,5 @@
 /* cairn-inspect dump: the namespace of a checkpoint as lines of JSON, in two passes over the file:
- * the first one for the header and the orphans, which are left out. */
+ * the first one for the header, and for the orphans and dropped chunks, which are left out. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -17,6 +17,7 @@ struct dump {
     struct fs_dump_head head;
     bool has_head;
     struct map orphans; /* inodes without a name: open ones, and those in the trash */
+    struct map fences;  /* inode -> the index of its first dropped chunk, as a pointer */
     struct fs_dump_rows rows;
     struct dump_counts counts;
 };
@@ -29,6 +30,10 @@ static int first_pass(void *arg, struct slice key, struct slice value)
         d->has_head = true;
         return fs_dump_read_head(value, &d->head);
     }
+    uint64_t inode;
+    uint32_t fence = fs_dump_fence(key, value, &inode);
+    if (fence != 0)
+        (void)map_put(&d->fences, inode, (void *)(uintptr_t)fence);
     if (key.size == 0 || key.data[0] != 'i')
         return 0;
     fs_dump_rows_clear(&d->rows);
@@ -42,7 +47,8 @@ static int second_pass(void *arg, struct slice key, struct slice value)
 {
     struct dump *d = arg;
     uint64_t owner = fs_dump_owner(key);
-    if (owner && map_get(&d->orphans, owner))
+    uintptr_t fence = owner ? (uintptr_t)map_get(&d->fences, owner) : 0;
+    if ((owner && map_get(&d->orphans, owner)) || (fence != 0 && fs_dump_chunk_index(key) >= fence))
         return 0;
     fs_dump_rows_clear(&d->rows);
     int added = fs_dump_add_row(key, value, &d->rows);
@@ -90,12 +96,14 @@ int command_dump(const struct arguments *a)
     if (fd < 0)
         return complain_text(EXIT_USAGE, "%s: %s", path, strerror(errno));
     map_init(&d.orphans, 1);
+    map_init(&d.fences, 1);
     int status = dump_file(fd, &d, &why);
     if (status != 0)
         code = complain_text(EXIT_ERROR, "%s: the dump is not complete: %s", path, why.text);
     else if (fflush(stdout) != 0)
         code = complain_text(EXIT_ERROR, "cannot write: %s", strerror(errno));
     map_release(&d.orphans);
+    map_release(&d.fences);
     fs_dump_rows_release(&d.rows);
     (void)close(fd);
     return code;

@@ -77,6 +77,7 @@ bool attack_unconfined(uint64_t count);
 bool attack_shards(uint64_t count);
 bool attack_races(uint64_t count);
 bool attack_chunks(uint64_t count);
+bool attack_huge(uint64_t count);
 bool attack_opens(uint64_t count);
 bool attack_sequence(uint64_t count);
 bool attack_work(uint64_t count);

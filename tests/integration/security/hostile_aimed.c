@@ -153,6 +153,26 @@ bool attack_chunks(uint64_t count)
                            .inode = file.inode, .valid = SETATTR_SIZE) == 0;
 }
 
+/* S35: leaves the file /huge, for others to remove. No chunkserver has its chunks. */
+bool attack_huge(uint64_t count)
+{
+    enum { STEP = 50000 };
+    struct actor *a = actor_create("huge", 0, "");
+    CHECK(actor_begin(a, false) == 0);
+    struct wire_attr file = create(a, ROOT_INODE, 0);
+    int status =
+        ASK(a, NULL, NULL, meta_rename, .caller = actor_caller(a), .parent = ROOT_INODE,
+            .name = slice_str("0"), .new_parent = ROOT_INODE, .new_name = slice_str("huge"));
+    for (uint32_t first = 0; status == 0 && first < count; first += STEP) {
+        status = commit(a, &file, first, count - first < STEP ? (uint32_t)count - first : STEP,
+                        count * CHUNK_SIZE);
+        CHECK(ASK(a, NULL, NULL, session_alive, .session = a->session) == 0);
+    }
+    CHECK(ASK(a, NULL, NULL, session_close, .session = a->session) == 0);
+    actor_remove(a);
+    return expect("its commits", status, 0);
+}
+
 static void send_set(struct actor *a, const struct rec_inode_ref *refs, uint32_t count)
 {
     struct bytes body = {0};

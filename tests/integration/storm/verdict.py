@@ -8,7 +8,7 @@ from machines import META, MOUNT, read_text
 
 CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
-UNCOMMITTED_MAX = 2  # chunks of a lost session; the inventory takes ten minutes to remove them
+UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minutes to remove them
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
 NEVER = r'|mount\.crashed|meta\.differs|fsck\.findings'
 

@@ -335,6 +335,55 @@ class Image(OneFile):
             self.judge(client, fd, range(self.SECTORS))
 
 
+class Sparse(Workload):
+    """A file gets a mark in one chunk after the other. Then it loses more chunks than one log entry drops, and grows again."""
+    CHUNK, CHUNKS, AT_ONCE = 64 << 20, 1100, 8
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.marks, self.known = [], 0  # those that are synced
+        self.file_number, self.has_unsynced = 0, False
+
+    def truncate(self, fd):
+        marks, self.marks = self.marks, []
+        self.file_number += 1  # a truncate that has failed may still happen, so the next step takes another file
+        os.ftruncate(fd, len(marks) * self.CHUNK)
+        os.ftruncate(fd, self.CHUNKS * self.CHUNK)
+        os.fsync(fd)
+        self.file_number -= 1
+        self.marks, self.has_unsynced = marks, False
+
+    def judge(self, client, fd, index):
+        mark = self.marks[index] if index < len(self.marks) else bytes(8)
+        if (seen := os.pread(fd, 8, index * self.CHUNK)) != mark:
+            self.finding(f'chunk {index} on {client} has {seen}, and not {mark}', since=self.known)
+
+    def step(self):
+        with opened(self.path(self.client, self.file_number), os.O_RDWR | os.O_CREAT) as fd:
+            if len(self.marks) + self.AT_ONCE > self.CHUNKS:
+                journal.note('a truncate of', len(self.marks), 'chunks')
+                self.marks, self.known = [], time.time()
+            if self.has_unsynced or not self.marks:
+                self.truncate(fd)
+            for index in self.CHUNKS - self.AT_ONCE, self.chance.randrange(self.CHUNKS):
+                self.judge(self.client, fd, index)
+            new, self.has_unsynced = [self.chance.randbytes(8) for _ in range(self.AT_ONCE)], True
+            for index, mark in enumerate(new, len(self.marks)):
+                must_fit(os.pwrite(fd, mark, index * self.CHUNK), mark)
+            os.fsync(fd)
+            self.marks, self.has_unsynced = self.marks + new, False
+
+    def verify(self, client):
+        with opened(self.path(client, self.file_number), os.O_RDONLY) as fd:
+            for index in range(len(self.marks) if self.has_unsynced else self.CHUNKS):
+                self.judge(client, fd, index)
+
+    def tidy(self):
+        for number in range(self.file_number):
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(self.path(self.client, number))
+
+
 class Appends(OneFile):
     """One of several hosts that append lines to one file."""
 
@@ -508,6 +557,7 @@ WORKLOADS = [
     (Files, 'b'),
     (Limited, 'quota'),
     (Image, 'image'),
+    (Sparse, 'sparse', 0),
     (Appends, 'log', 0),
     (Appends, 'log', 1),
     (Bank, 'bank', 0),

@@ -416,6 +416,30 @@ static void claimed_before(void)
     bytes_release(&taken.body);
 }
 
+/* S35: the last batches take several log entries each, and get one reply. */
+static void deep_batches(void)
+{
+    struct bytes bodies[MANY_MAX] = {{0}};
+    struct rec_change changes[MANY_MAX];
+    uint64_t dir = one.first;
+    CU_ASSERT_EQUAL(make_dir(&one, "deep", dir), 0);
+    for (unsigned batch = 0; batch < 4; batch++) {
+        struct bytes body = {0};
+        for (unsigned i = 0; i < MANY_MAX; i++, dir++) {
+            ENCODE(meta_mkdir, &bodies[i], .parent = dir, .name = slice_str("d"), .mode = 0755,
+                   .number = dir + 1);
+            changes[i] =
+                (struct rec_change){.code = MSG_meta_mkdir, .body = bytes_slice(&bodies[i])};
+        }
+        ENCODE(meta_many, &body, .caller = caller_of(&one.s, true),
+               .changes = {.count = MANY_MAX, .items = changes});
+        CU_ASSERT_EQUAL(ask(MSG_meta_many, &body)->status, 0);
+        for (unsigned i = 0; i < MANY_MAX; i++)
+            bytes_release(&bodies[i]);
+    }
+    CU_ASSERT_EQUAL(tell_create(&one, dir, "f", OPEN_EXCLUSIVE, dir + 1), 0);
+}
+
 /* An open with O_CREAT of a file that is another mount's own: its mode may be changed there. */
 static void opened_by_create(void)
 {
@@ -546,6 +570,7 @@ static CU_TestInfo tests[] = {{"asked at once", asked_at_once},
                               {"new leader", new_leader},
                               {"at work", at_work},
                               {"claimed before", claimed_before},
+                              {"deep batches", deep_batches},
                               {"opened by create", opened_by_create},
                               {"closed for a client", closed_for_a_client},
                               {"says of others", says_of_others},

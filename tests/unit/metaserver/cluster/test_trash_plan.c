@@ -66,6 +66,21 @@ static void slow_deletes_cost_no_more_trash(void)
     CU_ASSERT(w.deleting == 0 && w.sight.bytes > 699 * GIB && w.sight.bytes <= 700 * GIB);
 }
 
+/* S35: the purge of a huge file makes few deleted chunks at first. */
+static void slow_sweeps_cost_no_more_trash(void)
+{
+    begin(170 * GIB, 800 * GIB);
+    run(1);
+    uint64_t unswept = w.sight.garbage_made;
+    w.sight.garbage_made = 0;
+    w.sight.has_leftovers = true;
+    run(20);
+    w.sight.garbage_made += unswept;
+    w.sight.has_leftovers = false;
+    run(1000);
+    CU_ASSERT(w.deleting == 0 && w.sight.bytes > 699 * GIB && w.sight.bytes <= 700 * GIB);
+}
+
 static void stuck_deletes_do_not_stop_the_rounds(void)
 {
     begin(170 * GIB, 800 * GIB);
@@ -133,6 +148,7 @@ static void names_go_only_for_a_database_that_grows(void)
     T(trash_stays_while_there_is_room)           \
     T(a_full_disk_without_chunks_costs_no_trash) \
     T(slow_deletes_cost_no_more_trash)           \
+    T(slow_sweeps_cost_no_more_trash)            \
     T(stuck_deletes_do_not_stop_the_rounds)      \
     T(a_refused_write_frees_space)               \
     T(writers_hear_when_the_trash_is_not_enough) \

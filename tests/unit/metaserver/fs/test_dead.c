@@ -126,5 +126,29 @@ static void dead_stays_dead(void)
     machine_stop(&m);
 }
 
+/* S36 */
+static void forged_chunks_go_with_their_export(void)
+{
+    struct msg_client_add_r r;
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, client_add, {{0, 0, 0, 0, 0, 0, 0x80, 0, 0x80, 2, 1}}, S("web"),
+                          .path = S("/web"), ROOT_INODE, S("web")),
+                    0);
+    CU_ASSERT_EQUAL_FATAL(decode_client_add_r(m.result.body, &r), 0);
+    uint64_t root = 0;
+    CU_ASSERT_EQUAL(fs_find_name(m.view, ROOT_INODE, S("web"), &root), 0);
+    uint64_t forged = root + (1ull << 40), next_export = forged + (1ull << EXPORT_SHIFT);
+    CU_ASSERT_FALSE(is_dead(forged, 0, 1));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, ROOT_INODE, S("web")), 0);
+    CU_ASSERT_TRUE(is_dead(forged, 0, 1));
+    CU_ASSERT_FALSE(is_dead(next_export, 0, 1)); /* of another history */
+    CU_ASSERT_FALSE(is_dead(1ull << 40, 0, 1));
+    machine_stop(&m);
+}
+
 CU_TestInfo dead_tests[] = {
-    {"dead_row_by_row", dead_row_by_row}, {"dead_stays_dead", dead_stays_dead}, CU_TEST_INFO_NULL};
+    {"forged_chunks_go_with_their_export", forged_chunks_go_with_their_export},
+    {"dead_row_by_row", dead_row_by_row},
+    {"dead_stays_dead", dead_stays_dead},
+    CU_TEST_INFO_NULL};

@@ -183,11 +183,14 @@ static void check_finds_wrong_sums(void)
 
 /* ---- depth ---- */
 
-/* As a mount does it: many directories in one entry. Returns the deepest. */
+/* As a mount does it: many directories in one batch. It goes back to the level at which a batch is
+ * one entry, because that is faster. Returns the deepest. */
 static uint64_t dig(uint64_t dir, unsigned levels)
 {
     struct bytes bodies[MANY_MAX] = {{0}};
     struct rec_change changes[MANY_MAX];
+    uint16_t level = m.fs->state.level;
+    m.fs->state.level = LEVEL_LEFTOVERS - 1;
     for (unsigned count; levels > 0; levels -= count) {
         for (count = 0; count < levels && count < MANY_MAX; count++, dir++) {
             bytes_clear(&bodies[count]);
@@ -199,6 +202,7 @@ static uint64_t dig(uint64_t dir, unsigned levels)
     }
     for (unsigned n = 0; n < MANY_MAX; n++)
         bytes_release(&bodies[n]);
+    m.fs->state.level = level;
     return dir;
 }
 
@@ -229,7 +233,56 @@ static void depth_is_bounded(void)
     machine_stop(&m);
 }
 
-CU_TestInfo sums_tests[] = {{"a_file_counts_once", a_file_counts_once},
+/* S35: a client that ignores the recall. */
+static void private_depth_is_bounded(void)
+{
+    struct bytes body = {0};
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t top = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("top"), .number = top), 0);
+    uint64_t end = dig(top, 3 * FS_DEPTH_MAX - 1);
+    encode_meta_mkdir(&body, &(struct msg_meta_mkdir){.parent = end, S("d"), .number = end + 1});
+    struct rec_change change = {MSG_meta_mkdir, 1, bytes_slice(&body)};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_many, ROOT, {.count = 1, .items = &change}), -ERR_NAME_TOO_LONG);
+    CU_ASSERT_EQUAL(m.result.session_ended, m.session);
+    bytes_release(&body);
+    machine_stop(&m);
+}
+
+/* S35: each change is done once, and no other batch comes in between. */
+static void a_deep_batch_takes_steps(void)
+{
+    struct bytes bodies[MANY_MAX] = {{0}};
+    struct rec_change changes[MANY_MAX];
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t top = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("top"), .number = top), 0);
+    uint64_t end = dig(top, 999);
+    for (unsigned n = 0; n < MANY_MAX; n++, end++) {
+        encode_meta_mkdir(&bodies[n],
+                          &(struct msg_meta_mkdir){.parent = end, S("d"), .number = end + 1});
+        changes[n] = (struct rec_change){MSG_meta_mkdir, 1, bytes_slice(&bodies[n])};
+    }
+    struct wire_caller who = ROOT, other = ROOT;
+    other.lowest_unanswered = who.sequence;
+    unsigned entries = 1;
+    for (; APPLY(&m, meta_many, who, {.count = MANY_MAX, .items = changes}) == -ERR_BUSY; entries++)
+        CU_ASSERT_EQUAL_FATAL(APPLY(&m, meta_many, other, {.count = 0}), -ERR_INVALID);
+    CU_ASSERT(m.result.status == 0 && entries >= 8);
+    CU_ASSERT(has(ROOT_INODE, 0, 0, 1000 + MANY_MAX));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_many, ROOT, {.count = 0}), 0);
+    for (unsigned n = 0; n < MANY_MAX; n++)
+        bytes_release(&bodies[n]);
+    machine_stop(&m);
+}
+
+CU_TestInfo sums_tests[] = {{"a_deep_batch_takes_steps", a_deep_batch_takes_steps},
+                            {"private_depth_is_bounded", private_depth_is_bounded},
+                            {"a_file_counts_once", a_file_counts_once},
                             {"sums_equal_a_recount", sums_equal_a_recount},
                             {"level_1_is_counted_under_changes", level_1_is_counted_under_changes},
                             {"check_finds_wrong_sums", check_finds_wrong_sums},

@@ -1,0 +1,197 @@
+/* Makes and removes leftovers; leftover.h says what they are. */
+#include "metaserver/fs/leftover.h"
+
+#include "common/base/banned.h"
+
+enum { FENCE_SIZE = 13 };
+
+bool leftover_spend(struct op *o, uint32_t rows_max)
+{
+    if (o->fs->state.level >= LEVEL_LEFTOVERS && o->removed_rows >= rows_max)
+        return false;
+    o->removed_rows++;
+    return true;
+}
+
+/* ---- fences ---- */
+
+int fence_unpack(struct slice value, struct fence *ret)
+{
+    if (value.size != FENCE_SIZE)
+        return -ERR_CORRUPT;
+    struct fence f = {load_u32(value.data), value.data[4], load_u64(value.data + 5)};
+    if (f.first == 0 || f.copies == 0 || f.copies > COPIES_MAX)
+        return -ERR_CORRUPT;
+    *ret = f;
+    return 0;
+}
+
+int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret)
+{
+    struct slice value;
+    int status = row_get(v, key_of_u64('d', inode), &value);
+    return status ? status : view_fail(v, fence_unpack(value, ret));
+}
+
+uint32_t fence_index(struct fs_view *v, uint64_t inode)
+{
+    struct fence f;
+    return fence_get(v, inode, &f) == 0 ? f.first : UINT32_MAX;
+}
+
+/* NULL removes it. A fence counts like a deleted chunk, so that the shard table of its chunks
+ * stays.
+ */
+static void fence_set(struct fs *fs, const struct inode *i, const struct fence *f)
+{
+    uint8_t value[FENCE_SIZE];
+    int before = fence_index(&fs->writer, i->number) != UINT32_MAX;
+    copies_count_garbage(fs, i->copies, (f != NULL) - before);
+    if (!f && before)
+        row_remove(fs, key_of_u64('d', i->number));
+    if (!f)
+        return;
+    store_u32(value, f->first);
+    value[4] = f->copies;
+    store_u64(value + 5, f->blocks);
+    row_put(fs, key_of_u64('d', i->number), slice_of(value, sizeof value));
+}
+
+/* Turns dropped rows into garbage, the lowest first: a program that writes the file anew begins
+ * there. Returns the index of the first row that is left, or UINT32_MAX. */
+static uint32_t advance(struct op *o, struct inode *i, struct fence f, uint32_t last,
+                        uint32_t rows_max)
+{
+    struct rec_chunk_slot slot;
+    while (slot_seek(o->view, i->number, f.first, &slot) == 0) {
+        f.first = slot.index;
+        if (slot.index > last || !leftover_spend(o, rows_max)) {
+            fence_set(o->fs, i, &f);
+            return f.first;
+        }
+        uint64_t uncounted = slot.blocks < f.blocks ? slot.blocks : f.blocks;
+        slot_discard(o, i, &slot);
+        f.blocks -= uncounted;
+        i->blocks -= slot.blocks - uncounted;
+        i->chunk_total--;
+    }
+    fence_set(o->fs, i, NULL);
+    return UINT32_MAX;
+}
+
+bool fence_drop(struct op *o, struct inode *i, uint32_t first)
+{
+    struct rec_chunk_slot slot;
+    struct fence f = {.first = UINT32_MAX, .copies = i->copies};
+    if (i->chunk_total == 0 || slot_seek(o->view, i->number, first, &slot) != 0)
+        return false;
+    (void)fence_get(o->view, i->number, &f);
+    if (slot.index >= f.first)
+        return false;
+    f.first = slot.index;
+    /* A sweep recalls no lease. So st_blocks falls now, to the most that the slots can have. */
+    uint64_t blocks_max = (uint64_t)first * CHUNK_BLOCK_COUNT;
+    if (i->blocks > blocks_max) {
+        f.blocks += i->blocks - blocks_max;
+        i->blocks = blocks_max;
+    }
+    (void)advance(o, i, f, UINT32_MAX, LEFTOVER_ROWS);
+    return true;
+}
+
+int fence_make_room(struct op *o, struct inode *i, uint32_t index)
+{
+    struct fence f;
+    if (fence_get(o->view, i->number, &f) != 0 || f.first > index)
+        return 0;
+    uint32_t first = advance(o, i, f, index, LEFTOVER_COMMIT_ROWS);
+    return first > index || first == UINT32_MAX ? 0 : -ERR_BUSY;
+}
+
+static int sweep_file(struct op *o, uint64_t number)
+{
+    struct fence f;
+    int status = fence_get(o->view, number, &f);
+    if (status != 0)
+        return status;
+    struct inode i = {.number = number, .copies = f.copies};
+    bool is_alive = inode_get(o->view, number, &i) == 0;
+    (void)advance(o, &i, f, UINT32_MAX, LEFTOVER_ROWS);
+    if (is_alive)
+        inode_put(o->fs, &i);
+    return o->view->failure;
+}
+
+/* ---- sessions ---- */
+
+bool leftover_has_session(struct fs_view *v, uint64_t session)
+{
+    struct slice value;
+    return row_get(v, key_of_u64('a', session), &value) == 0;
+}
+
+/* Calls `drop` for each row of the session in this table. False: the entry has no more time. */
+static bool drop_each(struct op *o, char table, uint64_t session,
+                      void (*drop)(struct op *o, uint64_t session, uint64_t second))
+{
+    struct slice key, value;
+    while (o->view->failure == 0 &&
+           row_seek(o->view, key_of_u64(table, session), 9, &key, &value) == 0) {
+        if (!leftover_spend(o, LEFTOVER_ROWS))
+            return false;
+        drop(o, session, key_u64(key, 9));
+    }
+    return true;
+}
+
+/* Release 0.3.0 kept the answer with the last number, and its log entries keep their result. */
+static bool drop_answers(struct op *o, uint64_t session)
+{
+    if (o->fs->state.level >= LEVEL_LEFTOVERS)
+        return drop_each(o, 'A', session, answer_drop);
+    answers_forget_below(o->fs, session, UINT64_MAX);
+    return true;
+}
+
+void leftover_end_session(struct op *o, uint64_t session)
+{
+    bool is_done = drop_each(o, 'H', session, hold_drop) && drop_each(o, 'Q', session, locks_drop);
+    credits_end_of_session(o, session); /* others wait for it; at most one row for each quota */
+    is_done = is_done && drop_answers(o, session);
+    if (!is_done)
+        row_put(o->fs, key_of_u64('a', session), slice_of(NULL, 0));
+    else if (leftover_has_session(o->view, session))
+        row_remove(o->fs, key_of_u64('a', session));
+}
+
+/* ---- the sweep ---- */
+
+static bool first_of(struct fs_view *v, char table, uint64_t *ret_number)
+{
+    struct slice key, value;
+    if (row_seek(v, key_of_table(table), 1, &key, &value) != 0)
+        return false;
+    *ret_number = key_u64(key, 1);
+    return true;
+}
+
+bool fs_has_leftovers(struct fs_view *view)
+{
+    uint64_t number;
+    return first_of(view, 'a', &number) || first_of(view, 'd', &number);
+}
+
+/* Sessions come first: each search for a lock reads their rows. */
+int op_sweep(struct op *o, const struct msg_sweep *m)
+{
+    uint64_t number;
+    int status = 0;
+    (void)m;
+    if (o->check_only)
+        return 0;
+    while (first_of(o->view, 'a', &number) && leftover_spend(o, LEFTOVER_ROWS))
+        leftover_end_session(o, number);
+    while (status == 0 && first_of(o->view, 'd', &number) && leftover_spend(o, LEFTOVER_ROWS))
+        status = sweep_file(o, number);
+    return status ? status : reply_done(o);
+}

@@ -1,0 +1,49 @@
+/* Leftovers: rows that are logically gone, and that no single log entry has the time to remove
+ * (S35). The leader proposes `sweep` until none is left. docs/internals/leftovers.md has the
+ * design.
+ *
+ *   d inode    a fence: the file's rows K from this index on are dropped slots
+ *   a session  the session has ended, and rows H, Q or A of it are left
+ *
+ * Below LEVEL_LEFTOVERS an entry does all its work, so there are no such rows. */
+#ifndef CAIRN_METASERVER_FS_LEFTOVER_H
+#define CAIRN_METASERVER_FS_LEFTOVER_H
+
+#include "metaserver/fs/state.h"
+
+enum {
+    LEFTOVER_ROWS = 1024, /* that one entry removes: about 4 ms */
+    /* The same for commits, which need the places of dropped slots. A program waits for them. */
+    LEFTOVER_COMMIT_ROWS = 16 * LEFTOVER_ROWS,
+};
+
+/* True if the entry may remove another row, and then counts it. `rows_max` is of the whole entry.
+ */
+bool leftover_spend(struct op *o, uint32_t rows_max);
+
+/* ---- of files ---- */
+
+struct fence {
+    uint32_t first; /* the index of the first dropped row; never 0 */
+    uint8_t copies; /* of the file, whose inode may be gone */
+    /* Of the dropped rows, and already taken off the inode's count. The inode counts their other
+     * blocks, and the rows themselves, until they are removed. */
+    uint64_t blocks;
+};
+int fence_unpack(struct slice value, struct fence *ret);             /* -ERR_CORRUPT */
+int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret); /* -ERR_NO_ENTRY */
+/* The index from which the file's rows K are no slots; UINT32_MAX without a fence. */
+uint32_t fence_index(struct fs_view *v, uint64_t inode);
+/* Drops the rows K from `first` on: into the garbage table, or behind the fence. True if one of
+ * them was a slot. The caller puts the inode, of this and the next. */
+bool fence_drop(struct op *o, struct inode *i, uint32_t first);
+/* Moves the fence beyond `index`. -ERR_BUSY: it has moved, but not so far yet. */
+int fence_make_room(struct op *o, struct inode *i, uint32_t index);
+
+/* ---- of sessions ---- */
+
+/* Removes holds, locks and answers of a session that ends, or leaves them for a sweep. */
+void leftover_end_session(struct op *o, uint64_t session);
+bool leftover_has_session(struct fs_view *v, uint64_t session);
+
+#endif

@@ -1,0 +1,22 @@
+/* The leader's part of removing leftovers (metaserver/fs/leftover.h): it proposes one step at a
+ * time, so the changes of clients go in between. A new leader finds the rest in the state. */
+#include "metaserver/node/metaserver.h"
+
+#include "common/base/banned.h"
+
+static void on_swept(struct metaserver *m, void *arg, int status)
+{
+    (void)arg;
+    m->is_sweeping = false;
+    if (status == 0) /* else the next tick tries again */
+        sweep_tick(m);
+}
+
+void sweep_tick(struct metaserver *m)
+{
+    if (!meta_is_ready(m) || m->is_sweeping || !fs_has_leftovers(meta_view(m)) ||
+        space_refusal(m, 0, MSG_sweep) != 0)
+        return;
+    m->is_sweeping = true;
+    meta_propose_command(m, MSG_sweep, slice_of("", 0), on_swept, NULL);
+}
