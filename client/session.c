@@ -98,6 +98,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     s->timeout_ms = r.timeout_ms;
     s->rights = r.rights;
     s->root = r.root;
+    s->level = r.level;
     client_load_begin(c);
     client_heard_time(c, r.time_ns);
     c->copies = r.copies;
@@ -236,6 +237,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         decode_session_alive_r(reply->body, &r) == 0) {
         client_heard_time(c, r.time_ns);
         hear_leases(c, &r);
+        s->level = r.level;
         write_behind_heard(c, r.is_ample != 0);
         credits_hear(c, &r);
         unsynced_heard(c);

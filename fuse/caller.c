@@ -44,6 +44,28 @@ pid_t caller_process(pid_t pid)
     return (pid_t)strtol(status_of(pid, "Tgid:\t", space), NULL, 10);
 }
 
+/* Not from /proc/PID/stat: that waits while the process execs, perhaps a program of this mount. */
+struct caller_family caller_family(pid_t pid)
+{
+    char line[LINE_SIZE];
+    struct caller_family family = {.name = ""};
+    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)pid);
+    FILE *status = fopen(line, "re");
+    if (!status)
+        return family;
+    while (family.parent == 0 && fgets(line, sizeof line, status)) {
+        line[strcspn(line, "\n")] = '\0';
+        if (strncmp(line, "Name:\t", 6) == 0)
+            (void)snprintf(family.name, sizeof family.name, "%.15s", line + 6);
+        else if (strncmp(line, "Tgid:\t", 6) == 0)
+            family.process = (pid_t)strtol(line + 6, NULL, 10);
+        else if (strncmp(line, "PPid:\t", 6) == 0)
+            family.parent = (pid_t)strtol(line + 6, NULL, 10);
+    }
+    (void)fclose(status);
+    return family;
+}
+
 bool caller_is_named(pid_t pid, const char *name)
 {
     char space[LINE_SIZE];

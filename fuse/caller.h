@@ -11,6 +11,12 @@
 bool caller_is_dying(pid_t pid);
 /* The process that the thread belongs to; 0 if there is no such thread. */
 pid_t caller_process(pid_t pid);
+/* A thread, by one read of /proc. All zero if there is no such thread. */
+struct caller_family {
+    pid_t process, parent;
+    char name[16]; /* the kernel's TASK_COMM_LEN */
+};
+struct caller_family caller_family(pid_t pid);
 /* Its program has this name. */
 bool caller_is_named(pid_t pid, const char *name);
 

@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/raw.c %D%/raw.h \
     %D%/refusal.c %D%/refusal.h \
     %D%/remount.c %D%/remount.h \
+    %D%/removers.c %D%/removers.h \
     %D%/request.c %D%/request.h \
     %D%/size_watch.c %D%/size_watch.h \
     %D%/timing.c %D%/timing.h \

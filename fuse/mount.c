@@ -20,6 +20,7 @@
 #include "fuse/raw.h"
 #include "fuse/refusal.h"
 #include "fuse/remount.h"
+#include "fuse/removers.h"
 #include "fuse/size_watch.h"
 #include "fuse/timing.h"
 
@@ -346,6 +347,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->names, 0);
     list_init(&m->drops);
     m->fence = fence_create(m);
+    m->removers = removers_create();
     m->mount_point = options->mount_point;
     (void)device_at(m->mount_point, m->device);
     int fd = fuse_session_fd(m->session);
@@ -372,6 +374,7 @@ void mount_destroy(struct mount *m)
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
     fence_destroy(m->fence);
+    removers_destroy(m->removers);
     LIST_EACH(node, &m->files)
     {
         struct open_file *file = CONTAINER_OF(node, struct open_file, node);

@@ -27,6 +27,7 @@ enum {
 
 struct fence;
 struct notify;
+struct removers;
 
 struct mount {
     struct loop *loop;
@@ -43,6 +44,7 @@ struct mount {
     bool is_block_taken;       /* it has a reference to that */
     bool is_refusing;          /* it is a WRITE that must fail */
     struct fence *fence;
+    struct removers *removers;
     bool init_done, ready, ended;
     bool has_failed;          /* it has ended because it had no notifier */
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */

@@ -11,6 +11,7 @@
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
+#include "fuse/removers.h"
 
 /* A lock request. Unlike with struct request (request.h), a signal ends the wait at once, but only
  * the wait. The mount does not reply while it is unknown whether the lock was taken. */
@@ -115,6 +116,8 @@ void ops_setlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, stru
 {
     (void)inode;
     struct client_lock wanted = lock_of(lock, fi);
+    removers_note_lock(request_mount(req)->removers, fuse_req_ctx(req)->pid,
+                       wanted.type == LOCK_EXCLUSIVE);
     set_lock(req, fi, &wanted, waits != 0);
 }
 

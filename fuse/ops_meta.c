@@ -19,6 +19,7 @@
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
+#include "fuse/removers.h"
 
 static bool is_dots(const char *name)
 {
@@ -371,18 +372,26 @@ static uint8_t saw_foreign(fuse_req_t req, const struct client_caller *who, uint
     return (who->flags & CALLER_CHECKED) && is_foreign ? flag : 0;
 }
 
-void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+/* The caller of a request that takes this name away. */
+static struct client_caller remover_of(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = request_caller(req);
     who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
+    who.removal =
+        removers_find(request_mount(req)->removers, fuse_req_ctx(req)->pid, loop_now_ms());
+    return who;
+}
+
+void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct client_caller who = remover_of(req, parent, name);
     client_unlink(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
                   request_new(req));
 }
 
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct client_caller who = request_caller(req);
-    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
+    struct client_caller who = remover_of(req, parent, name);
     client_rmdir(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
                  request_new(req));
 }
@@ -411,9 +420,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         fuse_reply_err(req, EINVAL);
         return;
     }
-    struct client_caller who = request_caller(req);
-    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN) |
-                 saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
+    struct client_caller who = remover_of(req, parent, name);
+    who.flags |= saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
     struct request *r = request_in(req, new_parent, new_name);
     if (flags & RENAME_FLAG_EXCHANGE)
         moved_forget(&r->m->names, moved_find(&r->m->names, new_parent, new_name));

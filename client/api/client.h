@@ -143,6 +143,12 @@ typedef void client_news_fn(void *arg, const struct client_news *news);
 void client_on_news(struct client *c, client_news_fn *fn, void *arg);
 
 /* ---- metadata ---- */
+/* The command that removes or replaces a name. The trash keeps its names together. */
+struct client_removal {
+    uint64_t id; /* random, but for REMOVAL_UNDER_LOCK; 0 = unknown */
+    char program[REMOVAL_PROGRAM_MAX + 1];
+};
+
 struct client_caller {
     uint32_t uid, gid;
     const uint32_t *groups; /* all supplementary groups; at most GROUPS_MAX */
@@ -151,6 +157,7 @@ struct client_caller {
      * default ACL. */
     uint32_t umask;
     uint8_t flags; /* enum caller_flags; 0 for tools, and if client_is_squashed */
+    struct client_removal removal;
 };
 
 /* `attr` is NULL unless `status` is 0. Size and times include this client's unflushed writes. Do

@@ -132,6 +132,12 @@ struct wire_caller meta_caller(const struct client_caller *who)
     };
 }
 
+const struct client_removal *meta_removal(const struct client *c, const struct client_caller *who)
+{
+    static const struct client_removal unknown;
+    return c->session.level >= LEVEL_REMOVALS ? &who->removal : &unknown;
+}
+
 int meta_entry(const struct rpc_reply *reply, int status, struct msg_meta_entry_r *ret_entry)
 {
     if (status != 0)

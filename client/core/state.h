@@ -56,6 +56,7 @@ struct client_session {
     uint64_t term_seen, index_seen; /* the log entry in the last keep-alive's reply */
     int over;                       /* not 0: why no other session follows; see client_on_over */
     uint8_t rights;                 /* enum client_rights */
+    uint16_t level;                 /* of the cluster, as last heard; 0 = not yet */
     uint64_t root;     /* the metaservers' number for this client's ROOT_INODE; 0 = the same */
     bool is_leaving;   /* we are closing it: its end is no loss */
     uint64_t reclaims; /* complete sets of open files sent so far */

@@ -282,10 +282,14 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
     op->inode = closed_file(c, parent, name);
-    encode_meta_unlink(&op->call.body, &(struct msg_meta_unlink){.caller = meta_caller(who),
-                                                                 .parent = parent,
-                                                                 .name = name,
-                                                                 .closed = op->inode});
+    const struct client_removal *by = meta_removal(c, who);
+    encode_meta_unlink(&op->call.body,
+                       &(struct msg_meta_unlink){.caller = meta_caller(who),
+                                                 .parent = parent,
+                                                 .name = name,
+                                                 .closed = op->inode,
+                                                 .removal = by->id,
+                                                 .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_unlink);
 }
 
@@ -296,9 +300,12 @@ void client_rmdir(struct client *c, const struct client_caller *who, uint64_t pa
         return;
     struct meta_op *op = op_made(c, parent, name, done, arg);
     op->finish = finish_gone;
-    encode_meta_rmdir(
-        &op->call.body,
-        &(struct msg_meta_rmdir){.caller = meta_caller(who), .parent = parent, .name = name});
+    const struct client_removal *by = meta_removal(c, who);
+    encode_meta_rmdir(&op->call.body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
+                                                               .parent = parent,
+                                                               .name = name,
+                                                               .removal = by->id,
+                                                               .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_rmdir);
 }
 
@@ -364,12 +371,16 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
     op->new_parent = new_parent;
     op->flags = flags;
     op->inode = closed_file(c, new_parent, new_name);
-    encode_meta_rename(&op->call.body, &(struct msg_meta_rename){.caller = meta_caller(who),
-                                                                 .parent = parent,
-                                                                 .name = name,
-                                                                 .new_parent = new_parent,
-                                                                 .new_name = new_name,
-                                                                 .flags = flags,
-                                                                 .closed = op->inode});
+    const struct client_removal *by = meta_removal(c, who);
+    encode_meta_rename(&op->call.body,
+                       &(struct msg_meta_rename){.caller = meta_caller(who),
+                                                 .parent = parent,
+                                                 .name = name,
+                                                 .new_parent = new_parent,
+                                                 .new_name = new_name,
+                                                 .flags = flags,
+                                                 .closed = op->inode,
+                                                 .removal = by->id,
+                                                 .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_rename);
 }

@@ -287,14 +287,20 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
         forget(c, attr.inode);
     else
         know(c, &attr); /* a program may have a descriptor */
+    const struct client_removal *by = meta_removal(c, who);
     if (is_dir)
-        encode_meta_rmdir(&body, &(struct msg_meta_rmdir){
-                                     .caller = meta_caller(who), .parent = parent, .name = name});
+        encode_meta_rmdir(&body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
+                                                          .parent = parent,
+                                                          .name = name,
+                                                          .removal = by->id,
+                                                          .program = slice_str(by->program)});
     else
         encode_meta_unlink(&body, &(struct msg_meta_unlink){.caller = meta_caller(who),
                                                             .parent = parent,
                                                             .name = name,
-                                                            .closed = attr.inode});
+                                                            .closed = attr.inode,
+                                                            .removal = by->id,
+                                                            .program = slice_str(by->program)});
     queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body, file_of(&attr), 0);
     done(arg, 0, &attr);
     return true;
@@ -324,12 +330,15 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
     know(c, &attr);
     dir_changed(c, parent, 0);
     dir_changed(c, new_parent, 0);
+    const struct client_removal *by = meta_removal(c, who);
     encode_meta_rename(&body, &(struct msg_meta_rename){.caller = meta_caller(who),
                                                         .parent = parent,
                                                         .name = name,
                                                         .new_parent = new_parent,
                                                         .new_name = new_name,
-                                                        .closed = replaced});
+                                                        .closed = replaced,
+                                                        .removal = by->id,
+                                                        .program = slice_str(by->program)});
     queue_add(c, MSG_meta_rename, &body, file_of(&attr), replaced);
     done(arg, 0, &attr);
     return true;

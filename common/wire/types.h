@@ -248,6 +248,17 @@ enum open_flags {
 /* Of a directory: whether removed names get into the trash. INHERIT: as in its parent. */
 enum trash_setting { TRASH_INHERIT, TRASH_ON, TRASH_OFF };
 enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
+/* Of a name in the trash. REPLACED: a rename has put another file in its place. EVICTED: its file
+ * was given up for lack of space, and only the name is left. */
+enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2 };
+enum {
+    LEVEL_REMOVALS = 3, /* brought removals, evictions, and orphans that count for quotas */
+    /* A bit in the id of a removal: the program held a write lock, as a database does when it
+     * removes its journal. */
+    REMOVAL_UNDER_LOCK = 1,
+    REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
+    REMOVAL_HOST_MAX = 64,
+};
 
 /* Locks of files. The two kinds do not know of each other, as on a local file system. */
 enum lock_kind { LOCK_FLOCK = 1, LOCK_FCNTL };

@@ -37,11 +37,19 @@ struct walk {
     uint64_t seen_count, seen_max, first, last;
     uint64_t orphans;
     struct trash_state trash;
+    uint64_t removal_marks;    /* of all rows V, less those that the rows B count */
     uint64_t trash_file_bytes; /* sizes of the files that are only there */
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
                                   taken off */
     uint64_t by_copies[COPIES_MAX + 1]; /* files, directories and deleted chunks */
 };
+
+/* Sums of these compare two multisets of numbers in constant memory. */
+static inline uint64_t mark_of(uint64_t number)
+{
+    uint64_t mixed = number * 0x9e3779b97f4a7c15u;
+    return (mixed ^ mixed >> 29) * 0xbf58476d1ce4e5b9u;
+}
 
 /* Counts and tells it. 0, or -ERR_LIMIT when the walk shall end. */
 int walk_wrong(struct walk *w, const char *format, ...) __attribute__((format(printf, 2, 3)));

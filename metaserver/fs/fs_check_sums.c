@@ -5,13 +5,6 @@
 
 #include "common/base/banned.h"
 
-/* Sums of these compare two multisets of directories in constant memory. */
-static uint64_t mark_of(uint64_t dir)
-{
-    uint64_t mixed = dir * 0x9e3779b97f4a7c15u;
-    return (mixed ^ mixed >> 29) * 0xbf58476d1ce4e5b9u;
-}
-
 void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at)
 {
     if (sums_count_name(&w->sums, at))

@@ -141,11 +141,35 @@ static int see_name(struct walk *w, struct slice key, struct slice value)
 /* A directory in the trash knows its row, which is younger than the rows in it. */
 static bool has_place(struct walk *w, const struct trash_row *row)
 {
-    struct inode i, dir;
-    if (inode_get(w->view, row->inode, &i) != 0 || inode_get(w->view, row->dir, &dir) != 0 ||
-        !S_ISDIR(dir.mode) || (dir.nlink == 0 && dir.trash.row <= row->number))
+    struct inode i = {.mode = S_IFREG}, dir;
+    if ((!(row->flags & TRASH_EVICTED) && inode_get(w->view, row->inode, &i) != 0) ||
+        inode_get(w->view, row->dir, &dir) != 0 || !S_ISDIR(dir.mode) ||
+        (dir.nlink == 0 && dir.trash.row <= row->number))
         return false;
     return !S_ISDIR(i.mode) || (i.nlink == 0 && i.trash.row == row->number && i.parent == row->dir);
+}
+
+static uint64_t mark_of_removal(uint64_t id, uint64_t uid)
+{
+    return id == 0 ? 0 : mark_of(mark_of(id) + uid);
+}
+
+static int see_removal(struct walk *w, struct slice key, struct slice value)
+{
+    struct removal r;
+    if (key.size != 17 || removal_unpack(value, &r) != 0)
+        return WRONG(w, "removal %llx: unreadable", (unsigned long long)key_u64(key, 1));
+    w->removal_marks -= r.names * mark_of_removal(key_u64(key, 1), key_u64(key, 9));
+    return 0;
+}
+
+/* After all rows V were seen. */
+static int walk_removals(struct walk *w)
+{
+    int status = walk_rows(w, key_of_table('B'), UINT64_MAX, see_removal);
+    if (status == 0 && w->removal_marks != 0)
+        status = WRONG(w, "removals: their counts differ from the rows of the trash");
+    return status;
 }
 
 static int see_trash(struct walk *w, struct slice key, struct slice value)
@@ -153,13 +177,14 @@ static int see_trash(struct walk *w, struct slice key, struct slice value)
     struct trash_row row = {.number = key_u64(key, 1)};
     struct seen *s;
     bool is_read = trash_unpack(key, value, &row) == 0;
-    if (is_read && (s = walk_find(w, row.inode)))
+    if (is_read && !(row.flags & TRASH_EVICTED) && (s = walk_find(w, row.inode)))
         s->trash_names--;
     if (is_read && (s = walk_find(w, row.dir)))
         s->trash_entries--;
     if (w->first != 0) /* the first range has judged the row itself */
         return 0;
     w->counts->trash_names++;
+    w->removal_marks += mark_of_removal(row.removal, row.uid);
     if (!is_read || name_check(row.name) != 0 || row.number > w->state.trash.last_row ||
         !has_place(w, &row))
         return WRONG(w, "trash row %llu: unreadable, or without its inode or directory",
@@ -333,7 +358,7 @@ int walk_tree(struct walk *w)
     for (;;) {
         int status = walk_range(w);
         if (status || w->last == UINT64_MAX)
-            return status;
+            return status ? status : walk_removals(w);
         w->first = w->last + 1;
     }
 }

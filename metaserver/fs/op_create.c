@@ -230,7 +230,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         sums_name_removed(o, &old, (struct name_place){parent, p.cookie});
         quota_dir_restored(o, old.number, i.number);
         if (old.trash.entries > 0) /* they stay outside the export */
-            trash_add(o, &old, &p.parent, name, root.uid);
+            trash_add(o, &old, &p.parent, name, &(struct remover){.uid = root.uid});
         inode_drop_link(o, &old);
     } else {
         p.parent.nlink++;

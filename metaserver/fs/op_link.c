@@ -86,7 +86,8 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
     if (status || o->check_only)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
-    trash_add(o, &i, &dir, m->name, m->caller.uid);
+    trash_add(o, &i, &dir, m->name,
+              &(struct remover){m->caller.uid, m->removal, m->program, false});
     sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
     inode_contents_changed(o, &dir);
     inode_put(o->fs, &dir);
@@ -106,7 +107,8 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
     if (status || o->check_only)
         return status;
     dentry_remove(o->fs, dir.number, cookie);
-    trash_add(o, &i, &dir, m->name, m->caller.uid);
+    trash_add(o, &i, &dir, m->name,
+              &(struct remover){m->caller.uid, m->removal, m->program, false});
     sums_name_removed(o, &i, (struct name_place){dir.number, cookie});
     dir.nlink--;
     inode_contents_changed(o, &dir);

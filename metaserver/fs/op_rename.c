@@ -189,7 +189,8 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
         struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir; /* the one that is put */
         to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
         sums_name_removed(o, &r->to.inode, place_of(&r->to));
-        trash_add(o, &r->to.inode, dir, m->new_name, m->caller.uid);
+        trash_add(o, &r->to.inode, dir, m->new_name,
+                  &(struct remover){m->caller.uid, m->removal, m->program, true});
         inode_drop_link(o, &r->to.inode);
     }
     put_directories(o, r, -link, to_links);

@@ -4,7 +4,7 @@
 #include "common/base/banned.h"
 
 /* Rows that one log entry reads or removes before it stops: about a millisecond. */
-enum { WORK_MAX = 1024 };
+enum { WORK_MAX = 1024, ROW_WORK = 4 };
 
 /* ---- restore ---- */
 
@@ -43,6 +43,8 @@ static int restore_check(struct fs_view *v, const struct msg_trash_restore *m, s
     int status = trash_scope_init(&s, v, &m->caller, m->top);
     if (status == 0)
         status = trash_get(v, m->row, &r->row);
+    if (status == 0 && (r->row.flags & TRASH_EVICTED))
+        status = -ERR_NO_ENTRY;
     /* The leader has recalled the leases of the inode and the name that the request gives. */
     if (status == 0 && (r->row.inode != m->inode || !slice_equal(r->row.name, m->name)))
         status = -ERR_NO_ENTRY;
@@ -103,8 +105,8 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     if (status || o->check_only)
         return status;
     bool is_moved = r.from.number != r.to.number;
-    trash_uncount(o->fs, &r.inode);
-    trash_remove(o->fs, r.row.number, &r.inode, is_moved ? &r.from : &r.to);
+    trash_detach(o->fs, &r.inode);
+    trash_remove(o->fs, &r.row, is_moved ? &r.from : &r.to, true);
     if (is_moved)
         inode_put(o->fs, &r.from);
     sums_name_added(o, &r.inode, (struct name_place){r.to.number, r.cookie});
@@ -121,26 +123,34 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
 
 /* ---- purge ---- */
 
+/* A row no longer keeps its inode. */
+static void let_go(struct op *o, struct inode *i, uint64_t *work)
+{
+    *work += i->chunk_total;
+    trash_detach(o->fs, i);
+    trash_count(o->fs, i);
+    if (i->nlink > 0 || i->trash.names > 0 || is_held(o->view, i->number))
+        inode_put(o->fs, i);
+    else
+        inode_free(o, i);
+}
+
 /* Adds its cost to *work. -ERR_NOT_EMPTY: other rows have their path through it. */
 static int purge(struct op *o, const struct trash_row *row, uint64_t *work)
 {
-    struct inode i, dir;
-    int status = inode_get(o->view, row->inode, &i);
+    struct inode i = {.number = 0}, dir;
+    int status = row->flags & TRASH_EVICTED ? 0 : inode_get(o->view, row->inode, &i);
     if (status == 0)
         status = inode_get(o->view, row->dir, &dir);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
     if (i.trash.entries > 0)
         return -ERR_NOT_EMPTY;
-    *work += 4 + i.chunk_total;
-    trash_uncount(o->fs, &i);
-    trash_remove(o->fs, row->number, &i, &dir);
-    trash_count(o->fs, &i);
+    *work += ROW_WORK;
+    trash_remove(o->fs, row, &dir, false);
     inode_put(o->fs, &dir);
-    if (i.nlink > 0 || i.trash.names > 0 || is_held(o->view, i.number))
-        inode_put(o->fs, &i);
-    else
-        inode_free(o, &i);
+    if (i.number != 0)
+        let_go(o, &i, work);
     return 0;
 }
 

@@ -24,6 +24,8 @@ struct listing {
     struct inode named; /* what ask->name means now, if it is a directory; else `top` */
     struct bytes entries;
     uint32_t count;
+    uint64_t last_removal; /* of the last entry */
+    uint32_t last_uid;
 };
 
 /* The scope has entered the row's directory. */
@@ -47,15 +49,25 @@ static int add_entry(struct listing *l, const struct trash_row *row)
     int status = trash_scope_see(&l->scope, row, &i);
     if (status || !has_name(l, row))
         return status == -ERR_NO_ENTRY ? 0 : status;
-    put_rec_trash_entry(&l->entries, &(struct rec_trash_entry){.row = row->number,
-                                                               .time_ns = row->time_ns,
-                                                               .removed_by = row->uid,
-                                                               .dir = row->dir,
-                                                               .name = row->name,
-                                                               .inode = i.number,
-                                                               .mode = i.mode,
-                                                               .uid = i.uid,
-                                                               .size = i.size});
+    bool is_described = row->removal == l->last_removal && row->uid == l->last_uid;
+    struct removal removal = removal_get(l->scope.view, is_described ? 0 : row->removal, row->uid);
+    l->last_removal = row->removal;
+    l->last_uid = row->uid;
+    put_rec_trash_entry(&l->entries,
+                        &(struct rec_trash_entry){.row = row->number,
+                                                  .time_ns = row->time_ns,
+                                                  .removed_by = row->uid,
+                                                  .dir = row->dir,
+                                                  .name = row->name,
+                                                  .inode = i.number,
+                                                  .mode = i.mode,
+                                                  .uid = i.uid,
+                                                  .size = i.size,
+                                                  .removal = row->removal,
+                                                  .flags = row->flags,
+                                                  .gone = removal.gone,
+                                                  .program = slice_str(removal.program),
+                                                  .host = slice_str(removal.host)});
     l->count++;
     return 0;
 }

@@ -106,7 +106,8 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
                                        .time_ns = o->now_ns,
                                        .rights = client->rights,
                                        .root = client->root,
-                                       .quota_epoch = fs_quota_epoch(o->view)};
+                                       .quota_epoch = fs_quota_epoch(o->view),
+                                       .level = s->level >= LEVEL_REMOVALS ? s->level : 0};
     encode_session_open_r(o->reply, &reply);
     return 0;
 }

@@ -7,6 +7,7 @@
 
 enum {
     ROW_FIXED_SIZE = 36,
+    ROW_TAIL_SIZE = 14, /* behind the name, from a zero byte on; left out if it says nothing */
     SETTING_DEPTH_MAX = 4096, /* a setting counts for so many levels: each removal walks them */
     /* T11: removed directories count for no depth, so moves can stack them without end. This is a
      * whole removed tree below the deepest directory. */
@@ -18,8 +19,12 @@ enum {
 int trash_unpack(struct slice key, struct slice value, struct trash_row *ret)
 {
     const uint8_t *p = value.data;
-    if (key.size != 9 || value.size <= ROW_FIXED_SIZE ||
-        value.size > ROW_FIXED_SIZE + NAME_LENGTH_MAX)
+    if (key.size != 9 || value.size <= ROW_FIXED_SIZE)
+        return -ERR_CORRUPT;
+    size_t name_size = strnlen((const char *)p + ROW_FIXED_SIZE, value.size - ROW_FIXED_SIZE);
+    size_t tail_size = value.size - ROW_FIXED_SIZE - name_size;
+    if (name_size == 0 || name_size > NAME_LENGTH_MAX ||
+        (tail_size != 0 && tail_size != ROW_TAIL_SIZE))
         return -ERR_CORRUPT;
     *ret = (struct trash_row){.number = key_u64(key, 1),
                               .time_ns = (int64_t)load_u64(p),
@@ -27,13 +32,20 @@ int trash_unpack(struct slice key, struct slice value, struct trash_row *ret)
                               .dir = load_u64(p + 12),
                               .inode = load_u64(p + 20),
                               .dir_mtime_ns = (int64_t)load_u64(p + 28),
-                              .name = slice_of(p + ROW_FIXED_SIZE, value.size - ROW_FIXED_SIZE)};
+                              .name = slice_of(p + ROW_FIXED_SIZE, name_size)};
+    if (tail_size != 0) {
+        const uint8_t *tail = p + ROW_FIXED_SIZE + name_size;
+        ret->removal = load_u64(tail + 1);
+        ret->flags = tail[9];
+        ret->owner = load_u32(tail + 10);
+    }
     return 0;
 }
 
-static void trash_put(struct fs *fs, const struct trash_row *row)
+void trash_put(struct fs *fs, const struct trash_row *row)
 {
-    uint8_t value[ROW_FIXED_SIZE + NAME_LENGTH_MAX];
+    uint8_t value[ROW_FIXED_SIZE + NAME_LENGTH_MAX + ROW_TAIL_SIZE];
+    size_t size = ROW_FIXED_SIZE + row->name.size;
     CHECK(row->name.size > 0 && row->name.size <= NAME_LENGTH_MAX);
     store_u64(value, (uint64_t)row->time_ns);
     store_u32(value + 8, row->uid);
@@ -41,7 +53,14 @@ static void trash_put(struct fs *fs, const struct trash_row *row)
     store_u64(value + 20, row->inode);
     store_u64(value + 28, (uint64_t)row->dir_mtime_ns);
     memcpy(value + ROW_FIXED_SIZE, row->name.data, row->name.size);
-    row_put(fs, key_of_u64('V', row->number), slice_of(value, ROW_FIXED_SIZE + row->name.size));
+    if (row->removal != 0 || row->flags != 0) {
+        value[size] = 0;
+        store_u64(value + size + 1, row->removal);
+        value[size + 9] = row->flags;
+        store_u32(value + size + 10, row->owner);
+        size += ROW_TAIL_SIZE;
+    }
+    row_put(fs, key_of_u64('V', row->number), slice_of(value, size));
 }
 
 int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret)
@@ -89,7 +108,8 @@ bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir
     return at.trash.setting != TRASH_OFF;
 }
 
-void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name, uint32_t uid)
+void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name,
+               const struct remover *by)
 {
     struct trash_state *t = &o->fs->state.trash;
     bool is_needed = i->trash.entries > 0; /* T2: rows of the trash have their path through it */
@@ -97,23 +117,33 @@ void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice na
         return;
     struct trash_row row = {.number = ++t->last_row,
                             .time_ns = o->now_ns,
-                            .uid = uid,
+                            .uid = by->uid,
                             .dir = dir->number,
                             .inode = i->number,
                             .dir_mtime_ns = dir->mtime_ns,
-                            .name = name};
+                            .name = name,
+                            .removal = by->removal};
+    if (by->replaces && fs_level(o->fs) >= LEVEL_REMOVALS)
+        row.flags = TRASH_REPLACED;
     trash_put(o->fs, &row);
+    removal_add_name(o, by);
     t->names++;
     dir->trash.entries++;
     i->trash.names++;
     i->trash.row = S_ISDIR(i->mode) ? row.number : 0;
 }
 
-void trash_remove(struct fs *fs, uint64_t number, struct inode *i, struct inode *dir)
+void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir, bool is_restored)
 {
-    row_remove(fs, key_of_u64('V', number));
+    row_remove(fs, key_of_u64('V', row->number));
+    removal_drop_name(fs, row->removal, row->uid, is_restored);
     fs->state.trash.names--;
     dir->trash.entries--;
+}
+
+void trash_detach(struct fs *fs, struct inode *i)
+{
+    trash_uncount(fs, i);
     i->trash.names--;
     i->trash.row = 0;
 }
@@ -187,7 +217,9 @@ int trash_scope_see(struct trash_scope *s, const struct trash_row *row, struct i
 {
     uint32_t uid = s->caller.uid;
     int status = trash_scope_enter(s, row->dir);
-    if (status == 0) {
+    if (status == 0 && (row->flags & TRASH_EVICTED)) {
+        *ret_inode = (struct inode){.mode = S_IFREG, .uid = row->owner};
+    } else if (status == 0) {
         s->reads++;
         status = inode_get(s->view, row->inode, ret_inode);
     }

@@ -5,20 +5,25 @@
 #ifndef CAIRN_METASERVER_FS_TRASH_H
 #define CAIRN_METASERVER_FS_TRASH_H
 
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/removal.h"
 
 enum { TRASH_LEVEL = 2 };
 
 struct trash_row {
     uint64_t number; /* its key; rises with each removal */
     int64_t time_ns;
-    uint32_t uid; /* who removed it */
-    uint64_t dir, inode;
+    uint32_t uid;         /* who removed it */
+    uint64_t dir, inode;  /* with TRASH_EVICTED the row does not keep the inode */
     int64_t dir_mtime_ns; /* before the removal */
     struct slice name;    /* in the store: valid until the next change */
+    /* These are zero in rows from before LEVEL_REMOVALS. */
+    uint64_t removal;
+    uint8_t flags;  /* enum trash_flags */
+    uint32_t owner; /* of an evicted file */
 };
 int trash_unpack(struct slice key, struct slice value, struct trash_row *ret); /* -ERR_CORRUPT */
 int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret);      /* -ERR_NO_ENTRY */
+void trash_put(struct fs *fs, const struct trash_row *row);
 /* The first with a number above `after`; -ERR_NO_ENTRY. */
 int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret);
 
@@ -26,9 +31,13 @@ int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret);
 bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir);
 /* `i` loses `name` in `dir`: adds a row, if the trash takes it. Call it before the times of `dir`
  * change, and before inode_drop_link. The caller puts `dir`. */
-void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name, uint32_t uid);
-/* Removes the row of `i` and `dir`. The caller puts or frees both. */
-void trash_remove(struct fs *fs, uint64_t number, struct inode *i, struct inode *dir);
+void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice name,
+               const struct remover *by);
+/* Removes a row of `dir`. The caller puts `dir`, and calls trash_detach unless the row is evicted.
+ */
+void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir, bool is_restored);
+/* One row less leads to the inode. The caller puts or frees it. */
+void trash_detach(struct fs *fs, struct inode *i);
 
 static inline bool trash_is_only_name(const struct inode *i)
 {
@@ -58,7 +67,8 @@ int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire
 /* Sets s->dir and s->branch. -ERR_NO_ENTRY: it does not lie below `top`, or too far below;
  * -ERR_ACCESS: the caller may not search it, or one on the way. It may be in the trash. */
 int trash_scope_enter(struct trash_scope *s, uint64_t dir);
-/* Enters the row's directory, and reads its inode. -ERR_NO_ENTRY: it is hidden from the caller. */
+/* Enters the row's directory, and reads its inode. Of an evicted file that has only type and owner.
+ * -ERR_NO_ENTRY: it is hidden from the caller. */
 int trash_scope_see(struct trash_scope *s, const struct trash_row *row, struct inode *ret_inode);
 
 #endif

@@ -1,0 +1,20 @@
+/* Which command a removing thread belongs to (docs/internals/trash.md, "Removals"). The trash
+ * restores what one command has removed, and only the mount sees processes. On the loop. */
+#ifndef CAIRN_FUSE_REMOVERS_H
+#define CAIRN_FUSE_REMOVERS_H
+
+#include <sys/types.h>
+
+#include "client/api/client.h"
+
+struct removers;
+
+struct removers *removers_create(void);
+void removers_destroy(struct removers *r); /* NULL is allowed */
+/* The removal for an unlink, rmdir or rename of this thread. Reads /proc once a second for each
+ * thread. Threads that are not visible from here (0) count as one program. */
+struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t now_ms);
+/* The thread has asked for an fcntl write lock, or for less. */
+void removers_note_lock(struct removers *r, pid_t thread, bool is_exclusive);
+
+#endif
