@@ -333,7 +333,9 @@ struct resize {
     enum resize_kind kind;
     struct client_caller who;
     bool by_handle;
-    bool commits;                       /* ZERO: tells the leader that contents changed */
+    bool commits;                 /* ZERO: tells the leader that contents changed */
+    struct loop_timer room_timer; /* a reservation waits for newer figures of free space */
+    unsigned room_looks;
     uint64_t size;                      /* TRUNCATE: the new size; GROW: its lower bound */
     uint64_t growth;                    /* GROW: the bytes that were paid for */
     uint64_t zero_from, zero_end;       /* asked for: reads as zeros afterwards */
@@ -412,5 +414,10 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until);
 /* Cached data that touches the range is not right any more. */
 void read_ahead_drop(struct file_data *fd, uint64_t offset, uint64_t end);
 void read_ahead_abandon(struct file_data *fd);
+
+static inline uint64_t offset_clamp(uint64_t offset, uint64_t from, uint64_t end)
+{
+    return offset < from ? from : offset > end ? end : offset;
+}
 
 #endif

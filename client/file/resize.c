@@ -15,6 +15,8 @@
 enum {
     CHANGES_MAX = 16, /* chunk operations under way */
     TRIM_MS = 2000,   /* the truncate is done: servers that are away do not hold it up for long */
+    ROOM_LOOKS = 8,   /* free space shows in the figures within a few seconds */
+    ROOM_AGAIN_MS = 500,
 };
 
 struct chunk_change {
@@ -23,6 +25,8 @@ struct chunk_change {
     bool is_again;
     struct chunk_io io;
 };
+
+static void ask_room(void *arg);
 
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
                           const struct client_caller *who)
@@ -33,11 +37,13 @@ struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
     r->who = caller_keep(who);
     list_init(&r->node);
     list_init(&r->changes);
+    loop_timer_init(&r->room_timer, fd->f->c->loop, ask_room, r);
     return r;
 }
 
 static void resize_free(struct resize *r)
 {
+    loop_timer_stop(&r->room_timer);
     caller_release(&r->who);
     free(r);
 }
@@ -219,13 +225,7 @@ static void release(struct resize *r)
 }
 
 static void reserve_more(struct resize *r);
-
 static void on_reserved(struct chunk_io *io, int status);
-
-static uint64_t clamp(uint64_t offset, uint64_t from, uint64_t end)
-{
-    return offset < from ? from : offset > end ? end : offset;
-}
 
 static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
 {
@@ -236,8 +236,8 @@ static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
     change->is_again = is_again;
     change->io.kind = CHUNK_IO_WRITE;
     change->io.flags = CHUNK_WRITE_RESERVE | (exists ? 0u : CHUNK_WRITE_CREATE);
-    uint64_t from = clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
-    uint64_t end = clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
+    uint64_t from = offset_clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
+    uint64_t end = offset_clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
     change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
     change->io.reserve_end = (uint32_t)((end + BLOCK_SIZE - 1) / BLOCK_SIZE);
     chunk_io_start(&change->io);
@@ -280,17 +280,29 @@ static void reserve_more(struct resize *r)
         tell_leader(r);
 }
 
-/* A reservation larger than all disks together does not start: it would take their free space for a
- * while. */
+/* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
+ * and push out the trash. The blocks that the file has may lie in the range. */
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
 {
     struct resize *r = arg;
     if (is_abandoned(r))
         return;
-    if (status == 0 && r->reserve_end - r->reserve_from >
-                           statfs->bytes_total * r->f->c->copies / r->f->chunks_copies)
-        r->status = -ERR_NO_SPACE;
+    uint64_t room = status == 0 ? statfs->bytes_free * r->f->c->copies / r->f->chunks_copies : 0;
+    bool fits = status || r->reserve_end - r->reserve_from <= room + r->f->attr.blocks * BLOCK_SIZE;
+    if (!fits && ++r->room_looks < ROOM_LOOKS) {
+        loop_timer_start_ms(&r->room_timer, ROOM_AGAIN_MS);
+        return;
+    }
+    if (!fits || has_lost_deleg(r))
+        r->status = fits ? -ERR_ASK_AGAIN : -ERR_NO_SPACE;
     reserve_more(r);
+}
+
+static void ask_room(void *arg)
+{
+    struct resize *r = arg;
+    r->at_leader = true;
+    client_statfs(r->f->c, 0, on_room, r);
 }
 
 static void reserve_begin(struct resize *r)
@@ -300,12 +312,10 @@ static void reserve_begin(struct resize *r)
         ((struct chunk_state *)e->value)->reserved_new = false; /* of one that was broken off */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
-    if (r->end_chunk - r->next_chunk <= CHANGES_MAX) {
+    if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
         reserve_more(r);
-        return;
-    }
-    r->at_leader = true;
-    client_statfs(r->f->c, 0, on_room, r);
+    else
+        ask_room(r);
 }
 
 /* ---- trimming the chunk with the new end ---- */
@@ -398,12 +408,12 @@ static void on_zeroed(struct chunk_io *io, int status)
 static void zero_chunk(struct resize *r, uint32_t index, uint32_t generation)
 {
     uint64_t start = (uint64_t)index * CHUNK_SIZE;
-    uint64_t from = clamp(r->zero_from, start, start + CHUNK_SIZE);
-    uint64_t end = clamp(r->zero_end, start, start + CHUNK_SIZE);
+    uint64_t from = offset_clamp(r->zero_from, start, start + CHUNK_SIZE);
+    uint64_t end = offset_clamp(r->zero_end, start, start + CHUNK_SIZE);
     if (r->gap_from != UINT64_MAX && file_chunk_was_cut(r->f, index)) {
-        uint64_t gap = clamp(r->gap_from, start, start + CHUNK_SIZE);
+        uint64_t gap = offset_clamp(r->gap_from, start, start + CHUNK_SIZE);
         from = end <= from || gap < from ? gap : from;
-        end = clamp(r->size, start, start + CHUNK_SIZE);
+        end = offset_clamp(r->size, start, start + CHUNK_SIZE);
     }
     if (end <= from)
         return;

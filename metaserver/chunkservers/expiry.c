@@ -5,16 +5,27 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "common/ring/ring.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/trash_plan.h"
 #include "metaserver/fs/job.h"
 
 #include "common/base/banned.h"
 
+enum {
+    STEP_READS = 2048,        /* of entries and chunks in one step of a walk: a few ms */
+    PLACED_CHUNKS_MAX = 1024, /* a larger file counts as spread evenly over all targets */
+};
+
 struct expiry {
     struct trash_plan plan;
     uint64_t term; /* of the plan */
     bool is_proposing;
+    bool has_walked; /* in the last step: expiry and a walk take turns */
+    uint64_t row,
+        last_row; /* of a walk: the last that it has seen, and its end; 0 = it has not begun */
+    struct bytes disks, costs; /* arrays of struct trash_disk and struct trash_cost */
+    struct map linked; /* chosen files -> how many of their entries the walk has not reached */
     struct loop_timer again; /* much is to go: the next command does not wait for the tick */
 };
 
@@ -33,8 +44,13 @@ struct expiry *expiry_create(struct metaserver *m)
 
 void expiry_destroy(struct expiry *e)
 {
-    if (e)
-        loop_timer_stop(&e->again);
+    if (!e)
+        return;
+    loop_timer_stop(&e->again);
+    trash_round_release(&e->plan.round);
+    bytes_release(&e->disks);
+    bytes_release(&e->costs);
+    map_release(&e->linked);
     free(e);
 }
 
@@ -66,15 +82,18 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
                             .has_leftovers = fs_has_leftovers(meta_view(m)),
                             .is_meta_tight = space_is_tight(m, in_checkpoints),
                             .meta_bytes = counts->store_bytes};
+    bytes_clear(&m->expiry->disks);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         if (!h || !h->is_told || t->targets[i].state != TARGET_UP)
             continue;
-        trash_sight_add(&s, &h->figures);
-        s.is_refused = s.is_refused || h->lacks_space;
+        struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};
+        bytes_append(&m->expiry->disks, &disk, sizeof disk);
+        s.disk_count++;
     }
+    s.disks = (const void *)m->expiry->disks.data;
     for (unsigned i = 0; i < m->plan->blocked_count; i++)
-        s.is_refused = s.is_refused || m->plan->blocked[i].reason == JOB_NO_ROOM;
+        s.is_blocked = s.is_blocked || m->plan->blocked[i].reason == JOB_NO_ROOM;
     return s;
 }
 
@@ -97,46 +116,182 @@ static void on_expired(struct metaserver *m, void *arg, int status)
         loop_timer_start_ms(&m->expiry->again, 1);
 }
 
-static void propose(struct metaserver *m)
+static void propose(struct metaserver *m, uint16_t code, struct bytes *take_body)
 {
-    struct expiry *e = m->expiry;
+    m->expiry->is_proposing = true;
+    meta_propose_command(m, code, bytes_slice(take_body), on_expired, NULL);
+    bytes_release(take_body);
+}
+
+/* Purges the oldest entries. False: none has to go. */
+static bool expire(struct metaserver *m, const struct fs_status *counts, uint64_t bytes_max)
+{
     struct msg_trash_expire command = {.before_ns = old_before_ns(m),
-                                       .names_max = e->plan.names_max,
-                                       .bytes_max = e->plan.bytes_max};
-    struct fs_status counts;
+                                       .names_max = m->expiry->plan.names_max,
+                                       .bytes_max = bytes_max};
     struct bytes body = {0};
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
-        return;
-    fs_get_status(m->fs, &counts);
-    if (oldest_ns >= command.before_ns && counts.trash_names <= command.names_max &&
-        counts.trash_bytes <= command.bytes_max)
-        return;
+        return false;
+    if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max &&
+        counts->trash_bytes <= command.bytes_max)
+        return false;
     encode_trash_expire(&body, &command);
-    e->is_proposing = true;
-    meta_propose_command(m, MSG_trash_expire, bytes_slice(&body), on_expired, NULL);
-    bytes_release(&body);
+    propose(m, MSG_trash_expire, &body);
+    return true;
+}
+
+/* ---- the walks of a round ---- */
+
+/* In the tally, the names of a file share its cost. Each chunk has a header of about one block. */
+static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t target,
+                     double chunks)
+{
+    double chunk_bytes = ((double)file->blocks / file->chunk_count + 1) * BLOCK_SIZE;
+    chunks /= e->plan.phase == TRASH_TALLYING ? file->names : 1;
+    struct trash_cost cost = {target, chunks * chunk_bytes, chunks};
+    bytes_append(&e->costs, &cost, sizeof cost);
+}
+
+static void add_costs(struct metaserver *m, const struct fs_trashed *file)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct chunk_id id;
+    if (file->chunk_count > PLACED_CHUNKS_MAX) {
+        for (unsigned i = 0; i < t->target_count; i++)
+            add_cost(m->expiry, file, t->targets[i].id,
+                     (double)file->chunk_count * file->copies / t->target_count);
+        return;
+    }
+    for (uint32_t n = 0, from = 0;
+         n < file->chunk_count && fs_next_chunk(meta_view(m), file->inode, from, &id) == 0;
+         n++, from = id.index + 1) {
+        const struct shard *s = shard_table_shard(
+            t, file->copies, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+        for (unsigned i = 0; s && i < file->copies; i++)
+            add_cost(m->expiry, file, s->slot[i].target, 1);
+    }
+}
+
+/* Valid until the next call. */
+static struct trash_candidate candidate_of(struct metaserver *m, const struct fs_trashed *file)
+{
+    struct bytes *costs = &m->expiry->costs;
+    bytes_clear(costs);
+    if (!m->expiry->plan.round.is_for_names)
+        add_costs(m, file);
+    return (struct trash_candidate){file->account, (const void *)costs->data,
+                                    costs->size / sizeof(struct trash_cost)};
+}
+
+struct chosen {
+    struct rec_trash_ref rows[FS_EVICTIONS_MAX];
+    uint32_t count;
+    uint64_t bytes; /* with all copies */
+};
+
+/* A file frees nothing before its last entry goes. So its later entries follow the first. */
+static bool is_chosen(struct expiry *e, const struct fs_trashed *file,
+                      const struct trash_candidate *entry)
+{
+    uintptr_t left = (uintptr_t)map_remove(&e->linked, file->inode);
+    if (left == 0 && !trash_round_choose(&e->plan.round, entry))
+        return false;
+    left = left != 0 ? left : file->names;
+    if (left > 1 && !e->plan.round.is_for_names)
+        (void)map_put(&e->linked, file->inode, (void *)(left - 1));
+    return true;
+}
+
+static void end_walk(struct expiry *e)
+{
+    e->row = e->last_row = 0;
+    map_release(&e->linked);
+    map_init(&e->linked, e->term);
+}
+
+/* Shows the next entries to the round. False: the walk is over. */
+static bool walk_on(struct metaserver *m, struct chosen *chosen)
+{
+    struct expiry *e = m->expiry;
+    struct trash_round *round = &e->plan.round;
+    struct fs_trashed file;
+    for (size_t reads = 0; reads < STEP_READS && chosen->count < FS_EVICTIONS_MAX;) {
+        if ((trash_round_is_content(round) && e->linked.count == 0) ||
+            fs_next_trashed(meta_view(m), e->row, &file) != 0 || file.row > e->last_row)
+            return false;
+        struct trash_candidate entry = candidate_of(m, &file);
+        e->row = file.row;
+        reads += 1 + entry.cost_count / 2;
+        if (e->plan.phase == TRASH_TALLYING) {
+            trash_round_tally(round, &entry);
+        } else if (is_chosen(e, &file, &entry)) {
+            chosen->rows[chosen->count++] = (struct rec_trash_ref){.row = file.row};
+            chosen->bytes += file.names ? file.blocks * BLOCK_SIZE * file.copies / file.names : 0;
+        }
+    }
+    return true;
+}
+
+/* Below LEVEL_REMOVALS only the oldest entries can go: as many bytes of those. */
+static void evict(struct metaserver *m, const struct fs_status *counts, const struct chosen *chosen)
+{
+    struct bytes body = {0};
+    bool purges = m->expiry->plan.round.is_for_names;
+    if (fs_level(m->fs) >= LEVEL_REMOVALS) {
+        encode_trash_evict(
+            &body, &(struct msg_trash_evict){
+                       .rows = {.count = chosen->count, .items = chosen->rows}, .purges = purges});
+        propose(m, MSG_trash_evict, &body);
+    } else if (!purges) {
+        (void)expire(m, counts,
+                     counts->trash_bytes > chosen->bytes ? counts->trash_bytes - chosen->bytes : 0);
+    }
+}
+
+static void walk(struct metaserver *m, const struct fs_status *counts)
+{
+    struct expiry *e = m->expiry;
+    struct chosen chosen = {.count = 0};
+    if (e->last_row == 0)
+        e->last_row = counts->trash_last_row;
+    bool goes_on = walk_on(m, &chosen);
+    if (chosen.count > 0)
+        evict(m, counts, &chosen);
+    loop_timer_start_ms(&e->again, 1);
+    if (goes_on)
+        return;
+    end_walk(e);
+    trash_plan_walked(&e->plan, loop_now_ms());
+    if (e->plan.phase == TRASH_CHOOSING)
+        log_warn("trash.short", "names=%llu mib=%llu: space is short, removed files go early",
+                 (unsigned long long)counts->trash_names,
+                 (unsigned long long)counts->trash_bytes >> 20);
 }
 
 void expiry_tick(struct metaserver *m)
 {
     struct expiry *e = m->expiry;
     struct fs_status counts;
-    if (e->term != m->leader_term || is_held_back(m))
+    if (e->term != m->leader_term || is_held_back(m)) {
+        trash_round_release(&e->plan.round);
         e->plan = (struct trash_plan){.phase = TRASH_IDLE};
+        end_walk(e);
+    }
     e->term = m->leader_term;
     if (e->is_proposing || is_held_back(m))
         return;
     fs_get_status(m->fs, &counts);
     struct trash_sight sight = look(m, &counts);
-    bool was_purging = e->plan.phase == TRASH_PURGING, was_capped = e->plan.is_capped;
+    bool was_capped = e->plan.is_capped;
     trash_plan_step(&e->plan, &sight);
     if (!was_capped && e->plan.is_capped && sight.names > 0)
         log_warn("trash.short",
                  "names=%llu: the metaservers have little space, the oldest names go early",
                  (unsigned long long)sight.names);
-    if (!was_purging && e->plan.phase == TRASH_PURGING)
-        log_warn("trash.short", "names=%llu mib=%llu: space is short, the oldest names go early",
-                 (unsigned long long)sight.names, (unsigned long long)sight.bytes >> 20);
-    propose(m);
+    bool must_walk = e->plan.phase == TRASH_TALLYING || e->plan.phase == TRASH_CHOOSING;
+    bool has_expired = (e->has_walked || !must_walk) && expire(m, &counts, UINT64_MAX);
+    e->has_walked = must_walk && !has_expired;
+    if (e->has_walked)
+        walk(m, &counts);
 }

@@ -1,4 +1,4 @@
-/* The leader purges the oldest names of the trash: after the policy trash_keep, and earlier when
+/* The leader purges the names of the trash after the policy trash_keep, and evicts files when
  * space is short (metaserver/cluster/trash_plan.h). On the loop. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_EXPIRY_H
 #define CAIRN_METASERVER_CHUNKSERVERS_EXPIRY_H

@@ -14,4 +14,5 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/plan_private.h \
     %D%/replace.c \
     %D%/summary.c %D%/summary.h \
-    %D%/trash_plan.c %D%/trash_plan.h
+    %D%/trash_plan.c %D%/trash_plan.h \
+    %D%/trash_round.c %D%/trash_round.h

@@ -3,77 +3,77 @@
 
 #include "common/base/banned.h"
 
-/* Shares of what Cairn can use of a disk. With the usual reserve, a disk of its own is short at
- * 85 % full: just before the planner stops giving it slots (capacity.c). */
-#define FREE_MIN     0.11
-#define FREE_WANTED  0.13
-#define REFUSED_STEP 0.10 /* the figures do not say how much a refused write needs */
+enum {
+    /* The first of them keeps a small trash: deletes that are under way may be enough. After the
+     * last the disks are full of other things, and writers must hear it. */
+    VAIN_ROUNDS_MAX = 3,
+    QUIET_MS = 10000,     /* without a refusal for so long, their count begins anew */
+    NEW_BYTES = 16 << 20, /* so much more trash is worth another wait */
+    REST_FACTOR = 10,     /* walks that find nothing take a tenth of the leader's time at most */
+};
 
-/* ---- figures ---- */
-
-/* What others keep on the disk is no part of its capacity: no purge frees that. */
-static void add_disk(uint64_t used, uint64_t left, uint64_t *capacity, double *lack)
+static bool has_refusal(const struct trash_sight *s)
 {
-    double share = used > 0 ? (double)left / (double)(used + left) : 1;
-    *capacity += used + left;
-    if (share < FREE_MIN && FREE_WANTED - share > *lack)
-        *lack = FREE_WANTED - share;
+    for (unsigned i = 0; i < s->disk_count; i++)
+        if (s->disks[i].has_refused)
+            return true;
+    return false;
 }
 
-void trash_sight_add(struct trash_sight *s, const struct wire_figures *f)
+static bool add_disks(struct trash_round *r, const struct trash_sight *s)
 {
-    uint64_t taken = f->bytes_used + f->bytes_reserve;
-    if (f->bytes_total > 0)
-        add_disk(f->chunk_bytes + f->stray_bytes,
-                 taken < f->bytes_total ? f->bytes_total - taken : 0, &s->capacity_bytes,
-                 &s->lack_of_bytes);
-    if (f->inodes_total > 0)
-        add_disk(f->chunks + f->stray_chunks, f->inodes_free, &s->capacity_chunks,
-                 &s->lack_of_chunks);
+    bool is_short = false;
+    for (unsigned i = 0; i < s->disk_count && s->bytes > 0; i++)
+        is_short |= trash_round_add_disk(r, &s->disks[i], s->is_blocked);
+    return is_short;
 }
 
-/* ---- rounds ---- */
-
-/* Chunks are spread evenly, so the whole cluster must free the share that one disk lacks. */
-static uint64_t less_by(uint64_t now, double share, uint64_t capacity)
-{
-    double wanted = share * (double)capacity + 1;
-    return share <= 0 ? UINT64_MAX : wanted < (double)now ? now - (uint64_t)wanted : 0;
-}
-
+/* Names and disks take turns. A writer that waits goes first, and ends a rest. */
 static void look(struct trash_plan *p, const struct trash_sight *s)
 {
-    double lack =
-        s->is_refused && s->lack_of_bytes < REFUSED_STEP ? REFUSED_STEP : s->lack_of_bytes;
-    if (lack <= 0 && s->lack_of_chunks <= 0) {
-        p->was_emptied = p->is_spent = false;
+    p->is_for_writer = has_refusal(s) && s->bytes > 0;
+    if (s->now_ms < p->until_ms && !(p->is_for_writer && p->vain_rounds < VAIN_ROUNDS_MAX))
         return;
-    }
-    p->bytes_max = less_by(s->bytes, lack, s->capacity_bytes);
-    p->names_max = less_by(s->names, s->lack_of_chunks, s->capacity_chunks);
-    bool empties = p->bytes_max == 0 || p->names_max == 0;
-    /* Twice all of it was not enough: the disks are full of other things, and writers must hear. */
-    p->is_spent = empties && p->was_emptied;
-    p->was_emptied = empties;
-    if (s->bytes > 0)
-        p->phase = TRASH_PURGING;
+    p->was_for_names =
+        !p->was_for_names && !p->is_for_writer && trash_round_add_names(&p->round, s->names);
+    if (!p->was_for_names && !add_disks(&p->round, s))
+        return;
+    p->phase = TRASH_TALLYING;
+    p->begun_ms = s->now_ms;
+    p->bytes_seen = s->bytes;
+    p->had_garbage = s->garbage_done < s->garbage_made || s->has_leftovers;
 }
 
-/* With steady removals the trash may never be seen within its limits. Then it stops shrinking. */
-static bool has_purged(const struct trash_plan *p, const struct trash_sight *s)
+static void end_round(struct trash_plan *p, uint64_t now_ms)
 {
-    return (s->bytes <= p->bytes_max && s->names <= p->names_max) ||
-           (s->bytes >= p->bytes_seen && s->names >= p->names_seen);
+    bool may_help = p->round.helps || p->had_garbage;
+    if (p->is_for_writer)
+        p->vain_rounds = p->round.suffices ? 0 : may_help ? p->vain_rounds + 1 : VAIN_ROUNDS_MAX;
+    trash_round_release(&p->round);
+    if (p->phase == TRASH_CHOOSING || (p->is_for_writer && p->vain_rounds < VAIN_ROUNDS_MAX)) {
+        p->phase = TRASH_DELETING;
+        p->awaits_sweeps = true;
+        p->garbage_done = UINT64_MAX;
+    } else {
+        p->phase = TRASH_IDLE;
+        p->until_ms = now_ms + TRASH_MEASURE_MS + REST_FACTOR * (now_ms - p->begun_ms);
+    }
+}
+
+void trash_plan_walked(struct trash_plan *p, uint64_t now_ms)
+{
+    enum trash_verdict verdict = p->phase == TRASH_TALLYING
+                                     ? trash_round_decide(&p->round, p->vain_rounds > 0)
+                                     : TRASH_KEEP_ALL;
+    if (verdict == TRASH_CHOOSE)
+        p->phase = TRASH_CHOOSING;
+    else if (verdict == TRASH_KEEP_ALL)
+        end_round(p, now_ms);
 }
 
 /* T8: a round that did not wait for the deletes would purge for the same shortage again. */
 static void go_on(struct trash_plan *p, const struct trash_sight *s)
 {
-    if (p->phase == TRASH_PURGING && has_purged(p, s)) {
-        p->phase = TRASH_DELETING;
-        p->awaits_sweeps = true;
-        p->garbage_done = UINT64_MAX;
-    }
     if (p->phase == TRASH_DELETING && p->awaits_sweeps) {
         p->awaits_sweeps = s->has_leftovers;
         p->garbage_end = s->has_leftovers ? UINT64_MAX : s->garbage_made;
@@ -109,15 +109,17 @@ static void cap_names(struct trash_plan *p, const struct trash_sight *s)
 
 void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
 {
+    if (has_refusal(s))
+        p->refused_ms = s->now_ms;
+    p->bytes_seen = s->bytes < p->bytes_seen ? s->bytes : p->bytes_seen;
+    if (s->now_ms >= p->refused_ms + QUIET_MS)
+        p->vain_rounds = 0;
+    if (p->vain_rounds >= VAIN_ROUNDS_MAX && s->bytes >= p->bytes_seen + NEW_BYTES)
+        p->vain_rounds = VAIN_ROUNDS_MAX - 2;
     go_on(p, s);
     if (p->phase == TRASH_IDLE)
         look(p, s);
-    p->bytes_seen = s->bytes;
-    p->names_seen = s->names;
-    if (p->phase != TRASH_PURGING)
-        p->bytes_max = p->names_max = UINT64_MAX;
     cap_names(p, s);
-    uint64_t names_max = p->is_capped && p->cap < TRASH_NAMES_MAX ? p->cap : TRASH_NAMES_MAX;
-    p->names_max = p->names_max < names_max ? p->names_max : names_max;
-    p->frees_space = !p->is_spent && (p->phase != TRASH_IDLE || s->bytes > 0);
+    p->names_max = p->is_capped && p->cap < TRASH_NAMES_MAX ? p->cap : TRASH_NAMES_MAX;
+    p->frees_space = p->vain_rounds < VAIN_ROUNDS_MAX && (p->phase != TRASH_IDLE || s->bytes > 0);
 }

@@ -1,51 +1,53 @@
-/* How much of the trash must go because space is short (docs/internals/trash.md, "Space"). Pure;
- * one thread.
+/* When the trash gives way because space is short (docs/internals/trash.md, "Space"). Pure; one
+ * thread.
  *
- * Disks show free space only some time after a purge. So the plan works in rounds: purge what is
- * missing, wait until the chunks are deleted, and look at new figures. */
+ * Disks show free space only some time after an eviction. So the plan works in rounds: evict what
+ * is missing (trash_round.h), wait until the chunks are deleted, and look at new figures. */
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_PLAN_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_PLAN_H
 
-#include <stdbool.h>
-
-#include "common/wire/types.h"
+#include "metaserver/cluster/trash_round.h"
 
 enum {
-    TRASH_NAMES_MAX = 10000000, /* about 3 GB of metadata */
-    TRASH_NAME_BYTES = 300,     /* of metadata, with its inode */
-    TRASH_MEASURE_MS = 2000,    /* a target measures its disk, and its heartbeat arrives */
-    TRASH_STALL_MS = 5000, /* without progress of the deletes, a round does not wait for them */
+    TRASH_NAME_BYTES = 300,  /* of metadata, with its inode */
+    TRASH_MEASURE_MS = 2000, /* a target measures its disk, and its heartbeat arrives */
+    TRASH_STALL_MS = 5000,   /* without progress of the deletes, a round does not wait for them */
 };
 
-/* What the leader sees. Start with zeros, and add each target that is up. */
+/* What the leader sees. */
 struct trash_sight {
     uint64_t now_ms;
     uint64_t names, bytes;               /* in the trash; bytes with all copies */
     uint64_t garbage_made, garbage_done; /* rows since the cluster began */
     bool has_leftovers;                  /* sweeps will make more of them */
-    bool is_refused;     /* a write or a repair found no space, whatever the figures say */
+    bool is_blocked;                     /* a repair or a drain finds no room */
     bool is_meta_tight;  /* the metaservers will refuse new files if their database grows much */
     uint64_t meta_bytes; /* its size, which never falls */
-    /* Of trash_sight_add: the sums, and the largest share that a disk lacks. */
-    uint64_t capacity_bytes, capacity_chunks;
-    double lack_of_bytes, lack_of_chunks;
+    const struct trash_disk *disks; /* borrowed */
+    unsigned disk_count;
 };
-void trash_sight_add(struct trash_sight *sight, const struct wire_figures *target);
 
-/* Start with zeros. */
+/* Start with zeros, and end with trash_round_release of `round`. */
 struct trash_plan {
     /* The results of trash_plan_step. */
-    uint64_t names_max, bytes_max;
-    bool frees_space; /* a write that finds no space shall wait for it */
-    bool is_capped;   /* the metaservers' space limits the names */
-    enum { TRASH_IDLE, TRASH_PURGING, TRASH_DELETING, TRASH_MEASURING } phase;
+    uint64_t names_max; /* the caller purges the oldest entries above this */
+    bool frees_space;   /* a write that finds no space shall wait for it */
+    bool is_capped;     /* the metaservers' space limits the names */
+    /* TALLYING, CHOOSING: the caller walks the trash, and shows each entry to `round`. */
+    enum { TRASH_IDLE, TRASH_TALLYING, TRASH_CHOOSING, TRASH_DELETING, TRASH_MEASURING } phase;
+    struct trash_round round;
     /* private */
     bool awaits_sweeps; /* garbage_end is not final yet */
-    uint64_t until_ms, garbage_end, garbage_done, bytes_seen, names_seen;
+    uint64_t begun_ms, until_ms, garbage_end, garbage_done;
     uint64_t cap, capped_ms, meta_bytes_seen;
-    bool was_emptied, is_spent;
+    bool is_for_writer, had_garbage; /* when this round began */
+    bool was_for_names;              /* the last round */
+    unsigned vain_rounds;            /* in a row, that gave a writer less than it needs */
+    uint64_t refused_ms, bytes_seen;
 };
-/* Between two steps the caller purges towards the limits. */
+/* The caller has carried out all that `round` has chosen so far. */
 void trash_plan_step(struct trash_plan *plan, const struct trash_sight *sight);
+/* A walk has reached the end of the trash, or `round` is content. */
+void trash_plan_walked(struct trash_plan *plan, uint64_t now_ms);
 
 #endif

@@ -266,6 +266,7 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
         .orphan_count = s->orphan_count,
         .garbage_made = s->garbage_next - 1,
         .trash_names = s->trash.names,
+        .trash_last_row = s->trash.last_row,
         .trash_files = s->trash.files,
         .trash_bytes = s->trash.bytes,
         .trash_early_ns = s->trash.early_ns,

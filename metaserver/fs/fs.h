@@ -41,10 +41,11 @@ enum {
     FS_HASH_INTERVAL = 1024, /* a state hash is kept for each multiple of this (R28) */
     FS_HASHES_KEPT = 16,
     FS_LINK_MAX = 0x7fffffff,
-    FS_DEPTH_MAX = 4096,   /* of directories: each change updates the sums of all above it (Q5) */
-    FS_QUOTAS_MAX = 16384, /* each status reads them all */
-    LEVEL_SUMS = 2,        /* brought sums and quotas */
-    LEVEL_LEFTOVERS = 3,   /* brought the limits on the work of one log entry (leftover.h) */
+    FS_DEPTH_MAX = 4096,    /* of directories: each change updates the sums of all above it (Q5) */
+    FS_QUOTAS_MAX = 16384,  /* each status reads them all */
+    FS_EVICTIONS_MAX = 256, /* in one trash_evict: about a millisecond */
+    LEVEL_SUMS = 2,         /* brought sums and quotas */
+    LEVEL_LEFTOVERS = 3,    /* brought the limits on the work of one log entry (leftover.h) */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -72,6 +73,7 @@ struct fs_status {
     uint64_t garbage_count, orphan_count;
     uint64_t garbage_made; /* rows since the cluster began */
     uint64_t trash_names;
+    uint64_t trash_last_row;           /* the number of the newest entry that it ever had */
     uint64_t trash_files, trash_bytes; /* of what is only there; bytes with all copies */
     int64_t trash_early_ns; /* when a name last left the trash before its time; 0 = never */
     uint32_t session_count;
@@ -245,6 +247,18 @@ int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_
 uint64_t fs_trash_keep_ms(const struct fs *fs);
 /* When the first entry of the trash was removed; -ERR_NO_ENTRY. */
 int fs_trash_oldest(struct fs_view *view, int64_t *ret_time_ns);
+/* An entry of the trash, for the choice of what gives way. */
+struct fs_trashed {
+    uint64_t row;
+    uint64_t account; /* whose share of the trash it takes */
+    uint64_t inode;   /* 0 = its eviction would free no chunk, and the rest is zero, too */
+    uint64_t blocks;
+    uint32_t chunk_count;
+    uint32_t names; /* so many entries keep the file */
+    uint8_t copies;
+};
+/* The first entry with row > after; -ERR_NO_ENTRY. */
+int fs_next_trashed(struct fs_view *view, uint64_t after, struct fs_trashed *ret);
 /* True if it is a regular file that only the trash keeps from the session: a purge could free it.
  */
 bool fs_lacks_hold(struct fs_view *view, uint64_t session, uint64_t inode);

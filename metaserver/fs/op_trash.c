@@ -194,6 +194,35 @@ int op_trash_expire(struct op *o, const struct msg_trash_expire *m)
     return reply_done(o);
 }
 
+/* T16: the name stays. Without it, a restore would take an older version for the newest. */
+static bool evict(struct op *o, struct trash_row *row, uint64_t *work)
+{
+    struct inode i;
+    if (!trash_may_evict(o->view, row, &i))
+        return false;
+    row->flags |= TRASH_EVICTED;
+    row->owner = i.uid;
+    trash_put(o->fs, row);
+    let_go(o, &i, work);
+    return true;
+}
+
+/* The length of the list bounds the work: the chunks of large files are left to sweeps. */
+int op_trash_evict(struct op *o, const struct msg_trash_evict *m)
+{
+    struct slice cursor = m->rows.raw;
+    struct rec_trash_ref ref;
+    struct trash_row row;
+    uint64_t work = 0;
+    if (m->rows.count > FS_EVICTIONS_MAX)
+        return -ERR_INVALID;
+    while (!o->check_only && rec_trash_ref_next(&cursor, &ref))
+        if (trash_get(o->view, ref.row, &row) == 0 &&
+            (m->purges ? purge(o, &row, &work) == 0 : evict(o, &row, &work)))
+            o->fs->state.trash.early_ns = o->now_ns;
+    return reply_done(o);
+}
+
 /* ---- on and off ---- */
 
 /* No attribute changes, so no lease is recalled. */

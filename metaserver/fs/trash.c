@@ -89,6 +89,39 @@ int fs_trash_oldest(struct fs_view *v, int64_t *ret_time_ns)
     return status;
 }
 
+bool trash_may_evict(struct fs_view *v, const struct trash_row *row, struct inode *ret)
+{
+    return !(row->flags & TRASH_EVICTED) && inode_get(v, row->inode, ret) == 0 &&
+           ret->chunk_total > 0 && trash_is_only_name(ret) && !is_held(v, ret->number);
+}
+
+/* Replaced files have an account of their own. So a job that saves its state all the time does not
+ * push out what its user has removed by mistake. */
+static uint64_t account_of(const struct trash_row *row)
+{
+    return (uint64_t)(row->flags & TRASH_REPLACED) << 48 | (uint64_t)export_of(row->dir) << 32 |
+           row->uid;
+}
+
+int fs_next_trashed(struct fs_view *v, uint64_t after, struct fs_trashed *ret)
+{
+    struct trash_row row;
+    struct inode i;
+    int status = trash_next(v, after, &row);
+    if (status != 0)
+        return status;
+    if (!trash_may_evict(v, &row, &i))
+        i = (struct inode){.number = 0};
+    *ret = (struct fs_trashed){.row = row.number,
+                               .account = account_of(&row),
+                               .inode = i.number,
+                               .blocks = i.blocks,
+                               .chunk_count = i.chunk_total,
+                               .names = i.trash.names,
+                               .copies = i.copies};
+    return 0;
+}
+
 /* ---- in and out ---- */
 
 uint64_t fs_trash_keep_ms(const struct fs *fs)

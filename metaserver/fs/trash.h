@@ -39,6 +39,9 @@ void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir,
 /* One row less leads to the inode. The caller puts or frees it. */
 void trash_detach(struct fs *fs, struct inode *i);
 
+/* Reads the row's inode. False unless that is a file with chunks, which only the trash keeps. */
+bool trash_may_evict(struct fs_view *v, const struct trash_row *row, struct inode *ret);
+
 static inline bool trash_is_only_name(const struct inode *i)
 {
     return i->nlink == 0 && i->trash.names > 0;

@@ -356,6 +356,9 @@ static void dispatch(void *arg, struct rpc_request *req)
     } else if (req->code == MSG_meta_credit) {
         encode_meta_credit_r(&body, &(struct msg_meta_credit_r){.bytes = k->credit_bytes});
         reply(req, MSG_meta_credit_r, &body);
+    } else if (req->code == MSG_meta_statfs) {
+        encode_meta_statfs_r(&body, &(struct msg_meta_statfs_r){.bytes_free = (uint64_t)1 << 40});
+        reply(req, MSG_meta_statfs_r, &body);
     } else if (req->code == MSG_meta_member) {
         rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* the list of metaservers */
     } else {

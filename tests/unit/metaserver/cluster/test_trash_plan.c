@@ -1,5 +1,5 @@
 /* How much of the trash goes when space is short: enough, and not the same shortage twice (T8,
- * T12). */
+ * T12). It goes only where that helps (T17), and from the largest accounts (T18). */
 #include "metaserver/cluster/trash_plan.h"
 #include "tests/unit/metaserver/cluster/cluster_fixture.h"
 
@@ -11,6 +11,7 @@ static struct world {
     struct trash_sight sight;
     uint64_t live, deleting, foreign, size; /* bytes */
     uint64_t delete_rate;                   /* a second */
+    bool has_refused;
 } w;
 
 static void begin(uint64_t live, uint64_t trash)
@@ -18,16 +19,37 @@ static void begin(uint64_t live, uint64_t trash)
     w = (struct world){.live = live, .size = 1000 * GIB, .delete_rate = GIB, .sight.bytes = trash};
 }
 
+/* The trash is in files of at most 1 GiB. Returns the bytes that go. */
+static uint64_t walk(void)
+{
+    uint64_t purged = 0;
+    while (w.plan.phase == TRASH_TALLYING || w.plan.phase == TRASH_CHOOSING) {
+        for (uint64_t left = w.sight.bytes, size; left > 0; left -= size) {
+            size = left < GIB ? left : GIB;
+            struct trash_candidate file = {0, &(struct trash_cost){1, (double)size, 1}, 1};
+            if (w.plan.phase == TRASH_TALLYING)
+                trash_round_tally(&w.plan.round, &file);
+            else if (trash_round_choose(&w.plan.round, &file))
+                purged += size;
+        }
+        trash_plan_walked(&w.plan, w.sight.now_ms);
+    }
+    return purged;
+}
+
 static void run(unsigned seconds)
 {
     for (unsigned i = 0; i < seconds; i++) {
         struct trash_sight s = w.sight;
         uint64_t ours = w.live + w.deleting + s.bytes;
-        trash_sight_add(&s, &(struct wire_figures){.bytes_total = w.size,
-                                                   .bytes_used = ours + w.foreign,
-                                                   .chunk_bytes = ours});
+        struct trash_disk disk = {
+            1,
+            {.bytes_total = w.size, .bytes_used = ours + w.foreign, .chunk_bytes = ours},
+            w.has_refused};
+        s.disks = &disk;
+        s.disk_count = 1;
         trash_plan_step(&w.plan, &s);
-        uint64_t purged = s.bytes > w.plan.bytes_max ? s.bytes - w.plan.bytes_max : 0;
+        uint64_t purged = walk();
         uint64_t deleted = w.deleting < w.delete_rate ? w.deleting : w.delete_rate;
         w.deleting += purged - deleted;
         w.sight.bytes -= purged;
@@ -49,21 +71,23 @@ static void trash_stays_while_there_is_room(void)
     CU_ASSERT_EQUAL(w.sight.bytes, GIB);
 }
 
-/* As after its drain. */
-static void a_full_disk_without_chunks_costs_no_trash(void)
+static void a_disk_that_others_fill_costs_no_trash(void)
 {
-    begin(100 * GIB, 100 * GIB);
-    trash_sight_add(&w.sight, &(struct wire_figures){
-                                  .bytes_total = GIB, .bytes_used = GIB, .inodes_total = 1000});
+    begin(10 * GIB, 20 * GIB);
+    w.foreign = 969 * GIB;
     run(100);
-    CU_ASSERT_EQUAL(w.sight.bytes, 100 * GIB);
+    CU_ASSERT_EQUAL(w.sight.bytes, 20 * GIB);
+    w.foreign += 30 * GIB; /* far into the reserve */
+    w.has_refused = true;
+    run(100);
+    CU_ASSERT(w.sight.bytes == 20 * GIB && !w.plan.frees_space);
 }
 
 static void slow_deletes_cost_no_more_trash(void)
 {
     begin(170 * GIB, 800 * GIB);
     run(1000);
-    CU_ASSERT(w.deleting == 0 && w.sight.bytes > 699 * GIB && w.sight.bytes <= 700 * GIB);
+    CU_ASSERT(w.deleting == 0 && w.sight.bytes >= 699 * GIB && w.sight.bytes <= 700 * GIB);
 }
 
 /* S35: the purge of a huge file makes few deleted chunks at first. */
@@ -78,7 +102,7 @@ static void slow_sweeps_cost_no_more_trash(void)
     w.sight.garbage_made += unswept;
     w.sight.has_leftovers = false;
     run(1000);
-    CU_ASSERT(w.deleting == 0 && w.sight.bytes > 699 * GIB && w.sight.bytes <= 700 * GIB);
+    CU_ASSERT(w.deleting == 0 && w.sight.bytes >= 699 * GIB && w.sight.bytes <= 700 * GIB);
 }
 
 static void stuck_deletes_do_not_stop_the_rounds(void)
@@ -92,35 +116,71 @@ static void stuck_deletes_do_not_stop_the_rounds(void)
 static void a_refused_write_frees_space(void)
 {
     begin(100 * GIB, 500 * GIB);
-    w.sight.is_refused = true;
+    w.has_refused = true;
     run(1);
-    CU_ASSERT(w.sight.bytes <= 400 * GIB && w.sight.bytes > 399 * GIB && w.plan.frees_space);
+    CU_ASSERT(w.sight.bytes <= 400 * GIB && w.sight.bytes >= 399 * GIB && w.plan.frees_space);
 }
 
 /* Else steady removals would turn each ENOSPC into a time-out. */
 static void writers_hear_when_the_trash_is_not_enough(void)
 {
     begin(990 * GIB, GIB);
-    run(1);
+    run(10);
+    CU_ASSERT_EQUAL(w.sight.bytes, GIB); /* no writer waits for it */
+    w.has_refused = true;
+    run(4);
     CU_ASSERT(w.sight.bytes == 0 && w.plan.frees_space);
     for (int i = 0; i < 20; i++) {
         w.sight.bytes += 1 << 20;
         run(1);
     }
     CU_ASSERT_FALSE(w.plan.frees_space);
+    w.has_refused = false;
     w.live -= 500 * GIB;
     w.sight.bytes += 500 * GIB;
     run(10);
-    CU_ASSERT(w.plan.frees_space && w.sight.bytes > 370 * GIB);
+    CU_ASSERT(w.plan.frees_space && w.sight.bytes >= 370 * GIB);
+}
+
+/* 900 small files on target 1. The oldest 50 are of account 1. Ten others lie on target 2 instead.
+ * Counts those that go: of account 1, on target 2, and the rest. */
+static void choose_among_900(struct trash_round *r, unsigned ret_gone[3])
+{
+    for (unsigned i = 0; i < 2 * 900; i++) {
+        unsigned kind = i % 900 < 50 ? 0 : i % 900 < 60 ? 1 : 2;
+        struct trash_candidate file = {kind == 0, &(struct trash_cost){kind == 1 ? 2 : 1, 1, 1}, 1};
+        if (i == 900)
+            CU_ASSERT_EQUAL(trash_round_decide(r, false), TRASH_CHOOSE);
+        if (i < 900)
+            trash_round_tally(r, &file);
+        else
+            ret_gone[kind] += trash_round_choose(r, &file);
+    }
+    trash_round_release(r);
 }
 
 static void inodes_count_too(void)
 {
-    struct trash_plan plan = {.phase = TRASH_IDLE};
-    struct trash_sight s = {.names = 900, .bytes = GIB};
-    trash_sight_add(&s, &(struct wire_figures){.inodes_total = 1000, .chunks = 1000});
-    trash_plan_step(&plan, &s);
-    CU_ASSERT(plan.names_max < 771 && plan.names_max > 760 && plan.bytes_max == UINT64_MAX);
+    struct trash_round r = {.share = 0};
+    unsigned gone[3] = {0};
+    struct trash_disk disk = {.target = 1, .figures = {.inodes_total = 1000, .chunks = 1000}};
+    CU_ASSERT(trash_round_add_disk(&r, &disk, false));
+    choose_among_900(&r, gone);
+    CU_ASSERT(gone[0] == 0 && gone[1] == 0 && gone[2] >= 130 && gone[2] < 140);
+}
+
+/* Of names, here. */
+static void the_largest_account_gives_way(void)
+{
+    struct trash_round r = {.share = 0};
+    struct trash_candidate small = {.account = 1}, large = {.account = 2};
+    CU_ASSERT_FALSE(trash_round_add_names(&r, TRASH_NAMES_MAX / 2));
+    CU_ASSERT(trash_round_add_names(&r, TRASH_NAMES_MAX));
+    for (unsigned i = 0; i < TRASH_NAMES_MAX / 50; i++)
+        trash_round_tally(&r, i < 1000 ? &small : &large);
+    CU_ASSERT_EQUAL(trash_round_decide(&r, false), TRASH_CHOOSE);
+    CU_ASSERT(!trash_round_choose(&r, &small) && trash_round_choose(&r, &large));
+    trash_round_release(&r);
 }
 
 static uint64_t names_max_after(uint64_t ms, uint64_t growth)
@@ -146,7 +206,8 @@ static void names_go_only_for_a_database_that_grows(void)
 
 #define TESTS(T)                                 \
     T(trash_stays_while_there_is_room)           \
-    T(a_full_disk_without_chunks_costs_no_trash) \
+    T(a_disk_that_others_fill_costs_no_trash)    \
+    T(the_largest_account_gives_way)             \
     T(slow_deletes_cost_no_more_trash)           \
     T(slow_sweeps_cost_no_more_trash)            \
     T(stuck_deletes_do_not_stop_the_rounds)      \

@@ -1,5 +1,5 @@
 /* The trash: removed names come back as they were, only for those who may see them, and what leaves
- * it is freed (T1 to T5, T7, T10, T11). */
+ * it is freed (T1 to T5, T7, T10, T11, T14, T16). */
 #include "common/base/prng.h"
 #include "metaserver/fs/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
@@ -369,6 +369,58 @@ static void the_way_up_is_bounded(void)
     end();
 }
 
+static struct rec_trash_entry oldest_entry(uint32_t uid)
+{
+    struct msg_trash_list_r r;
+    struct rec_trash_entry e;
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, trash_list, as(uid), ROOT_INODE), 0);
+    CU_ASSERT_FATAL(decode_trash_list_r(bytes_slice(&m.out), &r) == 0 &&
+                    rec_trash_entry_next(&r.entries.raw, &e));
+    return e;
+}
+
+static void a_removal_counts_what_has_gone(void)
+{
+    static const char *const names[] = {"a", "b", "c", "d", "bobs"};
+    begin();
+    for (unsigned i = 0; i < 5; i++) {
+        (void)make_file(0, ROOT_INODE, names[i]);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, as(i < 4 ? ANN : BOB), ROOT_INODE, S(names[i]),
+                              .removal = 8, .program = S("a name that is too long")),
+                        0);
+    }
+    CU_ASSERT(restore(0, 2) == 0 && purge(BOB, ROOT_INODE, 5) == 1);
+    CU_ASSERT_EQUAL(oldest_entry(0).gone, 0);
+    CU_ASSERT(purge(0, ROOT_INODE, 3) == 1 && APPLY(&m, trash_expire, 0, 1, UINT64_MAX) == 0);
+    struct rec_trash_entry e = oldest_entry(0);
+    CU_ASSERT(e.removal == 8 && e.gone == 2 && e.program.size == REMOVAL_PROGRAM_MAX);
+    CU_ASSERT(restore(0, 4) == 0 && removal_get(m.view, 8, ANN).gone == 0);
+    end();
+}
+
+static int evict(uint64_t number, bool purges)
+{
+    struct rec_trash_ref ref = {number};
+    return APPLY(&m, trash_evict, {.count = 1, .items = &ref}, purges);
+}
+
+static void an_evicted_file_leaves_its_name(void)
+{
+    begin();
+    uint64_t file = make_file(ANN, ROOT_INODE, "f");
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, as(0), file, ROOT_INODE, S("g")), 0);
+    uint64_t f = remove_name(0, ROOT_INODE, "f");
+    CU_ASSERT(evict(f, false) == 0 && oldest_entry(ANN).flags == 0); /* that would free nothing */
+    uint64_t g = remove_name(0, ROOT_INODE, "g");
+    CU_ASSERT(evict(f, false) == 0 && evict(f, false) == 0 && counts().garbage_count == 0);
+    CU_ASSERT_EQUAL(restore(0, f), -ERR_NO_ENTRY);
+    CU_ASSERT(evict(g, false) == 0 && counts().garbage_count == 1 && counts().trash_bytes == 0);
+    CU_ASSERT(oldest_entry(ANN).flags == TRASH_EVICTED && listed(BOB, ROOT_INODE, "") == 0);
+    machine_check(&m);
+    expire_all();
+    end();
+}
+
 static void level_1_has_no_trash(void)
 {
     struct msg_config_get_r config;
@@ -404,14 +456,14 @@ static void random_name_step(struct prng *p, uint64_t dir, uint64_t other)
         (void)APPLY(&m, meta_link, as(0), other, dir, name);
     else if (kind < 6)
         (void)APPLY(&m, meta_rename, as(0), dir, name, kind == 4 ? dir : other, new_name);
-    else if (APPLY(&m, meta_unlink, as(0), dir, name) != 0)
+    else if (APPLY(&m, meta_unlink, as(0), dir, name, .removal = prng_below(p, 3)) != 0)
         (void)APPLY(&m, meta_rmdir, as(0), dir, name);
 }
 
 static void random_trash_step(struct prng *p, uint64_t inode)
 {
     struct trash_row row = {.number = 0};
-    uint64_t kind = prng_below(p, 10), last = m.fs->state.trash.last_row;
+    uint64_t kind = prng_below(p, 12), last = m.fs->state.trash.last_row;
     bool has_row = trash_next(m.view, last - prng_below(p, last < 8 ? last + 1 : 8), &row) == 0;
     if (kind < 3 && has_row)
         (void)restore_under(0, ROOT_INODE, row.number, kind ? 0 : inode);
@@ -423,6 +475,10 @@ static void random_trash_step(struct prng *p, uint64_t inode)
         (void)APPLY(&m, trash_set, as(0), inode, (uint8_t)prng_below(p, 3));
     else if (kind == 6)
         (void)APPLY(&m, orphan_hold, m.session, inode);
+    else if (kind == 10)
+        (void)evict(row.number, prng_chance(p, 300));
+    else if (kind == 11) /* so that orphans are charged */
+        (void)APPLY(&m, quota_change, inode, prng_below(p, 3) << 40, 0, S("/"), 1, m.session);
     else
         (void)(kind == 7 ? release(inode) : write_block(inode, (uint32_t)prng_below(p, 3)));
 }
@@ -472,6 +528,8 @@ static void random_histories_keep_the_counts(void)
     T(a_restore_gives_no_rights)          \
     T(an_old_name_leads_to_nothing_new)   \
     T(the_way_up_is_bounded)              \
+    T(a_removal_counts_what_has_gone)     \
+    T(an_evicted_file_leaves_its_name)    \
     T(level_1_has_no_trash)               \
     T(random_histories_keep_the_counts)
 #define T(name) {#name, name},

@@ -1,0 +1,210 @@
+/* The choice of the entries that give way. All amounts are shares of what Cairn can use of a disk,
+ * so that bytes and inodes of different disks add up. */
+#include "metaserver/cluster/trash_round.h"
+
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+/* With the usual reserve, a disk of its own is short at 85 % full: just before the planner stops
+ * giving it slots (capacity.c). */
+#define FREE_MIN     0.11
+#define FREE_WANTED  0.13
+#define REFUSED_STEP 0.10 /* the figures do not say how much a refused write needs */
+#define KEPT         0.01 /* so little trash goes only for a writer that waits */
+
+enum {
+    NAMES = 0,            /* in the place of a target */
+    ACCOUNTS_MAX = 65536, /* further ones share one account */
+    BISECTIONS = 50,
+};
+
+struct shortage {
+    bool is_of_inodes, has_refused;
+    double capacity; /* in bytes, inodes or names */
+    double deficit;  /* it lacks so much of its reserve: freeing less lets no write in */
+    double need, trash;
+};
+
+/* ---- shortages ---- */
+
+/* T17: what others keep on the disk is no part of its capacity. Where they have more than Cairn,
+ * the trash is not what fills it. */
+static double lack_of(uint64_t ours, uint64_t left, uint64_t total)
+{
+    double share = ours > 0 ? (double)left / (double)(ours + left) : 1;
+    bool is_filled_by_others = 2 * (ours + left) < total;
+    return total > 0 && share < FREE_MIN && !is_filled_by_others ? FREE_WANTED - share : 0;
+}
+
+static bool add(struct trash_round *r, uint32_t target, struct shortage s)
+{
+    if (s.need <= 0)
+        return false;
+    struct shortage *kept = xmalloc(sizeof *kept);
+    *kept = s;
+    kept->need += s.deficit;
+    free(map_put(&r->shortages, target, kept));
+    return true;
+}
+
+bool trash_round_add_disk(struct trash_round *r, const struct trash_disk *disk, bool is_blocked)
+{
+    const struct wire_figures *f = &disk->figures;
+    uint64_t taken = f->bytes_used + f->bytes_reserve;
+    uint64_t left = taken < f->bytes_total ? f->bytes_total - taken : 0;
+    uint64_t bytes = f->chunk_bytes + f->stray_bytes, chunks = f->chunks + f->stray_chunks;
+    double of_inodes = lack_of(chunks, f->inodes_free, f->inodes_total);
+    struct shortage s = {.has_refused = disk->has_refused,
+                         .capacity = (double)(bytes + left + 1),
+                         .need = lack_of(bytes, left, f->bytes_total)};
+    if (of_inodes > s.need || (figures_inodes_free(f) == 0 && left > 0)) {
+        s.is_of_inodes = true;
+        s.capacity = (double)(chunks + f->inodes_free + 1);
+        s.need = of_inodes;
+    } else if (left == 0) {
+        s.deficit = (double)(taken - f->bytes_total) / s.capacity;
+    }
+    bool may_block = is_blocked && left < f->bytes_total / 2;
+    if ((s.has_refused || may_block) && s.need < REFUSED_STEP)
+        s.need = REFUSED_STEP;
+    return add(r, disk->target, s);
+}
+
+bool trash_round_add_names(struct trash_round *r, uint64_t names)
+{
+    uint64_t left = names < TRASH_NAMES_MAX ? TRASH_NAMES_MAX - names : 0;
+    r->is_for_names = lack_of(names, left, TRASH_NAMES_MAX) > 0;
+    return r->is_for_names &&
+           add(r, NAMES,
+               (struct shortage){
+                   .is_of_inodes = true, .capacity = TRASH_NAMES_MAX, .need = REFUSED_STEP});
+}
+
+/* ---- the walks ---- */
+
+static struct trash_candidate as_counted(const struct trash_round *r,
+                                         const struct trash_candidate *entry)
+{
+    static const struct trash_cost one_name = {.target = NAMES, .chunks = 1};
+    return r->is_for_names ? (struct trash_candidate){entry->account, &one_name, 1} : *entry;
+}
+
+static double amount_of(const struct shortage *s, const struct trash_cost *cost)
+{
+    return (s->is_of_inodes ? cost->chunks : cost->bytes) / s->capacity;
+}
+
+static double *balance_of(struct trash_round *r, uint64_t account)
+{
+    if (r->accounts.count >= ACCOUNTS_MAX && !map_get(&r->accounts, account))
+        account = UINT64_MAX;
+    double *balance = map_get(&r->accounts, account);
+    if (!balance)
+        (void)map_put(&r->accounts, account, balance = xcalloc(1, sizeof *balance));
+    return balance;
+}
+
+void trash_round_tally(struct trash_round *r, const struct trash_candidate *entry)
+{
+    struct trash_candidate e = as_counted(r, entry);
+    for (size_t i = 0; i < e.cost_count; i++) {
+        struct shortage *s = map_get(&r->shortages, e.costs[i].target);
+        if (!s)
+            continue;
+        s->trash += amount_of(s, &e.costs[i]);
+        *balance_of(r, e.account) += amount_of(s, &e.costs[i]);
+    }
+}
+
+/* What goes if no account keeps more than `share`. */
+static double excess_over(const struct trash_round *r, double share)
+{
+    double sum = 0;
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&r->accounts, &cursor));)
+        sum += *(double *)e->value > share ? *(double *)e->value - share : 0;
+    return sum;
+}
+
+static double fair_share(const struct trash_round *r, double need)
+{
+    double low = 0, high = excess_over(r, 0);
+    for (unsigned i = 0; i < BISECTIONS; i++) {
+        double middle = (low + high) / 2;
+        *(excess_over(r, middle) >= need ? &low : &high) = middle;
+    }
+    return low;
+}
+
+static void free_all(struct map *map)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(map, &cursor));)
+        free(e->value);
+    map_release(map);
+    *map = (struct map){0};
+}
+
+enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
+{
+    double need = 0;
+    bool is_tally_wrong = false;
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&r->shortages, &cursor));) {
+        struct shortage *s = e->value;
+        double spare = s->trash - (s->has_refused && takes_all ? 0 : KEPT);
+        r->helps |= s->has_refused && s->trash > s->deficit;
+        r->suffices |= s->has_refused && s->trash > s->deficit + REFUSED_STEP;
+        if (spare <= s->deficit) { /* T17: the trash would go, and the disk stay full */
+            is_tally_wrong |= s->trash > 0;
+            free(map_remove(&r->shortages, e->key));
+            continue;
+        }
+        s->need = s->need < spare ? s->need : spare;
+        s->trash = 0;
+        need += s->need;
+    }
+    if (r->shortages.count == 0)
+        return TRASH_KEEP_ALL;
+    if (is_tally_wrong) {
+        free_all(&r->accounts);
+        return TRASH_TALLY_AGAIN;
+    }
+    r->share = fair_share(r, need);
+    return TRASH_CHOOSE;
+}
+
+bool trash_round_choose(struct trash_round *r, const struct trash_candidate *entry)
+{
+    struct trash_candidate e = as_counted(r, entry);
+    double *balance = balance_of(r, e.account);
+    bool helps = false;
+    if (*balance <= r->share) /* T18: else one user's churn would empty the trash of all */
+        return false;
+    for (size_t i = 0; i < e.cost_count; i++) {
+        struct shortage *s = map_get(&r->shortages, e.costs[i].target);
+        if (!s)
+            continue;
+        helps = true;
+        *balance -= amount_of(s, &e.costs[i]);
+        s->need -= amount_of(s, &e.costs[i]);
+        if (s->need <= 0)
+            free(map_remove(&r->shortages, e.costs[i].target));
+    }
+    return helps;
+}
+
+bool trash_round_is_content(const struct trash_round *r)
+{
+    return r->shortages.count == 0;
+}
+
+void trash_round_release(struct trash_round *r)
+{
+    free_all(&r->shortages);
+    free_all(&r->accounts);
+    *r = (struct trash_round){.share = 0};
+}
