@@ -335,6 +335,16 @@ bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
                                     participant_trusts(p, b->quota_epoch));
 }
 
+void credits_expect_space(struct client *c)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+        struct credit *credit = e->value;
+        if (loop_now_ms() >= credit->give_up_ms)
+            credit->give_up_ms = 0;
+    }
+}
+
 /* ---- the session ---- */
 
 void credits_reset(struct client *c, uint64_t epoch)

@@ -27,6 +27,10 @@ bool credit_pay_inode(struct client *c, const struct wire_attr *dir);
 bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
                           const struct wire_attr *b);
 
+/* This client has closed an orphan. The leader will soon release it, so calls wait for a
+ * full quota again, although the last ones have waited in vain. */
+void credits_expect_space(struct client *c);
+
 /* ---- the session ---- */
 
 /* A session has begun in this epoch; or with 0, it is lost. All credit is gone. */

@@ -1,4 +1,5 @@
 /* The driver of delegations: requests, invalidations, and writing out. */
+#include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
@@ -571,6 +572,8 @@ bool delegs_reopen(struct client_file *f)
 void delegs_closed(const struct client_file *f)
 {
     struct file_deleg *t = deleg_find(f->c, f->inode);
+    if (f->attr.nlink == 0 && f->attr.size > 0)
+        credits_expect_space(f->c);
     if (!t)
         return;
     free(t->kept);

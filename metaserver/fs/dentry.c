@@ -102,6 +102,9 @@ void dentry_remove(struct fs *fs, uint64_t parent, uint64_t cookie)
 bool directory_is_empty(struct fs_view *v, uint64_t number)
 {
     struct slice key, value;
+    struct sums sums = sums_get(v, number);
+    if (sums.total.orphans.files > 0 && quota_at(v, sums.parent) != 0)
+        return false; /* Q10: without it, its orphans could grow past the quota around it */
     return row_seek(v, key_of_u64('D', number), DENTRY_PREFIX, &key, &value) == -ERR_NO_ENTRY;
 }
 

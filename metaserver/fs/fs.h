@@ -259,8 +259,8 @@ struct fs_trashed {
 };
 /* The first entry with row > after; -ERR_NO_ENTRY. */
 int fs_next_trashed(struct fs_view *view, uint64_t after, struct fs_trashed *ret);
-/* True if it is a regular file that only the trash keeps from the session: a purge could free it.
- */
+/* True if the log must hear that the session has this file open: only the trash keeps it from being
+ * freed, or it is an orphan that a quota shall be charged for. */
 bool fs_lacks_hold(struct fs_view *view, uint64_t session, uint64_t inode);
 
 struct fs_lock {

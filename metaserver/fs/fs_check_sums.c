@@ -24,8 +24,12 @@ static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals
 static int see_file(struct walk *w, struct slice key, struct slice value)
 {
     struct inode i;
-    if (inode_unpack(key_u64(key, 1), value, &i) == 0 && i.counted_in != 0)
+    if (inode_unpack(key_u64(key, 1), value, &i) != 0 || i.counted_in == 0)
+        return 0;
+    if (i.nlink > 0)
         count_in(w, i.number, i.counted_in, totals_of_file(&i));
+    else if (sums_is_charged(w->view, &i))
+        count_in(w, 0, i.counted_in, totals_of_orphan(&i));
     return 0;
 }
 
@@ -33,11 +37,13 @@ static int see_sums(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t dir = key_u64(key, 1);
     const struct seen *s = walk_find(w, dir);
-    bool is_readable = key.size == 9 && sums_unpack(value, &(struct sums){0}) == 0;
+    struct sums sums;
+    bool is_readable = key.size == 9 && sums_unpack(value, &sums) == 0;
+    if (is_readable && !s && sums.parent == 0 && sums.total.orphans.files > 0)
+        return 0; /* the directory has gone before its orphans */
     if (dir >= w->first && dir <= w->last && (!is_readable || !s || !S_ISDIR(s->mode)))
         return WRONG(w, "sums of %llu: unreadable, or of no directory", (unsigned long long)dir);
-    struct sums sums;
-    if (sums_unpack(value, &sums) == 0 && sums.parent != 0) {
+    if (is_readable && sums.parent != 0) {
         sums.total.dirs++;
         count_in(w, dir, sums.parent, sums.total);
     }
@@ -129,6 +135,14 @@ static int see_credit(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+static int see_charge(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 || value.size != 0 ||
+        !hold_exists(w->view, key_u64(key, 9), key_u64(key, 1)))
+        return WRONG(w, "orphan %llu: charged without a hold", (unsigned long long)key_u64(key, 1));
+    return 0;
+}
+
 int walk_quotas(struct walk *w)
 {
     if (w->counts->findings > 0) /* the way up may be a ring */
@@ -138,6 +152,8 @@ int walk_quotas(struct walk *w)
         status = walk_rows(w, key_of_table('h'), UINT64_MAX, see_waiting);
     if (status == 0)
         status = walk_rows(w, key_of_table('c'), UINT64_MAX, see_credit);
+    if (status == 0)
+        status = walk_rows(w, key_of_table('I'), UINT64_MAX, see_charge);
     if (status == 0 && (w->quota_rows != w->sums.quota_count || w->quota_flags != w->quota_rows))
         status = WRONG(w, "quotas: %u are counted, %llu have a row, %llu are in the sums",
                        w->sums.quota_count, (unsigned long long)w->quota_rows,

@@ -381,6 +381,7 @@ void inode_contents_changed(struct op *o, struct inode *i)
 void inode_set_size(struct op *o, struct inode *i, uint64_t size)
 {
     uint64_t old_size = i->size;
+    sums_charge(o, i, o->result->session);
     o->fs->state.file_bytes += size - old_size;
     i->size = size;
     sums_resized(o, i, old_size);
@@ -440,6 +441,7 @@ void inode_drop_link(struct op *o, struct inode *i)
     } else if (!S_ISDIR(i->mode) && put_holds(o, i)) {
         o->fs->state.orphan_count++;
         o->result->orphan_inode = i->number;
+        sums_charge(o, i, o->result->session); /* the other holders are asked first */
         inode_put(o->fs, i);
     } else if (i->trash.names > 0) {
         o->result->freed_inode = i->number;

@@ -99,11 +99,16 @@ static int create_nameless(struct op *o, const struct msg_meta_create *m)
     int status = directory_get(o->view, m->parent, &dir);
     if (status == 0)
         status = directory_writable(o->view, &dir, &m->caller);
+    uint64_t quota = fs_level(o->fs) >= LEVEL_REMOVALS ? quota_at(o->view, m->parent) : 0;
+    if (status == 0 && quota != 0)
+        status = quota_admit(o, quota, (struct quota_amount){.files = 1});
     if (status || o->check_only)
         return status;
     struct inode i = inode_make(o, &dir, S_IFREG | (m->mode & MODE_BITS), m->umask, &m->caller);
     i.nlink = 0;
+    i.counted_in = quota;
     hold_put(o->fs, o->result->session, i.number, true);
+    sums_charge(o, &i, o->result->session);
     o->fs->state.orphan_count++;
     inode_put(o->fs, &i);
     return reply_open(o->view, &o->fs->state, &i, true, o->index, o->reply);

@@ -40,6 +40,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
         return status;
     if (i.nlink == 0)
         holds_forget(o, i.number);
+    sums_adopt(o, &i);
     i.nlink++;
     sums_name_added(o, &i, (struct name_place){dir.number, cookie});
     inode_changed(o, &i);

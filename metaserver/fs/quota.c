@@ -114,10 +114,15 @@ int quota_check_border(struct fs_view *v, uint64_t dir, uint64_t other)
 
 /* ---- does it fit? ---- */
 
-static struct quota_amount used_of(struct fs_view *v, uint64_t quota)
+static struct quota_amount named_in(struct totals t)
 {
-    struct totals t = sums_get(v, quota).total;
     return (struct quota_amount){totals_bytes(t), t.files + t.dirs};
+}
+
+static struct quota_amount with_orphans(struct quota_amount a, struct totals t)
+{
+    struct totals sum = {.bytes = (unsigned __int128)a.bytes + t.orphans.bytes};
+    return (struct quota_amount){totals_bytes(sum), a.files + t.orphans.files};
 }
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -145,7 +150,10 @@ int quota_judge(struct op *o, uint64_t quota, struct quota_amount need,
     sums_flush(o);
     for (; quota != 0; quota = quota_above(o->view, quota)) {
         struct quota_row q = quota_get(o->view, quota);
-        struct quota_amount used = used_of(o->view, quota);
+        struct totals total = sums_get(o->view, quota).total;
+        struct quota_amount used = named_in(total);
+        /* The leader hears of a close a moment later. So a call waits for orphans as for credit. */
+        q.reserved = with_orphans(q.reserved, total);
         int bytes = judge_one(q.limit.bytes, used.bytes, q.reserved.bytes, need.bytes, &left.bytes);
         int files = judge_one(q.limit.files, used.files, q.reserved.files, need.files, &left.files);
         if (bytes == -ERR_QUOTA || files == -ERR_QUOTA)
@@ -173,6 +181,8 @@ int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 {
     if (i->nlink > 0)
         return quota_check_border(o->view, i->counted_in, dir);
+    if (sums_is_charged(o->view, i) && quota_check_border(o->view, i->counted_in, dir) == 0)
+        return 0;
     return quota_admit(o, dir, (struct quota_amount){totals_bytes(totals_of_file(i)), 1});
 }
 
@@ -288,7 +298,8 @@ int op_quota_change(struct op *o, const struct msg_quota_change *m)
 static struct fs_quota describe(struct fs_view *v, uint64_t quota)
 {
     struct quota_row row = quota_get(v, quota);
-    struct fs_quota q = {.dir = quota, .limit = row.limit, .used = used_of(v, quota)};
+    struct totals t = sums_get(v, quota).total;
+    struct fs_quota q = {.dir = quota, .limit = row.limit, .used = with_orphans(named_in(t), t)};
     memcpy(q.path, row.path, sizeof q.path);
     return q;
 }

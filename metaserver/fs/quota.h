@@ -30,7 +30,8 @@ uint64_t quota_above(struct fs_view *v, uint64_t quota);
 struct wire_attr quota_attr(struct fs_view *v, const struct inode *i);
 
 /* Whether `need` fits into the quota and all around it. -ERR_QUOTA; -ERR_QUOTA_HELD if only credit
- * is in the way, and then the result names the quota. `*ret_left` gets what would remain. */
+ * or orphans are in the way, and then the result names the quota. `*ret_left` gets what would
+ * remain. */
 int quota_judge(struct op *o, uint64_t quota, struct quota_amount need,
                 struct quota_amount *ret_left);
 /* The last check of a change that adds `need` in `dir`; errors of quota_judge. One of many changes

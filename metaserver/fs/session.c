@@ -198,7 +198,10 @@ void hold_drop(struct op *o, uint64_t session, uint64_t inode)
         return;
     row_remove(o->fs, key_of_pair('H', session, inode));
     row_remove(o->fs, key_of_pair('O', inode, session));
-    if (is_held(o->view, inode) || inode_get(o->view, inode, &i))
+    if (inode_get(o->view, inode, &i) != 0)
+        return;
+    sums_discharge(o, &i, session);
+    if (is_held(o->view, inode))
         return;
     CHECK(i.nlink == 0);
     o->fs->state.orphan_count--;
@@ -211,21 +214,30 @@ void hold_drop(struct op *o, uint64_t session, uint64_t inode)
     inode_put(o->fs, &i);
 }
 
+static bool lacks_hold(struct fs_view *v, uint64_t session, const struct inode *i)
+{
+    return S_ISREG(i->mode) && trash_is_only_name(i) && !hold_exists(v, session, i->number);
+}
+
 bool fs_lacks_hold(struct fs_view *v, uint64_t session, uint64_t inode)
 {
     struct inode i;
-    return inode_get(v, inode, &i) == 0 && S_ISREG(i.mode) && trash_is_only_name(&i) &&
-           !hold_exists(v, session, inode);
+    return inode_get(v, inode, &i) == 0 &&
+           (lacks_hold(v, session, &i) || sums_lacks_charge(v, &i, session));
 }
 
 int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
 {
-    if (!o->check_only && session_exists(o->view, m->session) &&
-        fs_lacks_hold(o->view, m->session, m->inode)) {
+    struct inode i;
+    if (o->check_only || !session_exists(o->view, m->session) ||
+        inode_get(o->view, m->inode, &i) != 0)
+        return reply_done(o);
+    if (lacks_hold(o->view, m->session, &i)) {
         o->fs->state.orphan_count += !is_held(o->view, m->inode);
         hold_put(o->fs, m->session, m->inode, false);
         o->result->orphan_inode = m->inode;
     }
+    sums_charge(o, &i, m->session);
     return reply_done(o);
 }
 

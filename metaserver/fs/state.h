@@ -9,6 +9,7 @@
  *   F inode session    what the session has locked in the file: records lock, at least one
  *   G seq                  a deleted chunk: u64 inode, u32 index, u32 generation, u8 copies
  *   H session inode        the session holds this orphan; empty, or u8 1: it may give it a name
+ *   I inode session        the session has this orphan open, so a quota is charged; empty
  *   J number               struct job
  *   K inode index          u32 generation of a chunk, u16 blocks of it that have data if it is not
  *                          full; chunk 0 stands in the inode record
@@ -213,7 +214,7 @@ struct inode {
     int64_t atime_ns, mtime_ns, ctime_ns;
     uint64_t version, data_version;
     uint64_t parent;     /* directories */
-    uint64_t counted_in; /* all others: the directory whose sums have it; 0 = none */
+    uint64_t counted_in; /* all others: the directory whose sums have it (sums.h); 0 = none */
     uint32_t rdev;       /* devices */
     uint32_t chunk_generation, chunk_total; /* files */
     uint32_t first_generation;              /* of chunk 0; 0 = a hole */
@@ -235,6 +236,10 @@ struct wire_attr inode_attr(const struct inode *i);
 static inline struct totals totals_of_file(const struct inode *i)
 {
     return (struct totals){.bytes = S_ISREG(i->mode) ? i->size : 0, .files = 1};
+}
+static inline struct totals totals_of_orphan(const struct inode *i)
+{
+    return (struct totals){.orphans = {S_ISREG(i->mode) ? i->size : 0, 1}};
 }
 enum inode_type inode_type(uint32_t mode); /* 0 for a mode without a known type */
 /* A new inode of `mode` in `parent`: number, owner, group, set-gid and ACL inheritance. */

@@ -9,6 +9,7 @@
 
 enum {
     SUMS_SIZE = 45,
+    SUMS_WITH_ORPHANS_SIZE = 61,
     SUMS_STATE_SIZE = 28,
     COUNT_STEP = 1024, /* directory entries in one log entry: a few ms */
 };
@@ -42,13 +43,16 @@ void sums_state_put(struct fs *fs, const struct sums_state *s)
 int sums_unpack(struct slice value, struct sums *ret)
 {
     const uint8_t *p = value.data;
-    if (value.size != SUMS_SIZE)
+    if (value.size != SUMS_SIZE && value.size != SUMS_WITH_ORPHANS_SIZE)
         return -ERR_CORRUPT;
-    *ret = (struct sums){.parent = load_u64(p),
-                         .total = {load_u64(p + 8), load_u64(p + 16), load_u64(p + 24)},
-                         .height = load_u32(p + 32),
-                         .has_quota = p[36] != 0};
+    *ret = (struct sums){
+        .parent = load_u64(p),
+        .total = {.bytes = load_u64(p + 8), .files = load_u64(p + 16), .dirs = load_u64(p + 24)},
+        .height = load_u32(p + 32),
+        .has_quota = p[36] != 0};
     ret->total.bytes |= (unsigned __int128)load_u64(p + 37) << 64;
+    if (value.size == SUMS_WITH_ORPHANS_SIZE)
+        ret->total.orphans = (struct quota_amount){load_u64(p + 45), load_u64(p + 53)};
     return 0;
 }
 
@@ -63,7 +67,8 @@ struct sums sums_get(struct fs_view *v, uint64_t dir)
 
 void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
 {
-    uint8_t row[SUMS_SIZE];
+    uint8_t row[SUMS_WITH_ORPHANS_SIZE];
+    bool has_orphans = s->total.orphans.bytes != 0 || s->total.orphans.files != 0;
     if (s->parent == 0 && !s->has_quota && totals_are_equal(s->total, (struct totals){0})) {
         row_remove(fs, key_of_u64('f', dir));
         return;
@@ -75,7 +80,9 @@ void sums_put(struct fs *fs, uint64_t dir, const struct sums *s)
     store_u32(row + 32, s->height);
     row[36] = s->has_quota;
     store_u64(row + 37, (uint64_t)(s->total.bytes >> 64));
-    row_put(fs, key_of_u64('f', dir), slice_of(row, sizeof row));
+    store_u64(row + 45, s->total.orphans.bytes);
+    store_u64(row + 53, s->total.orphans.files);
+    row_put(fs, key_of_u64('f', dir), slice_of(row, has_orphans ? sizeof row : SUMS_SIZE));
 }
 
 bool fs_has_sums(struct fs_view *v)
@@ -151,7 +158,7 @@ static void change(struct op *o, struct sums_change c)
 
 static struct totals negated(struct totals t)
 {
-    return (struct totals){-t.bytes, -t.files, -t.dirs};
+    return (struct totals){-t.bytes, -t.files, -t.dirs, {-t.orphans.bytes, -t.orphans.files}};
 }
 
 /* ---- directories ---- */
@@ -287,6 +294,8 @@ void sums_name_removed(struct op *o, struct inode *i, struct name_place at)
         quota_dir_removed(o, i->number);
     if (is_counted(o->view, at))
         move_name(o, i, at.dir, 0);
+    if (!S_ISDIR(i->mode) && i->nlink == 1 && fs_level(o->fs) >= LEVEL_REMOVALS)
+        i->counted_in = quota_at(o->view, at.dir);
 }
 
 void sums_name_moved(struct op *o, struct inode *i, struct name_place from, struct name_place to)
@@ -297,8 +306,65 @@ void sums_name_moved(struct op *o, struct inode *i, struct name_place from, stru
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
 {
     struct totals by = {.bytes = (unsigned __int128)i->size - old_size};
-    if (i->counted_in != 0 && by.bytes != 0)
+    if (i->nlink == 0)
+        by = (struct totals){.orphans.bytes = i->size - old_size};
+    if (i->counted_in != 0 && i->size != old_size && (i->nlink > 0 || sums_is_charged(o->view, i)))
         change(o, (struct sums_change){.dir = i->counted_in, .by = by});
+}
+
+/* ---- orphans ---- */
+
+/* 0 = none. */
+static uint64_t first_charger(struct fs_view *v, const struct inode *i)
+{
+    struct slice key, value;
+    bool may_have = i->nlink == 0 && i->counted_in != 0;
+    return may_have && row_seek(v, key_of_u64('I', i->number), 9, &key, &value) == 0
+               ? key_u64(key, 9)
+               : 0;
+}
+
+static bool is_charger(struct fs_view *v, const struct inode *i, uint64_t session)
+{
+    struct slice value;
+    return i->counted_in != 0 && row_get(v, key_of_pair('I', i->number, session), &value) == 0;
+}
+
+bool sums_is_charged(struct fs_view *v, const struct inode *i)
+{
+    return first_charger(v, i) != 0;
+}
+
+bool sums_lacks_charge(struct fs_view *v, const struct inode *i, uint64_t session)
+{
+    return i->nlink == 0 && i->counted_in != 0 && hold_exists(v, session, i->number) &&
+           !is_charger(v, i, session);
+}
+
+void sums_charge(struct op *o, const struct inode *i, uint64_t session)
+{
+    if (!sums_lacks_charge(o->view, i, session))
+        return;
+    if (!sums_is_charged(o->view, i))
+        change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
+    row_put(o->fs, key_of_pair('I', i->number, session), slice_of(NULL, 0));
+}
+
+void sums_discharge(struct op *o, const struct inode *i, uint64_t session)
+{
+    if (!is_charger(o->view, i, session))
+        return;
+    row_remove(o->fs, key_of_pair('I', i->number, session));
+    if (!sums_is_charged(o->view, i))
+        change(o, (struct sums_change){.dir = i->counted_in, .by = negated(totals_of_orphan(i))});
+}
+
+void sums_adopt(struct op *o, struct inode *i)
+{
+    for (uint64_t session; o->view->failure == 0 && (session = first_charger(o->view, i)) != 0;)
+        sums_discharge(o, i, session);
+    if (i->nlink == 0)
+        i->counted_in = 0;
 }
 
 /* ---- the count after an upgrade ---- */

@@ -16,6 +16,7 @@ struct totals {
     unsigned __int128 bytes; /* the sizes of regular files. Q6: sparse ones can exceed 2^64 */
     uint64_t files;          /* inodes that are not directories */
     uint64_t dirs;
+    struct quota_amount orphans; /* that are charged; not part of the others */
 };
 
 /* A row f. A directory without one has all zeros. */
@@ -50,11 +51,14 @@ static inline void totals_add(struct totals *to, struct totals more)
     to->bytes += more.bytes;
     to->files += more.files;
     to->dirs += more.dirs;
+    to->orphans.bytes += more.orphans.bytes;
+    to->orphans.files += more.orphans.files;
 }
 
 static inline bool totals_are_equal(struct totals a, struct totals b)
 {
-    return a.bytes == b.bytes && a.files == b.files && a.dirs == b.dirs;
+    return a.bytes == b.bytes && a.files == b.files && a.dirs == b.dirs &&
+           a.orphans.bytes == b.orphans.bytes && a.orphans.files == b.orphans.files;
 }
 
 /* For replies and limits, which end at INT64_MAX. */
@@ -82,6 +86,17 @@ void sums_name_moved(struct op *o, struct inode *i, struct name_place from, stru
 void sums_resized(struct op *o, const struct inode *i, uint64_t old_size);
 /* Writes the reported changes into the rows. Runs at the end of each log entry. */
 void sums_flush(struct op *o);
+
+/* Q10: an inode that loses its last name below a quota keeps that quota's directory as counted_in.
+ * It is *charged* there while a session is known to have it open. A hold alone does not say that: a
+ * sleeping mount gets one for each file that it may have open. */
+bool sums_is_charged(struct fs_view *v, const struct inode *i);
+/* True if the session holds this orphan, and sums_charge would note that. */
+bool sums_lacks_charge(struct fs_view *v, const struct inode *i, uint64_t session);
+void sums_charge(struct op *o, const struct inode *i, uint64_t session);
+void sums_discharge(struct op *o, const struct inode *i, uint64_t session);
+/* Before sums_name_added for an inode that may have no name. */
+void sums_adopt(struct op *o, struct inode *i);
 
 /* Q5: -ERR_NAME_TOO_LONG if a new directory in `parent` would lie deeper than FS_DEPTH_MAX. With
  * `moved` the same for a tree that moves there; a tree may always move upwards. */

@@ -79,7 +79,8 @@ def bytes_are_exact():
     os.ftruncate(fds[1], 4 * MIB)
     for fd in fds:
         os.close(fd)
-    nameless = os.open(here, os.O_TMPFILE | os.O_RDWR)
+    fails(errno.EDQUOT, os.write, os.open(here, os.O_TMPFILE | os.O_RDWR), b'x')
+    nameless = os.open(one, os.O_TMPFILE | os.O_RDWR)
     os.write(nameless, b'x')
     fails(errno.EDQUOT, os.link, f'/proc/self/fd/{nameless}', 'c', dst_dir_fd=os.open(here, os.O_RDONLY))
 
@@ -96,6 +97,7 @@ def refused_bytes_are_gone():
         os.pwrite(fd, b'a', 19999)
         assert os.pread(fd, 20000, 0) == b'a' * 18000 + bytes(1999) + b'a', n
         os.unlink(path)
+        os.close(fd)
 
 
 def files_are_exact():
@@ -140,8 +142,10 @@ def restored_while_open():
     """Q7: the other mount extends a file that has no name, before the restore and after it."""
     here, there = limited('open', '--size', '1M')
     for name in 'before', 'after':
+        tool('quota', 'rm', here)  # or the orphan would count for it
         fd = create(f'{there}/{name}')
         os.unlink(f'{there}/{name}')
+        tool('quota', 'set', here, '--size', '1M')
         os.write(fd, b'kept')
         os.fsync(fd)
         if name == 'before':

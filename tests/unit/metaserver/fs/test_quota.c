@@ -1,5 +1,5 @@
 /* Quotas in the state machine: limits, borders, credit, and which changes of a quota need a pause.
- * Q1, Q4. */
+ * Q1, Q4, Q10. */
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -32,7 +32,7 @@ static void end(void)
 
 static int resize(uint64_t size)
 {
-    return APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = size);
+    return APPLY(&m, meta_setattr, ROOT, file, SETATTR_SIZE, .size = size, .by_handle = 1);
 }
 
 static struct msg_meta_credit_r ask(uint64_t owed, uint64_t need)
@@ -65,7 +65,8 @@ static void limits_are_exact(void)
     CU_ASSERT_EQUAL(
         APPLY(&m, meta_rename, ROOT, inner, S("a"), inner, S("d"), RENAME_FLAG_WHITEOUT),
         -ERR_QUOTA);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, .flags = OPEN_NAMELESS), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, .flags = OPEN_NAMELESS), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, ROOT_INODE, .flags = OPEN_NAMELESS), 0);
     uint64_t nameless = load_u64(m.result.body.data);
     CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, nameless, inner, S("d")), -ERR_QUOTA);
     CU_ASSERT_EQUAL(set_quota(outer, 500, QUOTA_UNCHANGED, true), 0);
@@ -222,13 +223,44 @@ static void sparse_files_do_not_wrap_the_sum(void)
     end();
 }
 
-CU_TestInfo quota_tests[] = {{"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
-                             {"restore_meets_quotas", restore_meets_quotas},
-                             {"limits_are_exact", limits_are_exact},
-                             {"nothing_crosses_a_border", nothing_crosses_a_border},
-                             {"credit_is_reserved", credit_is_reserved},
-                             {"held_is_not_remembered", held_is_not_remembered},
-                             {"acknowledged_is_never_refused", acknowledged_is_never_refused},
-                             {"only_tighter_limits_need_a_pause", only_tighter_limits_need_a_pause},
-                             {"quota_goes_with_its_directory", quota_goes_with_its_directory},
-                             CU_TEST_INFO_NULL};
+static uint64_t used_bytes(void)
+{
+    struct fs_quota q;
+    machine_check(&m);
+    return fs_next_quota(m.view, 0, &q) == 0 ? q.used.bytes : UINT64_MAX;
+}
+
+static void orphans_count_while_they_are_open(void)
+{
+    begin();
+    struct rec_inode_ref ref = {file};
+    uint64_t holders[] = {m.session, fs_sessions_end(m.fs)};
+    CU_ASSERT(APPLY(&m, session_open, .client = {{9}}) == 0 && resize(600) == 0);
+    m.holders = slice_of(holders, sizeof holders);
+    CU_ASSERT(APPLY(&m, meta_unlink, ROOT, inner, S("file")) == 0 && used_bytes() == 600);
+    CU_ASSERT(resize(1001) == -ERR_QUOTA_HELD && resize(1000) == 0 && used_bytes() == 1000);
+    CU_ASSERT_EQUAL(APPLY(&m, orphan_release, m.session, {.count = 1, .items = &ref}), 0);
+    CU_ASSERT_EQUAL(used_bytes(), 0); /* the other one may sleep, and only have read it */
+    CU_ASSERT(fs_lacks_hold(m.view, holders[1], file));
+    CU_ASSERT(APPLY(&m, orphan_hold, holders[1], file) == 0 && used_bytes() == 1000);
+    CU_ASSERT(APPLY(&m, session_expire, holders[1]) == 0 && used_bytes() == 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, inner, .flags = OPEN_NAMELESS), 0);
+    file = load_u64(m.result.body.data);
+    CU_ASSERT(resize(1000) == 0 && used_bytes() == 1000);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, outer, S("inner")), -ERR_NOT_EMPTY);
+    CU_ASSERT(APPLY(&m, meta_link, ROOT, file, inner, S("f")) == 0 && used_bytes() == 1000);
+    end();
+}
+
+CU_TestInfo quota_tests[] = {
+    {"orphans_count_while_they_are_open", orphans_count_while_they_are_open},
+    {"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
+    {"restore_meets_quotas", restore_meets_quotas},
+    {"limits_are_exact", limits_are_exact},
+    {"nothing_crosses_a_border", nothing_crosses_a_border},
+    {"credit_is_reserved", credit_is_reserved},
+    {"held_is_not_remembered", held_is_not_remembered},
+    {"acknowledged_is_never_refused", acknowledged_is_never_refused},
+    {"only_tighter_limits_need_a_pause", only_tighter_limits_need_a_pause},
+    {"quota_goes_with_its_directory", quota_goes_with_its_directory},
+    CU_TEST_INFO_NULL};
