@@ -123,6 +123,12 @@ void credits_end_of_quota(struct op *o, uint64_t quota)
             credit_set(o, session, its, (struct quota_amount){0});
 }
 
+bool fs_has_credit(struct fs_view *v, uint64_t session)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('c', session), 9, &key, &value) != -ERR_NO_ENTRY;
+}
+
 uint64_t fs_next_credit_holder(struct fs_view *v, uint64_t quota, uint64_t after)
 {
     for (uint64_t session = after + 1, its = 0; next_credit(v, &session, &its);)

@@ -211,6 +211,12 @@ uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 uint64_t fs_quota_epoch(struct fs_view *view);
 /* Narrows the cluster's figures in `r` to what the inode's quotas allow. */
 void fs_quota_statfs(struct fs_view *view, uint64_t inode, struct msg_meta_statfs_r *r);
+/* True if the session has credit of any quota. */
+bool fs_has_credit(struct fs_view *view, uint64_t session);
+/* True if the inode is `dir`, or counts below it. Adds the rows that it has read to *reads. */
+bool fs_counts_below(struct fs_view *view, uint64_t inode, uint64_t dir, uint64_t *reads);
+/* The first inode with a number >= from; 0 = none. */
+uint64_t fs_next_inode(struct fs_view *view, uint64_t from);
 /* The first session > after with credit of this quota, or of one inside it; 0 = none. */
 uint64_t fs_next_credit_holder(struct fs_view *view, uint64_t quota, uint64_t after);
 

@@ -199,6 +199,12 @@ int inode_get(struct fs_view *v, uint64_t number, struct inode *ret)
     return status ? status : inode_unpack(number, value, ret);
 }
 
+uint64_t fs_next_inode(struct fs_view *v, uint64_t from)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64('i', from), 1, &key, &value) == 0 ? key_u64(key, 1) : 0;
+}
+
 void inode_put(struct fs *fs, const struct inode *i)
 {
     uint8_t b[INODE_SIZE_MAX], *tail = b + INODE_FIXED_SIZE;

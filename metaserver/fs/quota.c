@@ -102,6 +102,15 @@ uint64_t fs_quota_of(struct fs_view *v, uint64_t inode)
     return inode_get(v, inode, &i) == 0 ? quota_at(v, dir_of(&i)) : 0;
 }
 
+bool fs_counts_below(struct fs_view *v, uint64_t inode, uint64_t dir, uint64_t *reads)
+{
+    struct inode i;
+    uint64_t at = inode_get(v, inode, &i) == 0 ? dir_of(&i) : 0;
+    for (++*reads; at != 0 && at != dir; ++*reads)
+        at = sums_get(v, at).parent;
+    return at != 0;
+}
+
 uint64_t fs_quota_epoch(struct fs_view *v)
 {
     return state_of(v).quota_epoch;

@@ -373,6 +373,21 @@ static int in_its_way(const struct held_file *f)
     return status;
 }
 
+bool claims_any_written(const struct claims *c, uint64_t session,
+                        bool (*matches)(void *arg, uint64_t inode), void *arg)
+{
+    struct holder *holder = map_get(&c->sessions, session);
+    if (!holder)
+        return false;
+    LIST_EACH(node, &holder->holds)
+    {
+        const struct hold *h = CONTAINER_OF(node, struct hold, of_session);
+        if ((h->hold == DELEG_MODE_WRITE || h->writes) && matches(arg, h->file->inode))
+            return true;
+    }
+    return false;
+}
+
 bool claims_has_writer(const struct claims *c, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);

@@ -70,6 +70,9 @@ void claims_opened(struct claims *c, uint64_t session, uint64_t inode, bool writ
 /* The number of files that the session has open or holds. */
 uint32_t claims_count(const struct claims *c, uint64_t session);
 bool claims_may_have_open(const struct claims *c, uint64_t session, uint64_t inode);
+/* True if `matches` is true of a file that the session may write. It must not change the table. */
+bool claims_any_written(const struct claims *c, uint64_t session,
+                        bool (*matches)(void *arg, uint64_t inode), void *arg);
 /* The file has lost its last name. Asks all sessions except `session` whether they have it open. */
 void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t now_ms);
 

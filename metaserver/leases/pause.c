@@ -7,6 +7,7 @@
 
 #define NOT_VOTED ((void *)1)
 #define VOTED     ((void *)2)
+#define EXCUSED   ((void *)3)
 
 void pause_init(struct pause *p, uint64_t id)
 {
@@ -33,9 +34,13 @@ void pause_leave(struct pause *p, uint64_t session)
 static void enter(struct pause *p, enum pause_phase phase, uint64_t until_ms)
 {
     size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&p->participants, &cursor)) != NULL;)
+    p->missing = 0;
+    for (struct map_entry *e; (e = map_next(&p->participants, &cursor)) != NULL;) {
+        if (e->value == EXCUSED && phase == PAUSE_PREPARE)
+            continue;
         e->value = NOT_VOTED;
-    p->missing = p->participants.count;
+        p->missing++;
+    }
     p->phase = phase;
     p->until_ms = until_ms;
 }
@@ -57,11 +62,21 @@ struct pause_word pause_tell(const struct pause *p, uint64_t session)
 bool pause_hear(struct pause *p, uint64_t session, struct pause_word vote)
 {
     struct pause_word now = pause_tell(p, session);
+    if (map_get(&p->participants, session) == EXCUSED) {
+        (void)map_put(&p->participants, session, NOT_VOTED);
+        p->missing++;
+    }
     if (vote.id != now.id || vote.phase != now.phase)
         return true;
     if (now.id != 0 && map_put(&p->participants, session, VOTED) == NOT_VOTED)
         p->missing--;
     return false;
+}
+
+void pause_excuse(struct pause *p, uint64_t session)
+{
+    CHECK(map_put(&p->participants, session, EXCUSED) == NOT_VOTED);
+    p->missing--;
 }
 
 /* After the proposal no time-out counts: the entry may be committed (Q1). */
@@ -93,5 +108,5 @@ uint64_t pause_each(const struct pause *p, size_t *cursor)
 
 bool pause_has_voted(const struct pause *p, uint64_t session)
 {
-    return map_get(&p->participants, session) == VOTED;
+    return map_get(&p->participants, session) != NOT_VOTED;
 }

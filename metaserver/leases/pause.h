@@ -34,7 +34,7 @@ enum pause_duty {
     PAUSE_WAIT,
     PAUSE_ANNOUNCE, /* tell all participants the new phase */
     PAUSE_COMMIT,   /* propose the entry; call pause_end when its outcome is known */
-    PAUSE_ABORT,    /* a vote is late: call pause_end */
+    PAUSE_ABORT,    /* a vote is late: call pause_end, or pause_excuse */
 };
 
 /* Ids of pauses lie above `id`. No two coordinators may use the same one. */
@@ -51,12 +51,15 @@ void pause_begin(struct pause *p, uint64_t now_ms);
 bool pause_hear(struct pause *p, uint64_t session, struct pause_word vote);
 /* What the reply to a keep-alive of this session says. All zero = no pause: go on. */
 struct pause_word pause_tell(const struct pause *p, uint64_t session);
+/* Passes over a participant that has not voted, until it is heard again or the pause ends. The
+ * driver vouches that it has no stake in the entry, and gets none meanwhile. */
+void pause_excuse(struct pause *p, uint64_t session);
 enum pause_duty pause_next(struct pause *p, uint64_t now_ms);
 /* The driver announces the end. */
 void pause_end(struct pause *p);
 
 /* Walks the participants in no order: start with *cursor = 0; 0 at the end. */
 uint64_t pause_each(const struct pause *p, size_t *cursor);
-bool pause_has_voted(const struct pause *p, uint64_t session);
+bool pause_has_voted(const struct pause *p, uint64_t session); /* or is excused */
 
 #endif

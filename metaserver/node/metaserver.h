@@ -297,6 +297,9 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
 /* True until a mount has returned the delegations of the last leader. */
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
+/* True of a mount that has been silent for longer than its leases last, and whose delegations this
+ * leader knows. */
+bool sessions_is_asleep(const struct metaserver *m, uint64_t session);
 /* A client was taken away. */
 void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under

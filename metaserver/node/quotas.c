@@ -8,12 +8,17 @@
 #include "common/base/escape.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "metaserver/leases/claims.h"
 #include "metaserver/leases/pause.h"
 #include "metaserver/node/leasing.h"
+#include "metaserver/node/private_inodes.h"
 
 #include "common/base/banned.h"
 
 enum { NAMED_MAX = 3, NAME_SIZE = 120 }; /* clients in one error text */
+enum {
+    STAKE_READS_MAX = 1000000
+}; /* rows for one pause, in a third of a second; then it is aborted */
 
 struct quotas {
     struct pause pause;
@@ -217,6 +222,67 @@ static void propose(struct metaserver *m)
     bytes_release(&body);
 }
 
+/* ---- sleeping mounts (Q11) ---- */
+
+struct stake_search {
+    struct metaserver *m;
+    uint64_t dir, reads;
+};
+
+static bool is_at_stake(void *arg, uint64_t inode)
+{
+    struct stake_search *s = arg;
+    return s->reads >= STAKE_READS_MAX ||
+           fs_counts_below(meta_view(s->m), inode, s->dir, &s->reads);
+}
+
+/* A queued change needs a private directory or file that the leader has. The session's numbers may
+ * be in use in each export. */
+static bool has_private_stake(struct stake_search *s, uint64_t session)
+{
+    const struct private_block *p = sessions_private(s->m, session);
+    uint64_t first = p->from != 0 ? p->from : p->block << NUMBERS_SHIFT;
+    for (uint64_t at = first; p->block != 0 && (at = fs_next_inode(meta_view(s->m), at)) != 0;) {
+        uint64_t export_id = export_of(at);
+        if (number_of_inode(at) < first)
+            at = export_id << EXPORT_SHIFT | first;
+        else if (block_of_inode(at) != p->block)
+            at = export_id == UINT16_MAX ? UINT64_MAX : (export_id + 1) << EXPORT_SHIFT;
+        else if (is_at_stake(s, at++))
+            return true;
+    }
+    return false;
+}
+
+/* Whether the mount may have acknowledged growth that the pause must count: below the directory, or
+ * from credit, which the pause makes void. */
+static bool has_stake(struct stake_search *s, uint64_t session)
+{
+    return fs_has_credit(meta_view(s->m), session) || has_private_stake(s, session) ||
+           claims_any_written(s->m->claims, session, is_at_stake, s);
+}
+
+/* With a new lease number, a mount gets no delegation before a keep-alive has told it of the pause
+ * or of its epoch. True if no vote is missing now. */
+static bool excuse_sleepers(struct metaserver *m)
+{
+    struct pause *p = &m->quotas->pause;
+    struct msg_quota_set ask = {.dir = 0};
+    size_t cursor = 0;
+    (void)decode_quota_set(m->quotas->request->body, &ask);
+    struct stake_search search = {.m = m, .dir = ask.dir};
+    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
+        if (pause_has_voted(p, s) || is_too_old(m, s) || !sessions_is_asleep(m, s) ||
+            has_stake(&search, s))
+            continue;
+        leases_renumber(m->leases, s);
+        pause_excuse(p, s);
+    }
+    return p->missing == 0;
+}
+
+/* ---- the driver ---- */
+
 void quotas_go_on(struct metaserver *m)
 {
     struct err_text why = {""};
@@ -229,7 +295,7 @@ void quotas_go_on(struct metaserver *m)
             announce(m);
         } else if (duty == PAUSE_COMMIT) {
             propose(m);
-        } else {
+        } else if (!excuse_sleepers(m)) {
             int status = name_obstacles(m, true, &why);
             end(m, status ? status : name_obstacles(m, false, &why), why.text);
         }

@@ -319,6 +319,12 @@ bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t
     return s && s->said != 0 && s->said == leases_said(m->leases, session, connection);
 }
 
+bool sessions_is_asleep(const struct metaserver *m, uint64_t session)
+{
+    const struct session_state *s = session_find(m, session);
+    return s && s->keeps && !s->may_hold && loop_now_ms() >= s->heard_ms + CLAIMS_SILENT_MS;
+}
+
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session)
 {
     const struct session_state *s = session_find(m, session);
