@@ -100,6 +100,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/sessions.c %D%/report/sessions.h \
     %D%/report/survey.c %D%/report/survey.h \
     %D%/trash/listing.c %D%/trash/listing.h \
+    %D%/trash/removals.c %D%/trash/removals.h \
+    %D%/trash/show.c %D%/trash/show.h \
     %D%/trash/restore.c %D%/trash/restore.h \
     %D%/trash/top.c %D%/trash/top.h \
     %D%/web/changes.c %D%/web/changes.h \

@@ -7,10 +7,10 @@
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cmd/commands.h"
 #include "tools/trash/restore.h"
+#include "tools/trash/show.h"
 
 #include "common/base/banned.h"
 
@@ -20,9 +20,9 @@ enum { REFUSALS_SHOWN = 20, PURGE_AT_ONCE = 256 };
     {                                                                                     \
         "since", 's', OPTION_VALUE, "TIME", "only what was removed in this time, e.g. 1h" \
     }
-#define ID_OPTION                                                                \
-    {                                                                            \
-        "id", 0, OPTION_VALUE, "ID", "only this entry of ls, and what was in it" \
+#define ID_OPTION                                                      \
+    {                                                                  \
+        "id", 0, OPTION_VALUE, "ID", "only this removal or name of ls" \
     }
 
 /* ---- what all of them do first ---- */
@@ -33,6 +33,7 @@ struct run {
     struct blocking_client *client; /* NULL for a path in a mount */
     struct trash_top top;
     struct trash_listing listing;
+    struct trash_undo undo;
     unsigned refusals;
 };
 typedef int run_fn(struct run *r); /* returns an exit code */
@@ -68,7 +69,9 @@ static int parse_filter(const struct arguments *a, struct trash_filter *ret)
     *ret = (struct trash_filter){.since_ns = INT64_MIN};
     if (since && conf_parse_time(since, &age_ms, &why) != 0)
         return complain_text(EXIT_USAGE, "--since: %s", why.text);
-    if (id && (conf_parse_number(id, &ret->row, &why) != 0 || ret->row == 0))
+    if (id && (*id == 'r' || *id == 'u'))
+        ret->removal = id;
+    else if (id && (conf_parse_number(id, &ret->row, &why) != 0 || ret->row == 0))
         return complain_text(EXIT_USAGE, "--id: %s is no ID of cairn trash ls", id);
     (void)clock_gettime(CLOCK_REALTIME, &now);
     if (age_ms / 1000 < (uint64_t)now.tv_sec)
@@ -84,6 +87,10 @@ static int with_listing(struct run *r, run_fn *then)
         code = trash_top_above(r->client, r->word, &r->top);
     if (code != EXIT_GOOD)
         return code;
+    if (r->a->command == &command_trash_restore) { /* --since must not cut through a removal */
+        r->undo.since_ns = filter.since_ns;
+        filter.since_ns = INT64_MIN;
+    }
     int status = trash_listing_fetch(&r->listing, &r->top, &filter);
     /* A directory on the way may have been removed, and made again. The entries are in the old one.
      */
@@ -93,21 +100,11 @@ static int with_listing(struct run *r, run_fn *then)
         status = trash_listing_fetch(&r->listing, &r->top, &filter);
         r->listing.is_off = is_off;
     }
+    trash_removals_sum(&r->listing);
     code = status ? trash_complain(status, r->word) : then(r);
     trash_listing_release(&r->listing);
     trash_top_close(&r->top);
     return code;
-}
-
-/* As a word for these commands; replaces `out`. */
-static const char *path_of(struct run *r, const struct trash_item *item, struct bytes *out)
-{
-    const char *below = trash_listing_path(&r->listing, item);
-    bytes_clear(out);
-    bytes_append(out, "cairn:", r->client ? 6 : 0);
-    bytes_append(out, r->top.path, r->top.path[1] ? strlen(r->top.path) : 0);
-    bytes_append(out, below, strlen(below) + 1);
-    return (const char *)out->data;
 }
 
 static const char *names_text(size_t count, char ret_text[2 * TEXT_SIZE])
@@ -120,44 +117,16 @@ static const char *names_text(size_t count, char ret_text[2 * TEXT_SIZE])
 
 /* ---- ls ---- */
 
-static void print_item(const struct rec_trash_entry *e, const char *path)
-{
-    char removed[TEXT_SIZE] = "?", size[TEXT_SIZE];
-    time_t seconds = (time_t)(e->time_ns / 1000000000);
-    struct tm tm;
-    if (localtime_r(&seconds, &tm))
-        (void)strftime(removed, sizeof removed, "%Y-%m-%d %H:%M:%S", &tm);
-    (void)printf("%8llu  %-19s  %6u  %10s  ", (unsigned long long)e->row, removed, e->removed_by,
-                 S_ISREG(e->mode) ? text_bytes(e->size, size) : "-");
-    (void)text_print_name(stdout, path);
-    (void)printf("%s\n", S_ISDIR(e->mode) ? "/" : "");
-}
-
-static json_t *item_json(const struct rec_trash_entry *e, const char *path)
-{
-    return json_pack("{s:o s:o s:I s:I s:o s:i s:I s:o}", "id", json_of_number(e->row), "path",
-                     json_of_text(path), "removed_ns", (json_int_t)e->time_ns, "removed_by",
-                     (json_int_t)e->removed_by, "inode", json_of_number(e->inode), "mode",
-                     (int)e->mode, "uid", (json_int_t)e->uid, "size", json_of_number(e->size));
-}
-
 static int list(struct run *r)
 {
-    struct trash_listing *l = &r->listing;
-    json_t *all = r->a->is_json ? json_array() : NULL;
-    struct bytes path = {0};
-    if (!all && l->chosen_count > 0)
-        (void)printf("%8s  %-19s  %6s  %10s  PATH\n", "ID", "REMOVED", "BY UID", "SIZE");
-    for (const struct trash_item *item = l->items; item < l->items + l->count; item++)
-        if (item->is_chosen && all)
-            (void)json_array_append_new(all, item_json(&item->entry, path_of(r, item, &path)));
-        else if (item->is_chosen)
-            print_item(&item->entry, path_of(r, item, &path));
-    bytes_release(&path);
+    if (r->a->is_json)
+        trash_show_json(&r->listing);
+    else if (option_given(r->a, "names") || option_given(r->a, "id"))
+        trash_show_names(&r->listing);
+    else
+        trash_show_removals(&r->listing);
     (void)fflush(stdout);
-    if (all)
-        json_print(json_pack("{s:i s:b s:o}", "version", 1, "on", !l->is_off, "entries", all));
-    else if (l->is_off)
+    if (!r->a->is_json && r->listing.is_off)
         (void)fprintf(stderr, "the trash is off at %s\n", r->word);
     return EXIT_GOOD;
 }
@@ -175,11 +144,15 @@ static int run_trash_ls(const struct arguments *a)
 const struct command command_trash_ls = {
     .name = "ls",
     .run = run_trash_ls,
-    .usage = "[PATH] [--since TIME] [--id ID] [-o json]",
-    .summary = "list what was removed at or below a path, oldest first",
+    .usage = "[PATH] [--names] [--since TIME] [--id ID] [-o json]",
+    .summary = "list what each command has removed at or below a path, oldest first",
     .examples = "cairn trash ls /mnt/cairn/proj --since 1h\n",
     .words_max = 1,
-    .options = {OPTION_CLUSTER, OPTION_OUTPUT, SINCE_OPTION, ID_OPTION},
+    .options = {OPTION_CLUSTER,
+                OPTION_OUTPUT,
+                SINCE_OPTION,
+                ID_OPTION,
+                {"names", 0, OPTION_SWITCH, NULL, "a line for each name"}},
 };
 
 /* ---- restore ---- */
@@ -200,6 +173,8 @@ static const char *refusal_text(int status)
     case ERR_QUOTA:
         return "it does not fit the quota, or a program keeps writing to it; make space, stop "
                "that program, or use --to DIR";
+    case ERR_NO_DATA:
+        return "lost: the trash has given it up for lack of space";
     case ERR_NAME_TOO_LONG:
         return "the tree would be too deep; use --to DIR";
     default:
@@ -207,54 +182,117 @@ static const char *refusal_text(int status)
     }
 }
 
-static void on_refused(void *arg, const struct trash_item *item, int status)
+static void on_name(void *arg, const struct trash_item *item, int status)
 {
     struct run *r = arg;
     struct bytes path = {0};
-    if (r->refusals++ >= REFUSALS_SHOWN)
-        return;
-    (void)text_print_name(stderr, path_of(r, item, &path));
-    (void)fprintf(stderr, ": %s\n", refusal_text(status));
+    if (status != 0 && r->refusals++ < REFUSALS_SHOWN)
+        text_print_line(stderr, "%s: %s", trash_word(&r->listing, item, &path),
+                        refusal_text(status));
+    else if (status == 0 && option_given(r->a, "dry-run"))
+        text_print_line(stdout, "%s%s", trash_word(&r->listing, item, &path),
+                        S_ISDIR(item->entry.mode) ? "/" : "");
     bytes_release(&path);
 }
 
-static int restore_through(struct run *r, const struct trash_top *through, uint64_t to)
+static void tell_result(const struct run *r, const struct trash_restore *job)
 {
-    char names[2 * TEXT_SIZE], count[TEXT_SIZE];
-    struct trash_restore job = {.through = through, .to = to, .refused = on_refused, .arg = r};
-    int status = trash_top_allow_changes(through);
+    char names[2 * TEXT_SIZE], count[TEXT_SIZE], by[REMOVER_TEXT_SIZE];
+    const struct trash_undo *u = &r->undo;
+    (void)printf("%s %s", job->is_dry ? "would restore" : "restored",
+                 names_text(job->restored, names));
+    if (u->count == 1)
+        text_print_line(stdout, ", removed %s", trash_remover_text(u->newest, by));
+    else
+        (void)printf(" of %s removals\n", text_count(u->count, count));
+    if (caller_self()->uid != 0 && caller_self()->uid != u->newest->uid)
+        (void)printf(
+            "you see only your own files of it; its user or root can restore any others\n");
+    if (u->others > 0)
+        (void)printf("%s other %s in the trash there; see cairn trash ls, and use --id or --all\n",
+                     text_count(u->others, count),
+                     text_plural(u->others, "removal stays", "removals stay"));
+    if (job->older > 0)
+        (void)printf(
+            "older versions stay in the trash: %s; see cairn trash ls --names, and use --id\n",
+            text_count(job->older, count));
+    (void)fflush(stdout);
+}
+
+/* T14: a user who is told nothing takes the tree for whole. */
+static int tell_missing(const struct run *r, const struct trash_restore *job)
+{
+    char names[2 * TEXT_SIZE], id[REMOVAL_ID_SIZE];
+    int code = EXIT_GOOD;
+    if (job->evicted > 0)
+        code = complain_text(
+            EXIT_PARTIAL,
+            "not whole: lost for lack of space: %s\n  to list them: cairn trash ls --names",
+            names_text(job->evicted, names));
+    if (r->undo.gone > 0)
+        code = complain_text(
+            EXIT_PARTIAL, "not whole: expired or purged, of all that the command had removed: %s",
+            names_text(r->undo.gone, names));
+    if (job->left > 0)
+        code = complain_text(
+            EXIT_PARTIAL,
+            "not restored, and still in the trash: %s\n  to go on with this removal: --id %s",
+            names_text(job->left, names), trash_removal_id(r->undo.newest, id));
+    return code;
+}
+
+static int restore_through(struct run *r, const struct trash_top *through,
+                           const struct trash_top *to)
+{
+    struct trash_restore job = {.through = through,
+                                .to = to,
+                                .is_dry = option_given(r->a, "dry-run"),
+                                .tell = on_name,
+                                .arg = r};
+    int status = job.is_dry ? 0 : trash_top_allow_changes(through);
     if (status != 0)
         return trash_complain(status, r->word);
     status = trash_restore(&r->listing, &job);
-    (void)printf("restored %s\n", names_text(job.restored, names));
-    if (job.older > 0)
-        (void)printf("older versions stay in the trash: %s; restore one by --id\n",
-                     text_count(job.older, count));
-    (void)fflush(stdout);
-    if (status != 0)
-        return trash_complain(status, r->word);
-    return job.left == 0 ? EXIT_GOOD
-                         : complain_text(EXIT_PARTIAL, "not restored, and still in the trash: %s",
-                                         names_text(job.left, names));
+    tell_result(r, &job);
+    int code = tell_missing(r, &job);
+    return status ? trash_complain(status, r->word) : code;
+}
+
+static int choose_removals(struct run *r)
+{
+    r->undo.takes_all = option_given(r->a, "all");
+    r->undo.is_named = option_given(r->a, "id");
+    r->undo.goes_elsewhere = option_given(r->a, "to");
+    trash_removals_choose(&r->listing, &r->undo);
+    if (r->undo.newest)
+        return EXIT_GOOD;
+    if (r->undo.others > 0)
+        return complain_text(
+            EXIT_NOT_FOUND,
+            "%s: nothing to undo; the trash has only %sreplaced files or journals there\n  see: "
+            "cairn trash ls; replaced files need --to DIR, the others --id",
+            r->word, option_given(r->a, "since") ? "older removals, " : "");
+    return complain_text(EXIT_NOT_FOUND, "%s: nothing of yours is in the trash there%s", r->word,
+                         r->listing.is_off ? ", and the trash is off" : "");
 }
 
 static int restore(struct run *r)
 {
     const char *word = option_text(r->a, "to");
     struct trash_top to, both;
-    if (r->listing.chosen_count == 0)
-        return complain_text(EXIT_NOT_FOUND, "%s: nothing of yours is in the trash there%s",
-                             r->word, r->listing.is_off ? ", and the trash is off" : "");
+    int code = choose_removals(r);
+    if (code != EXIT_GOOD)
+        return code;
     if (!word)
-        return restore_through(r, &r->top, 0);
+        return restore_through(r, &r->top, NULL);
     if (is_remote(word) != is_remote(r->word))
         return complain_text(EXIT_USAGE, "write both places as cairn:/PATH, or both in one mount");
-    int code = trash_top_at(r->client, word, &to);
+    code = trash_top_at(r->client, word, &to);
     if (code != EXIT_GOOD)
         return code;
     code = trash_top_of_both(&r->top, &to, &both);
     if (code == EXIT_GOOD) {
-        code = restore_through(r, &both, to.inode);
+        code = restore_through(r, &both, &to);
         trash_top_close(&both);
     }
     trash_top_close(&to);
@@ -274,17 +312,20 @@ static int run_trash_restore(const struct arguments *a)
 const struct command command_trash_restore = {
     .name = "restore",
     .run = run_trash_restore,
-    .usage = "PATH [--since TIME] [--id ID] [--to DIR]",
-    .summary = "bring back what was removed at or below a path; never replaces a file",
+    .usage = "PATH [--all] [--since TIME] [--id ID] [--to DIR] [--dry-run]",
+    .summary = "undo the newest removal at or below a path; never replaces a file",
     .examples =
-        "cairn trash restore /mnt/cairn/proj --since 10m\n"
+        "cairn trash restore /mnt/cairn/proj\n"
+        "cairn trash restore /mnt/cairn/proj --all --since 10m     # after a loop of rm\n"
         "cairn trash restore proj/report.txt --to /mnt/cairn/old   # what a save replaced\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 SINCE_OPTION,
                 ID_OPTION,
-                {"to", 0, OPTION_VALUE, "DIR", "put the topmost names into this directory"}},
+                {"to", 0, OPTION_VALUE, "DIR", "into this directory, with the paths from PATH on"},
+                {"all", 0, OPTION_SWITCH, NULL, "all removals: the newest version of each name"},
+                {"dry-run", 'n', OPTION_SWITCH, NULL, "only list what would come back"}},
 };
 
 /* ---- purge ---- */

@@ -1,6 +1,7 @@
 /* The entries of the trash, and their paths. */
 #include "tools/trash/listing.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -89,14 +90,46 @@ const char *trash_listing_path(struct trash_listing *l, const struct trash_item 
 
 /* ---- fetching ---- */
 
+const char *trash_removal_id(const struct trash_removal *removal, char ret_text[REMOVAL_ID_SIZE])
+{
+    if (removal->id == 0)
+        (void)snprintf(ret_text, REMOVAL_ID_SIZE, "u%u", removal->uid);
+    else
+        (void)snprintf(ret_text, REMOVAL_ID_SIZE, "r%010llx",
+                       (unsigned long long)(removal->id & 0xffffffffffu));
+    return ret_text;
+}
+
+static void keep_text(char *ret_text, size_t size, struct slice text)
+{
+    if (text.size > 0)
+        (void)snprintf(ret_text, size, "%.*s", (int)text.size, (const char *)text.data);
+}
+
+static struct trash_removal *removal_of(struct trash_listing *l, const struct rec_trash_entry *e)
+{
+    const uint64_t key[] = {e->removal, e->removed_by};
+    struct trash_removal *r = map_get_bytes(&l->removals, slice_of(key, sizeof key));
+    if (!r) {
+        r = xcalloc(1, sizeof *r);
+        r->id = e->removal;
+        r->uid = e->removed_by;
+        keep_text(r->program, sizeof r->program, e->program);
+        keep_text(r->host, sizeof r->host, e->host);
+        (void)map_put_bytes(&l->removals, slice_of(key, sizeof key), r);
+    }
+    r->gone = e->gone > r->gone ? e->gone : r->gone;
+    return r;
+}
+
 static void add_item(struct trash_listing *l, struct rec_trash_entry entry)
 {
     if (l->count == l->capacity) {
         l->capacity = l->capacity * 2 + 64;
         l->items = xrealloc(l->items, l->capacity * sizeof *l->items);
     }
-    entry.name.data = memcpy(xmalloc(entry.name.size + 1), entry.name.data, entry.name.size);
-    l->items[l->count++] = (struct trash_item){.entry = entry};
+    entry.name.data = memcpy(xcalloc(1, entry.name.size + 1), entry.name.data, entry.name.size);
+    l->items[l->count++] = (struct trash_item){.entry = entry, .removal = removal_of(l, &entry)};
 }
 
 static int fetch_items(struct trash_listing *l, int64_t since_ns)
@@ -133,8 +166,14 @@ static bool is_at_rest(struct trash_listing *l, const struct trash_item *item)
     return strncmp(path, l->top->rest, size) == 0 && (path[size] == '\0' || path[size] == '/');
 }
 
+static bool is_of(const struct trash_item *item, const char *removal)
+{
+    char id[REMOVAL_ID_SIZE];
+    return !removal || strcmp(trash_removal_id(item->removal, id), removal) == 0;
+}
+
 /* Newest first: a directory is judged before its contents. */
-static void choose(struct trash_listing *l, uint64_t row)
+static void choose(struct trash_listing *l, const struct trash_filter *filter)
 {
     for (size_t i = l->count; i-- > 0;) {
         struct trash_item *item = &l->items[i];
@@ -144,7 +183,8 @@ static void choose(struct trash_listing *l, uint64_t row)
         if (S_ISDIR(e->mode))
             add_node(l, e->inode, e->dir, e->name)->item = item;
         item->is_chosen = (item->above && item->above->is_chosen) ||
-                          ((row == 0 || row == e->row) && is_at_rest(l, item));
+                          ((filter->row == 0 || filter->row == e->row) && is_at_rest(l, item));
+        item->is_chosen = item->is_chosen && is_of(item, filter->removal);
         l->chosen_count += item->is_chosen;
     }
 }
@@ -154,18 +194,25 @@ int trash_listing_fetch(struct trash_listing *l, const struct trash_top *top,
 {
     *l = (struct trash_listing){.top = top};
     map_init(&l->dirs, random_u64());
+    map_init(&l->removals, random_u64());
     int status = fetch_items(l, filter->since_ns);
     if (status == 0)
-        choose(l, filter->row);
+        choose(l, filter);
     return status;
+}
+
+static void free_all(struct map *map)
+{
+    size_t cursor = 0;
+    for (struct map_entry *e; (e = map_next(map, &cursor));)
+        free(e->value);
+    map_release(map);
 }
 
 void trash_listing_release(struct trash_listing *l)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&l->dirs, &cursor));)
-        free(e->value);
-    map_release(&l->dirs);
+    free_all(&l->dirs);
+    free_all(&l->removals);
     for (size_t i = 0; i < l->count; i++)
         free((void *)(uintptr_t)l->items[i].entry.name.data);
     free(l->items);

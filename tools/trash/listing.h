@@ -1,33 +1,53 @@
 /* What the trash has below a path, as far as the caller may see it. All of it is in memory: about
- * 130 bytes for each name. One thread. */
+ * 200 bytes for each name. One thread. */
 #ifndef CAIRN_TOOLS_TRASH_LISTING_H
 #define CAIRN_TOOLS_TRASH_LISTING_H
 
 #include "common/base/map.h"
 #include "tools/trash/top.h"
 
+/* What one command has removed. All names of a user whose command is not known form one removal. */
+struct trash_removal {
+    uint64_t id;
+    uint32_t uid;
+    uint64_t gone; /* names that have expired or were purged, at any path */
+    char program[REMOVAL_PROGRAM_MAX + 1], host[REMOVAL_HOST_MAX + 1];
+    /* Of its chosen names; trash_removals_sum sets the rest. */
+    struct trash_item *newest;
+    uint64_t files, dirs, bytes, replaced, evicted;
+    bool is_wanted; /* for removals.c */
+};
+
 struct trash_item {
-    struct rec_trash_entry entry; /* owns its name */
-    struct trash_item *above;     /* of its directory, if that is in the listing, too */
-    bool is_chosen;               /* else it only lies on the way to chosen ones, or beside them */
+    struct rec_trash_entry
+        entry; /* owns its name, and a zero behind it; `program` and `host` are void */
+    struct trash_removal *removal;
+    struct trash_item *above; /* of its directory, if that is in the listing, too */
+    bool is_chosen;           /* else it only lies on the way to chosen ones, or beside them */
     /* For restore.c. */
-    bool is_planned, is_back;
+    bool is_planned;
     unsigned depth;
     struct trash_item *oldest; /* planned name in this directory */
-    uint64_t parent;           /* where it goes */
+    uint64_t back_as; /* its inode, or the directory that stands in its place; 0 = it is not back */
 };
 
 struct trash_filter {
-    int64_t since_ns; /* only what was removed then, or later */
-    uint64_t row;     /* not 0: only this entry, and all below it */
+    int64_t since_ns;    /* only what was removed then, or later */
+    uint64_t row;        /* not 0: only this entry, and all below it */
+    const char *removal; /* not NULL: only the one with this trash_removal_id */
 };
+
+enum { REMOVAL_ID_SIZE = 14 };
+/* "r" and hex digits; "u" and the uid if the command is not known. */
+const char *trash_removal_id(const struct trash_removal *removal, char ret_text[REMOVAL_ID_SIZE]);
 
 struct trash_listing {
     const struct trash_top *top;
     uint64_t top_inode;
     struct trash_item *items; /* oldest first, so a directory comes after its contents */
     size_t count, capacity, chosen_count;
-    bool is_off; /* the trash takes nothing there now */
+    bool is_off;         /* the trash takes nothing there now */
+    struct map removals; /* -> struct trash_removal */
     /* private */
     struct map dirs;
     struct bytes path;

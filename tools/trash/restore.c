@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/xalloc.h"
 
@@ -18,24 +19,24 @@ enum { THREADS = 32 };
 
 struct step {
     struct trash_item *item;
+    uint64_t parent; /* where it goes; 0 = it is not asked for */
     int status;
 };
 
 /* ---- the plan ---- */
 
 /* Without `to`, a name needs the removed directories above it. */
-static size_t gather(struct trash_listing *l, uint64_t to, struct step *steps)
+static size_t gather(struct trash_listing *l, const struct trash_top *to, struct step *steps)
 {
     size_t count = 0;
     for (size_t i = 0; i < l->count; i++) {
         struct trash_item *item = &l->items[i];
         if (!item->is_chosen)
             continue;
-        if (item->above && to == 0)
+        if (item->above && !to)
             item->above->is_chosen = true; /* it comes later in the listing */
         if (item->above && !item->above->is_chosen)
             item->above = NULL;
-        item->parent = to != 0 && !item->above ? to : item->entry.dir;
         steps[count++].item = item;
     }
     return count;
@@ -44,8 +45,9 @@ static size_t gather(struct trash_listing *l, uint64_t to, struct step *steps)
 static int by_place(const struct trash_item *a, const struct trash_item *b)
 {
     struct slice x = a->entry.name, y = b->entry.name;
-    if (a->parent != b->parent || x.size != y.size)
-        return a->parent != b->parent ? ORDER(a->parent, b->parent) : ORDER(x.size, y.size);
+    if (a->entry.dir != b->entry.dir || x.size != y.size)
+        return a->entry.dir != b->entry.dir ? ORDER(a->entry.dir, b->entry.dir)
+                                            : ORDER(x.size, y.size);
     return memcmp(x.data, y.data, x.size);
 }
 
@@ -89,7 +91,7 @@ static size_t plan(struct trash_listing *l, struct trash_restore *r, struct step
             continue;
         if (above) {
             item->depth = above->depth + 1;
-            above->oldest = item;
+            above->oldest = item->entry.flags & TRASH_EVICTED ? above->oldest : item;
         }
         steps[count++].item = item;
     }
@@ -112,7 +114,8 @@ static bool is_about_the_name(int status)
 {
     return status == -ERR_EXISTS || status == -ERR_NO_ENTRY || status == -ERR_ACCESS ||
            status == -ERR_PERMISSION || status == -ERR_CROSS_DEVICE ||
-           status == -ERR_TOO_MANY_LINKS || status == -ERR_QUOTA || status == -ERR_NAME_TOO_LONG;
+           status == -ERR_TOO_MANY_LINKS || status == -ERR_QUOTA || status == -ERR_NAME_TOO_LONG ||
+           status == -ERR_NOT_DIR;
 }
 
 static void *work(void *arg)
@@ -121,16 +124,16 @@ static void *work(void *arg)
     struct bytes body = {0}, out = {0};
     for (size_t i; w->failure == 0 && (i = w->next++) < w->count;) {
         struct trash_item *item = w->steps[i].item;
-        if (item->above && !item->above->is_back)
+        if (w->steps[i].parent == 0)
             continue;
         encode_trash_restore(&body, &(struct msg_trash_restore){.top = w->through->inode,
                                                                 .inode = item->entry.inode,
-                                                                .parent = item->parent,
+                                                                .parent = w->steps[i].parent,
                                                                 .name = item->entry.name,
                                                                 .row = item->entry.row,
                                                                 .sets_mtime = sets_mtime(item)});
         int status = trash_ask(w->through, MSG_trash_restore, &body, &out);
-        item->is_back = status == 0;
+        item->back_as = status == 0 ? item->entry.inode : 0;
         if (is_about_the_name(status))
             w->steps[i].status = status;
         else if (status != 0)
@@ -155,6 +158,79 @@ static int run_wave(const struct trash_top *through, struct step *steps, size_t 
     return w.failure;
 }
 
+/* ---- where the names go ---- */
+
+/* Below `to`, or below the listing's top. Valid until the next path of the listing. */
+static const char *new_path(struct trash_listing *l, const struct trash_restore *r,
+                            const struct trash_item *item)
+{
+    const char *path = trash_listing_path(l, item);
+    for (const char *at = l->top->rest; r->to && (at = strchr(at, '/')) && strchr(path + 1, '/');
+         at++)
+        path = strchr(path + 1, '/');
+    return path;
+}
+
+/* `made`: old directory -> the inode of its counterpart below `to`. */
+static int find_parent(struct trash_listing *l, const struct trash_restore *r, struct map *made,
+                       struct step *step)
+{
+    const struct trash_item *item = step->item;
+    struct wire_attr dir;
+    if (item->entry.flags & TRASH_EVICTED)
+        return -ERR_NO_DATA;
+    if (item->above || !r->to || r->is_dry) {
+        step->parent = item->above ? item->above->back_as : item->entry.dir;
+        return 0;
+    }
+    if (!map_get(made, item->entry.dir)) {
+        const char *path = new_path(l, r, item);
+        int status = trash_top_descend(r->to, slice_of(path, (size_t)(strrchr(path, '/') - path)),
+                                       true, &dir);
+        if (status != 0)
+            return status;
+        (void)map_put(made, item->entry.dir, (void *)(uintptr_t)dir.inode);
+    }
+    step->parent = (uintptr_t)map_get(made, item->entry.dir);
+    return 0;
+}
+
+/* A program has made a removed directory again. That takes the old one's names, unless more users
+ * could reach them there. */
+static void merge(struct trash_listing *l, const struct trash_restore *r, struct step *step)
+{
+    const struct rec_trash_entry *old = &step->item->entry;
+    struct wire_attr now;
+    if (trash_top_descend(r->to ? r->to : l->top, slice_str(new_path(l, r, step->item)), false,
+                          &now) != 0)
+        return;
+    if (step->item->oldest && (now.uid != old->uid || (now.mode & ~old->mode & 077) != 0))
+        return;
+    step->item->back_as = now.inode;
+    step->status = 0;
+}
+
+static int restore_wave(struct trash_listing *l, const struct trash_restore *r, struct step *steps,
+                        size_t count)
+{
+    struct map made = {0};
+    int status = 0;
+    for (struct step *s = steps; s < steps + count && status == 0; s++) {
+        s->status = find_parent(l, r, &made, s);
+        if (s->status != -ERR_NO_DATA && !is_about_the_name(s->status))
+            status = s->status;
+        if (r->is_dry && s->status == 0)
+            s->item->back_as = s->item->entry.inode;
+    }
+    map_release(&made);
+    if (status == 0 && !r->is_dry)
+        status = run_wave(r->through, steps, count);
+    for (struct step *s = steps; s < steps + count && status == 0; s++)
+        if (s->status == -ERR_EXISTS && S_ISDIR(s->item->entry.mode))
+            merge(l, r, s);
+    return status;
+}
+
 int trash_restore(struct trash_listing *l, struct trash_restore *r)
 {
     struct step *steps = xcalloc(l->count + 1, sizeof *steps);
@@ -163,14 +239,15 @@ int trash_restore(struct trash_listing *l, struct trash_restore *r)
     for (size_t first = 0, end = 0; status == 0 && first < count; first = end) {
         while (end < count && wave_of(&steps[end]) == wave_of(&steps[first]))
             end++;
-        status = run_wave(r->through, steps + first, end - first);
+        status = restore_wave(l, r, steps + first, end - first);
     }
-    for (size_t i = 0; i < count; i++) {
-        r->restored += steps[i].item->is_back;
-        if (steps[i].status != 0)
-            r->refused(r->arg, steps[i].item, steps[i].status);
+    for (const struct step *s = steps; s < steps + count; s++) {
+        r->restored += s->item->back_as != 0;
+        r->evicted += s->status == -ERR_NO_DATA;
+        if (s->status != 0 || s->item->back_as != 0)
+            r->tell(r->arg, s->item, s->status);
     }
-    r->left = count - r->restored;
+    r->left = count - r->restored - r->evicted;
     free(steps);
     return status;
 }

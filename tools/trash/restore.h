@@ -6,12 +6,16 @@
 
 struct trash_restore {
     const struct trash_top *through; /* contains all that is restored, and `to` */
-    uint64_t to; /* the directory that takes the topmost names; 0 = each goes where it was */
-    /* A name was refused. It stays in the trash, with all below it. On the caller's thread. */
-    void (*refused)(void *arg, const struct trash_item *item, int status);
+    /* The directory that takes the path's last name, and so all below it; NULL = each name goes
+     * where it was. */
+    const struct trash_top *to;
+    bool is_dry; /* nothing is asked of the cluster */
+    /* Hears what became of each name, on the caller's thread. With an error it stays in the trash,
+     * and so does all below it. -ERR_NO_DATA: it was evicted. */
+    void (*tell)(void *arg, const struct trash_item *item, int status);
     void *arg;
     /* Results. `older`: a younger entry had the same name, or that of a directory above. */
-    size_t restored, left, older;
+    size_t restored, left, evicted, older;
 };
 
 /* An error that is not about one name ends all, and is returned. */

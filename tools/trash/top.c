@@ -7,12 +7,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "client/api/trash_ioctl.h"
 #include "common/base/dir.h"
+#include "common/base/xalloc.h"
 #include "tools/cluster/follow.h"
 
 #include "common/base/banned.h"
@@ -171,6 +173,75 @@ int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, stru
         return complain_text(EXIT_USAGE, "%s and %s are not in the same mount", a->path, b->path);
     return status ? complain(status, "%s, which contains both places", *one ? one : "/")
                   : EXIT_GOOD;
+}
+
+/* ---- directories below it ---- */
+
+static int descend_in_cluster(const struct trash_top *t, char *path, bool makes,
+                              struct wire_attr *dir)
+{
+    char *state;
+    struct client_caller owner = *caller_self();
+    int status = blocking_getattr(t->client, caller_self(), t->inode, dir);
+    if (status == 0 && owner.uid == 0)
+        owner = (struct client_caller){.uid = dir->uid, .gid = dir->gid};
+    for (char *name = strtok_r(path, "/", &state); name && status == 0;
+         name = strtok_r(NULL, "/", &state)) {
+        uint64_t parent = dir->inode;
+        status = blocking_lookup(t->client, caller_self(), parent, slice_str(name), dir);
+        if (status == -ERR_NO_ENTRY && makes)
+            status = blocking_mkdir(t->client, &owner, parent, slice_str(name), 0700, dir);
+        if (status == 0 && !S_ISDIR(dir->mode))
+            status = -ERR_NOT_DIR;
+    }
+    return status;
+}
+
+/* Not by a chown afterwards: the owner could put another directory in its place meanwhile. Only
+ * root's ids change. */
+static int make_as(int fd, const char *name, const struct stat *owner)
+{
+    int gid = setfsgid(owner->st_gid), uid = setfsuid(owner->st_uid);
+    int status = mkdirat(fd, name, 0700) == 0 || errno == EEXIST ? 0 : err_from_errno(errno);
+    (void)setfsuid((uid_t)uid);
+    (void)setfsgid((gid_t)gid);
+    return status;
+}
+
+static int descend_in_mount(const struct trash_top *t, char *path, bool makes,
+                            struct wire_attr *ret_dir)
+{
+    char *state;
+    struct stat top = {0};
+    int fd = t->fd, status = fstat(fd, &top) == 0 ? 0 : err_from_errno(errno);
+    struct stat st = top;
+    for (char *name = strtok_r(path, "/", &state); name && status == 0;
+         name = strtok_r(NULL, "/", &state)) {
+        int made = makes ? make_as(fd, name, &top) : 0;
+        int next = openat(fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        if (next < 0 || fstat(next, &st) != 0)
+            status = made ? made : err_from_errno(errno);
+        else if (st.st_dev != top.st_dev)
+            status = -ERR_CROSS_DEVICE;
+        if (fd != t->fd)
+            (void)close(fd);
+        fd = next;
+    }
+    if (fd >= 0 && fd != t->fd)
+        (void)close(fd);
+    *ret_dir = (struct wire_attr){
+        .inode = st.st_ino, .mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid};
+    return status;
+}
+
+int trash_top_descend(const struct trash_top *t, struct slice path, bool makes,
+                      struct wire_attr *ret_dir)
+{
+    char *names = memcpy(xcalloc(1, path.size + 1), path.data, path.size);
+    int status = t->client ? descend_in_cluster(t, names, makes, ret_dir)
+                           : descend_in_mount(t, names, makes, ret_dir);
+    free(names);
+    return status;
 }
 
 /* ---- requests ---- */

@@ -29,6 +29,12 @@ void trash_top_close(struct trash_top *t);
  * has not moved. */
 bool trash_top_widen(struct trash_top *t);
 
+/* Finds the directory at `path` ("/a/b", or "") below the top, and follows no link. With `makes` it
+ * creates those that are missing, for the top's owner alone: they may take files that a closed
+ * directory has hidden. Sets inode, mode, uid and gid of *ret_dir. The errors of open and mkdir. */
+int trash_top_descend(const struct trash_top *t, struct slice path, bool makes,
+                      struct wire_attr *ret_dir);
+
 /* Call it before changes, on the thread that has opened the top. -ERR_READ_ONLY. */
 int trash_top_allow_changes(const struct trash_top *t);
 /* One request, whose caller and top are filled in here. Clears `body`, and replaces `out` by the

@@ -14,7 +14,7 @@ mkdir "$second" && "$cairn" mount "$D" "$second"
 trash() { "$cairn" trash "$@"; }
 equal() { [ "$1" = "$2" ] || { echo "'$1' is not '$2'"; return 1; }; }
 names() { status_value trash.names; }
-listed() { trash ls "$@" | awk 'NR > 1 { print $NF }' | xargs; }
+listed() { trash ls --names "$@" | awk 'NR > 1 { print $NF }' | xargs; }
 same() { rsync -naHAXS --checksum --delete -i "$work/tree/" "$1/" > "$work/differs" 2>&1 && [ ! -s "$work/differs" ] || { head -20 "$work/differs" | cut -c -200; return 1; }; }
 
 # ---- the tree
@@ -52,7 +52,7 @@ mkdir -p "$M/p/src" "$M/old" && for version in 1 2 3; do echo $version > "$M/p/s
 check "what a rename has replaced is listed" equal "$(listed "$M/p")" "$M/p/src/a $M/p/src/a"
 refuse "a restore replaces nothing" 6 "src/a: the name is in use" "$cairn" trash restore "$M/p/src/a"
 check "the newest comes back elsewhere" sh -c "'$cairn' trash restore '$M/p/src/a' --to '$M/old' && grep -x 2 '$M/old/a'"
-id=$(trash ls "$M/p" | awk 'NR == 2 { print $1 }')
+id=$(trash ls --names "$M/p" | awk 'NR == 2 { print $1 }')
 echo b > "$M/p/src/b" && rm -r "$M/p"
 check "one version comes back by its id, with the directories above" trash restore cairn:/p/src/a --id "$id"
 check "and nothing else" equal "$(cd "$M/p" && find . -type f && cat src/a)" $'./src/a\n1'

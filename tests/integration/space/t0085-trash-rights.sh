@@ -10,7 +10,7 @@ chmod 755 "$work" && install -m 755 "$cairn" "$work/cairn"
 as=$work/as # UID WORDS...: a command of this user, who is also in group 3000
 printf '#!/bin/bash\nexec setpriv --reuid "$1" --regid "$1" --groups 3000 env -i PATH="%s:$PATH" "${@:2}"\n' "$work" > "$as" && chmod 755 "$as"
 equal() { [ "$1" = "$2" ] || { echo "'$1' is not '$2'"; return 1; }; }
-listed() { "${@:2}" trash ls "$1" | awk 'NR > 1 { print $NF }' | sed "s|^$1/*||" | sort | xargs; } # PATH TOOL...
+listed() { "${@:2}" trash ls --names "$1" | awk 'NR > 1 { print $NF }' | sed "s|^$1/*||" | sort | xargs; } # PATH TOOL...
 sees() { listed "$M" "$as" "$1" cairn; }
 ann=1001 bob=1002
 

@@ -36,7 +36,7 @@ check "the new files are whole" is_whole new
 
 rm -r "$M/new"
 check "a reservation of 60 % succeeds" fallocate -l $((size * 60 / 100))M "$M/reserved"
-check "the trash has lost its oldest names" eval '! "$cairn" trash ls "$M/old" | grep .'
+check "the trash has lost its oldest files" eval '! "$cairn" trash ls --names "$M/old" | grep MiB'
 rm "$M/reserved"
 fills() { ! write full 110 2> "$work/full.err" && grep "No space left" "$work/full.err"; }
 check "a cluster that is full of files says so" fills

@@ -1,0 +1,75 @@
+/* Sums of removals, and the choice among them. */
+#include "tools/trash/removals.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+#include "tools/cluster/temporary.h"
+
+#include "common/base/banned.h"
+
+void trash_removals_sum(struct trash_listing *l)
+{
+    for (size_t i = 0; i < l->count; i++) {
+        const struct rec_trash_entry *e = &l->items[i].entry;
+        struct trash_removal *r = l->items[i].removal;
+        if (!l->items[i].is_chosen)
+            continue;
+        r->newest = &l->items[i];
+        r->dirs += S_ISDIR(e->mode);
+        r->files += !S_ISDIR(e->mode);
+        r->bytes += S_ISREG(e->mode) ? e->size : 0;
+        r->replaced += (e->flags & TRASH_REPLACED) != 0;
+        r->evicted += (e->flags & TRASH_EVICTED) != 0;
+    }
+}
+
+/* The path of the command names this very entry. */
+static bool is_the_word(struct trash_listing *l, const struct trash_item *item)
+{
+    return strcmp(trash_listing_path(l, item) + 1, l->top->rest) == 0;
+}
+
+/* Programs at work make removals all the time, which no user wants undone. T15: a journal that
+ * comes back rolls a committed transaction back. Replaced files cannot return to their places. */
+static bool is_meant(struct trash_listing *l, const struct trash_undo *undo,
+                     const struct trash_removal *r)
+{
+    bool is_routine = ((r->id & REMOVAL_UNDER_LOCK) && r->dirs == 0) ||
+                      (r->replaced == r->files + r->dirs && !undo->goes_elsewhere);
+    return r->newest->entry.time_ns >= undo->since_ns &&
+           (!is_routine || undo->is_named || is_the_word(l, r->newest));
+}
+
+/* What `cairn cp` has begun and given up. */
+static bool is_scrap(const struct trash_item *item)
+{
+    return !S_ISDIR(item->entry.mode) && temporary_is((const char *)item->entry.name.data) &&
+           !(item->above && item->above->removal == item->removal);
+}
+
+void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
+{
+    l->chosen_count = 0;
+    for (size_t i = l->count; i-- > 0;) {
+        struct trash_item *item = &l->items[i];
+        struct trash_removal *r = item->removal;
+        undo->others += trash_stands_for_removal(item);
+        /* Where the commands are not known, only the time can part them. */
+        bool is_too_old = r->id == 0 && item->entry.time_ns < undo->since_ns;
+        bool is_old_version =
+            (item->entry.flags & TRASH_REPLACED) && undo->takes_all && !undo->goes_elsewhere;
+        item->is_chosen = item->is_chosen && !is_too_old && !is_old_version && !is_scrap(item);
+        if (item->is_chosen && !r->is_wanted && (undo->takes_all || !undo->newest) &&
+            is_meant(l, undo, r)) {
+            bool is_one_file = !S_ISDIR(item->entry.mode) && is_the_word(l, item);
+            r->is_wanted = true;
+            undo->newest = undo->newest ? undo->newest : r;
+            undo->gone += is_one_file ? 0 : r->gone;
+            undo->count++;
+            undo->others--;
+        }
+        item->is_chosen = item->is_chosen && r->is_wanted;
+        l->chosen_count += item->is_chosen;
+    }
+}
