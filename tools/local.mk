@@ -66,6 +66,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/local.c %D%/copy/local.h \
     %D%/copy/local_dirs.c %D%/copy/local_dirs.h \
     %D%/copy/local_file.c \
+    %D%/copy/over_quota.c \
     %D%/copy/plan.c %D%/copy/plan.h \
     %D%/copy/remove.c \
     %D%/copy/report.c %D%/copy/report.h \

@@ -13,6 +13,8 @@
 enum {
     LIST_BYTES = 256 << 10, /* of one answer: some 2,000 names */
     XATTR_NAME_SIZE = 256,
+    RESERVED_MIN =
+        1 << 20, /* a smaller file is one write, which the quota takes or refuses whole */
 };
 
 /* ---- waiting for an answer ---- */
@@ -24,6 +26,7 @@ struct answer {
     struct wire_attr attr;
     struct client_opened opened;
     struct buf *into; /* of a read */
+    struct client_statfs statfs;
     size_t size;
     struct bytes *text;
     struct names *names;
@@ -289,8 +292,11 @@ static int open_inode(const struct side *side, uint64_t inode, uint32_t flags,
 static struct side_file *file_new(struct dir *d, const struct client_opened *opened)
 {
     struct side_file *f = xcalloc(1, sizeof *f);
-    *f = (struct side_file){
-        .side = d->side, .fd = -1, .inode = opened->attr.inode, .handle = opened->handle};
+    *f = (struct side_file){.side = d->side,
+                            .fd = -1,
+                            .inode = opened->attr.inode,
+                            .handle = opened->handle,
+                            .has_quota = opened->attr.quota != 0};
     entry_of(&opened->attr, &f->opened);
     return f;
 }
@@ -425,16 +431,47 @@ static int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size
     return status == -ERR_NO_ADDRESS ? 0 : status;
 }
 
+static int extend(struct side_file *f, uint64_t size)
+{
+    struct answer a = ask(f->side);
+    client_truncate(f->handle, f->side->who, size, on_attr, &a);
+    int status = wait_for(f->side, &a);
+    f->end = status == 0 ? size : f->end;
+    return status;
+}
+
+/* A quota counts sizes. Without this, many files would share its last bytes, and none arrive. */
+static int cluster_reserve(struct side_file *f, uint64_t size)
+{
+    return f->has_quota && size > RESERVED_MIN ? extend(f, size) : 0;
+}
+
+static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
+{
+    struct answer *a = arg;
+    if (status == 0)
+        a->statfs = *statfs;
+    answered(a, status);
+}
+
+static int cluster_room(struct dir *d, struct side_room *ret_room)
+{
+    struct answer place = ask(d->side), figures = ask(d->side);
+    /* No cache answers this. The attributes of a listing lack the quota. */
+    client_lookup(d->side->client, d->side->who, d->inode, slice_str("."), on_attr, &place);
+    client_statfs(d->side->client, d->inode, on_statfs, &figures);
+    int status = wait_for(d->side, &place), other = wait_for(d->side, &figures);
+    *ret_room =
+        (struct side_room){place.attr.quota, figures.statfs.bytes_free, figures.statfs.files_free};
+    return status ? status : other;
+}
+
 static int cluster_finish(struct side_file *f, uint64_t size)
 {
     const struct side *side = f->side;
-    if (f->end < size) { /* it ends in a hole */
-        struct answer a = ask(side);
-        client_truncate(f->handle, side->who, size, on_attr, &a);
-        int status = wait_for(side, &a);
-        if (status != 0)
-            return status;
-    }
+    int status = f->end < size ? extend(f, size) : 0; /* it ends in a hole */
+    if (status != 0)
+        return status;
     struct answer a = ask(side);
     client_fsync(f->handle, on_done, &a);
     return wait_for(side, &a);
@@ -467,6 +504,8 @@ static const struct side_ops ops = {
     .read = cluster_read,
     .write = cluster_write,
     .next_data = cluster_next_data,
+    .reserve = cluster_reserve,
+    .room = cluster_room,
     .finish = cluster_finish,
     .close = cluster_close,
 };

@@ -33,6 +33,7 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
     list_init(&c->devices);
     list_init(&c->victims);
     list_init(&c->full);
+    list_init(&c->over_quota);
     task_line_init(&c->room);
     task_line_init(&c->settled);
     map_init(&c->groups, random_u64());
@@ -43,6 +44,7 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
 void copy_release(struct bulk_copy *c)
 {
     links_release(c);
+    over_quota_release(c);
     map_release(&c->met);
     for (size_t i = 0; i < c->failure_count; i++)
         free(c->failures[i].path);
@@ -246,6 +248,7 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
     jobs_wait(c);
     copy_full_again(c);
     int status = remove_all(c);
+    over_quota_again(c, c->counts.removed > 0);
     if (!c->source_failed)
         tell_missing(c, tops);
     int worse = settle_end(c);

@@ -52,7 +52,8 @@ struct pair {
     char *path;             /* below the top, for patterns; NULL when there are none */
     char *mark;             /* a file in it that says it is not complete; NULL = none */
     struct job *then;       /* begins when the directory is removed: something takes its place */
-    bool is_top;            /* no directory of the copy itself: only holds its names */
+    struct quota_budget *budget; /* over_quota.c; NULL = not known */
+    bool is_top;                 /* no directory of the copy itself: only holds its names */
     bool is_new, has_failed, is_changed;
     bool is_void;      /* it could not be opened: nothing is to be done at its end */
     bool has_excluded; /* patterns leave out some of what is in it, so it stays */
@@ -66,6 +67,7 @@ struct job {
     struct job *then;      /* of a removal: takes the place */
     char *mark;            /* for the pair that it becomes */
     bool was_full;         /* there was no space for it once */
+    bool is_last_try;      /* to get it into a quota */
     bool has_arrived;      /* the target has its contents already */
     bool is_unread;        /* it failed because of the source */
     char *target;          /* the name there; mostly the same */
@@ -120,6 +122,9 @@ struct bulk_copy {
     uint64_t paced_us; /* when the next bytes may go, by the limit */
     struct list full;  /* jobs that there was no space for: once more at the end */
     unsigned full_count;
+    struct list over_quota;  /* jobs that a quota has refused (over_quota.c) */
+    struct map budgets;      /* quota -> struct quota_budget */
+    struct map victim_links; /* inode -> how many of its names are victims */
     struct failure *failures;
     size_t failure_count;
     bool has_told_owners, has_told_xattrs;
@@ -243,6 +248,20 @@ void links_end(struct bulk_copy *c, const struct job *j, const struct entry *mad
 /* Whether the name at the target is one of a file that belongs to another source file. */
 bool links_is_taken(struct bulk_copy *c, const struct job *j);
 void links_release(struct bulk_copy *c);
+
+/* ---- over_quota.c ---- */
+/* Takes a job that a quota has refused, unless that was its last try. */
+bool over_quota_add(struct bulk_copy *c, struct job *j);
+/* Before the victims are counted: finds the quotas of those jobs and of the victims. */
+void over_quota_look(struct bulk_copy *c);
+/* Counts what the removal of a name in this directory would free. */
+void over_quota_count_victim(struct bulk_copy *c, const struct pair *in,
+                             const struct entry *victim);
+/* True if those jobs do not fit now, and all will when the counted victims are gone. */
+bool over_quota_needs_victims(struct bulk_copy *c);
+/* Tries them again, and waits until each has ended. `has_more_room`: first all at once. */
+void over_quota_again(struct bulk_copy *c, bool has_more_room);
+void over_quota_release(struct bulk_copy *c);
 
 /* ---- remove.c ---- */
 /* A name that the source does not have; goes at the end. `then` takes its place, or is NULL. */

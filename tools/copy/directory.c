@@ -294,10 +294,16 @@ void copy_dir(struct bulk_copy *c, struct job *take_job)
 {
     struct job *j = take_job;
     struct pair *p = xcalloc(1, sizeof *p);
-    *p = (struct pair){.parent = j->in, .like = j->from, .pending = 1};
+    *p = (struct pair){.parent = j->in, .like = j->from, .pending = 1, .budget = j->in->budget};
     if (c->options.filter.rule_count || c->options.filter.has_names)
         p->path = j->in->path ? path_below(j->in, j->name) : strdup("");
     int status = open_both(c, j, p);
+    if (status == -ERR_QUOTA && j->to.mode == 0 && over_quota_add(c, j)) {
+        p->parent = NULL;
+        p->is_void = true;
+        pair_leave(c, p);
+        return;
+    }
     j->in->pending++; /* the pair's; the job ends here */
     p->mark = j->mark;
     p->then = j->then;

@@ -52,6 +52,8 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
     struct job *j = take_job;
     if (j->from.nlink > 1)
         links_end(c, j, made, status);
+    if (status == -ERR_QUOTA && over_quota_add(c, j))
+        return;
     if (status == -ERR_NO_SPACE && !j->was_full) { /* what is under way may free space */
         j->was_full = true;
         list_append(&c->full, &j->node);
@@ -126,7 +128,9 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
     struct entry after;
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
-    int status = copy_data(c, from, to->file, now);
+    int status = ops->reserve ? ops->reserve(to->file, now->size) : 0;
+    if (status == 0)
+        status = copy_data(c, from, to->file, now);
     if (status == 0)
         status = from->side->ops->look_again(from, &after);
     if (status == 0 && (after.size != now->size || after.mtime_ns != now->mtime_ns ||

@@ -35,6 +35,8 @@ void remove_name(struct bulk_copy *c, struct job *take_job)
     struct dir *to = j->in->to;
     int status = 0;
     c->counts.removed++;
+    if (c->is_counting)
+        over_quota_count_victim(c, j->in, &j->to);
     if (!c->is_counting || c->options.dry_run)
         copy_tell(c, "remove", j);
     if (!c->is_counting) {
@@ -49,6 +51,8 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
     struct dir *above = p->parent->to;
     int status = p->has_failed || p->has_excluded ? -ERR_NOT_EMPTY : 0;
     c->counts.removed += status == 0;
+    if (c->is_counting && status == 0)
+        over_quota_count_victim(c, p->parent, &p->now);
     if (status == 0 && (!c->is_counting || c->options.dry_run))
         copy_tell_name(c, "remove", p->to, NULL);
     if (!c->is_counting && status == 0) {
@@ -145,11 +149,18 @@ int remove_all(struct bulk_copy *c)
     uint64_t tops, count;
     if (list_empty(&c->victims))
         return 0;
+    over_quota_look(c);
     count = count_victims(c, &tops);
+    /* Old names go before new ones have arrived only if that makes room for all of them. */
+    bool makes_room = over_quota_needs_victims(c);
+    if (!makes_room)
+        over_quota_again(c, false);
     int status = judge(c, count, tops);
     if (!c->options.dry_run)
         c->counts.removed = 0;
     remove_some(c, true, status);
+    if (!makes_room)
+        over_quota_again(c, false);
     if (status == 0 && c->counts.failed > c->harmless && !list_empty(&c->victims))
         status = keep_all();
     remove_some(c, false, status);

@@ -63,6 +63,7 @@ struct side_file {
     int fd;              /* this machine */
     uint64_t device;
     struct client_handle *handle; /* a cluster */
+    bool has_quota;
     struct entry opened;
     unsigned reads; /* of one piece each */
     bool is_unread; /* one of them failed */
@@ -75,6 +76,12 @@ struct node {
     const char *name;
     struct side_file *file;
     struct entry entry;
+};
+
+/* What the quotas of a directory leave. */
+struct side_room {
+    uint64_t quota; /* tells the nearest one from others; 0 = none */
+    uint64_t bytes, files;
 };
 
 struct side_ops {
@@ -122,6 +129,10 @@ struct side_ops {
      * What is lost is data or an error, never a hole. */
     int (*next_data)(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
                      uint64_t *ret_end);
+    /* These two are NULL where the side knows no quotas. `reserve` takes a new file's size from its
+     * quota before any byte is sent; -ERR_QUOTA. */
+    int (*reserve)(struct side_file *f, uint64_t size);
+    int (*room)(struct dir *d, struct side_room *ret_room);
     /* All is written: the size is set, and where the side is not settling, the data is safe. */
     int (*finish)(struct side_file *f, uint64_t size);
     void (*close)(struct side_file *f);

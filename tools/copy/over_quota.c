@@ -1,0 +1,232 @@
+/* Files that a quota has refused. A copy has hundreds under way, each beside its old version, where
+ * rsync has one. So they get another try, one at a time, in the order that needs least room. */
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "common/base/xalloc.h"
+#include "tools/copy/copy.h"
+
+#include "common/base/banned.h"
+
+enum { FAILURES_MAX = 16 }; /* of new files in one quota; the rest are larger, and are not tried */
+enum { MEASURED_DEPTH_MAX = 64 }; /* a task's stack is small */
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+/* One quota of the target. */
+struct quota_budget {
+    struct quota_amount room, victims;
+    struct quota_amount untried; /* below refused directories, or waiting for a victim's name */
+    struct quota_amount left;    /* for all_fit */
+    unsigned failures;
+};
+
+bool over_quota_add(struct bulk_copy *c, struct job *j)
+{
+    if (j->is_last_try || c->over)
+        return false;
+    list_append(&c->over_quota, &j->node);
+    return true;
+}
+
+static uint64_t freed_by(const struct job *j)
+{
+    return j->to.nlink == 1 ? j->to.size : 0;
+}
+
+/* First those that free room, the smallest first; then those that give most back. That is Johnson's
+ * rule (Optimal two- and three-stage production schedules, 1954). */
+static int by_room(const void *left, const void *right)
+{
+    const struct job *a = *(struct job *const *)left, *b = *(struct job *const *)right;
+    bool a_grows = a->to.mode == 0 || a->from.size > freed_by(a);
+    bool b_grows = b->to.mode == 0 || b->from.size > freed_by(b);
+    if (a_grows != b_grows)
+        return ORDER(a_grows, b_grows);
+    return a_grows && freed_by(a) != freed_by(b) ? ORDER(freed_by(b), freed_by(a))
+                                                 : ORDER(a->from.size, b->from.size);
+}
+
+/* The caller frees the array, which ends with NULL. */
+static struct job **in_order(struct bulk_copy *c)
+{
+    size_t count = 0;
+    for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
+        count++;
+    struct job **jobs = xcalloc(count + 1, sizeof(struct job *)), **next = jobs;
+    for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
+        *next++ = CONTAINER_OF(node, struct job, node);
+    qsort(jobs, count, sizeof(struct job *), by_room);
+    return jobs;
+}
+
+static void find_budgets(struct bulk_copy *c, struct list *jobs)
+{
+    LIST_EACH(node, jobs)
+    {
+        struct pair *p = CONTAINER_OF(node, struct job, node)->in;
+        struct side_room room;
+        if (p->budget)
+            continue;
+        if (c->over || !p->to->side->ops->room || p->to->side->ops->room(p->to, &room) != 0)
+            return;
+        p->budget = map_get(&c->budgets, room.quota);
+        if (!p->budget)
+            (void)map_put(&c->budgets, room.quota, p->budget = xcalloc(1, sizeof *p->budget));
+        p->budget->room = (struct quota_amount){room.bytes, room.files};
+    }
+}
+
+/* Adds all that lies below a directory of the source, also what patterns leave out. False: that is
+ * not known. */
+static bool measure(struct dir *in, const char *name, struct entry entry, unsigned depth,
+                    struct quota_amount *sum)
+{
+    struct names names = {0};
+    struct dir *d;
+    if (depth == MEASURED_DEPTH_MAX || in->side->ops->enter(in, name, &entry, &d) != 0)
+        return false;
+    bool is_known = !side_is_in_mount(d) && d->side->ops->list(d, &names) == 0;
+    for (size_t i = 0; is_known && i < names.count; i++) {
+        const struct listed *one = &names.items[i];
+        sum->bytes += S_ISREG(one->entry.mode) ? one->entry.size : 0;
+        sum->files++;
+        is_known = !S_ISDIR(one->entry.mode) || measure(d, one->name, one->entry, depth + 1, sum);
+    }
+    names_release(&names);
+    dir_drop(d);
+    return is_known;
+}
+
+void over_quota_look(struct bulk_copy *c)
+{
+    find_budgets(c, &c->over_quota);
+    if (!list_empty(&c->over_quota))
+        find_budgets(c, &c->victims);
+    LIST_EACH(node, &c->victims)
+    {
+        const struct job *j = CONTAINER_OF(node, struct job, node);
+        if (!j->then || !j->in->budget)
+            continue;
+        j->in->budget->untried.bytes += j->then->from.size;
+        j->in->budget->untried.files++;
+    }
+    LIST_EACH(node, &c->over_quota)
+    {
+        const struct job *j = CONTAINER_OF(node, struct job, node);
+        struct quota_budget *b = j->in->budget;
+        if (b && S_ISDIR(j->from.mode) && !measure(j->in->from, j->name, j->from, 0, &b->untried))
+            b->untried.files = INT64_MAX;
+    }
+}
+
+void over_quota_count_victim(struct bulk_copy *c, const struct pair *in, const struct entry *victim)
+{
+    if (!in->budget)
+        return;
+    uintptr_t names = (uintptr_t)map_remove(&c->victim_links, victim->inode) + 1;
+    if (!S_ISDIR(victim->mode) && names < victim->nlink) {
+        (void)map_put(&c->victim_links, victim->inode, (void *)names);
+        return;
+    }
+    in->budget->victims.bytes += victim->size;
+    in->budget->victims.files++;
+}
+
+/* `copied`: the files with several names that are paid for. */
+static bool pay_for(const struct job *j, struct map *copied)
+{
+    const uint64_t file[] = {j->from.device, j->from.inode};
+    struct quota_amount *left = j->in->budget ? &j->in->budget->left : NULL;
+    if (j->from.nlink > 1 && map_put_bytes(copied, slice_of(file, sizeof file), copied))
+        return true;
+    if (!left || j->from.size > left->bytes || left->files == 0)
+        return false;
+    left->bytes += freed_by(j) - j->from.size;
+    left->files -= j->to.nlink != 1;
+    return true;
+}
+
+static bool all_fit(struct bulk_copy *c, struct job *const *jobs, bool without_victims)
+{
+    struct map copied = {0};
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->budgets, &cursor));) {
+        struct quota_budget *b = e->value;
+        b->left.bytes = b->room.bytes + (without_victims ? b->victims.bytes : 0);
+        b->left.files = b->room.files + (without_victims ? b->victims.files : 0);
+        if (b->untried.bytes > b->left.bytes || b->untried.files > b->left.files)
+            return false;
+        b->left.bytes -= b->untried.bytes;
+        b->left.files -= b->untried.files;
+    }
+    while (*jobs && pay_for(*jobs, &copied))
+        jobs++;
+    map_release(&copied);
+    return *jobs == NULL;
+}
+
+bool over_quota_needs_victims(struct bulk_copy *c)
+{
+    struct job **jobs = in_order(c);
+    bool needs = !all_fit(c, jobs, false) && all_fit(c, jobs, true);
+    free(jobs);
+    return needs;
+}
+
+static void try_together(struct bulk_copy *c)
+{
+    LIST_EACH(node, &c->over_quota)
+    {
+        if (CONTAINER_OF(node, struct job, node)->to.mode != 0)
+            return; /* new files would take the room that it needs for a moment */
+    }
+    LIST_EACH(node, &c->over_quota)
+    {
+        list_remove(node);
+        job_add(c, CONTAINER_OF(node, struct job, node));
+    }
+    jobs_wait(c);
+}
+
+static void try_singly(struct bulk_copy *c)
+{
+    struct quota_budget unknown = {.failures = 0};
+
+    find_budgets(c, &c->over_quota);
+    struct job **jobs = in_order(c);
+    for (struct job **j = jobs; *j; j++) {
+        uint64_t failed = c->counts.failed;
+        bool is_new = (*j)->to.mode == 0;
+        struct quota_budget *budget = (*j)->in->budget ? (*j)->in->budget : &unknown;
+        list_remove(&(*j)->node);
+        (*j)->is_last_try = true;
+        if (budget->failures == FAILURES_MAX) {
+            job_end(c, *j, -ERR_QUOTA);
+            continue;
+        }
+        job_add(c, *j);
+        jobs_wait(c);
+        budget->failures += is_new && c->counts.failed != failed;
+    }
+    free(jobs);
+}
+
+void over_quota_again(struct bulk_copy *c, bool has_more_room)
+{
+    if (has_more_room)
+        try_together(c);
+    while (!list_empty(&c->over_quota) || !list_empty(&c->full)) { /* a directory brings new jobs */
+        try_singly(c);
+        copy_full_again(c);
+    }
+}
+
+void over_quota_release(struct bulk_copy *c)
+{
+    size_t cursor = 0;
+    for (const struct map_entry *e; (e = map_next(&c->budgets, &cursor));)
+        free(e->value);
+    map_release(&c->budgets);
+    map_release(&c->victim_links);
+}
