@@ -70,6 +70,8 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
     struct fs_dump_rows *rows = &d->rows;
     struct bytes out = {0};
     bool end = false;
+    struct msg_meta_dump ask;
+    rows->with_trash = decode_meta_dump(take_request->body, &ask) == 0 && ask.with_trash;
     fs_dump_rows_clear(rows);
     int status = fs_dump_next(d->dumps[i].view, after, rows, &d->last, &end);
     if (status != 0) {

@@ -2,12 +2,13 @@
 #include "metaserver/fs/dump.h"
 
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/trash.h"
 
 #include "common/base/banned.h"
 
 enum { PIECE_ROWS = 4096, PIECE_BYTES = 1 << 20 };
 
-static const char tables[] = "DEKLi";
+static const char tables[] = "DEKLVi";
 
 void fs_dump_rows_clear(struct fs_dump_rows *rows)
 {
@@ -112,12 +113,17 @@ static int add_link(struct slice key, struct slice value, struct fs_dump_rows *r
     return 1;
 }
 
+static bool is_dumped(const struct inode *i, const struct fs_dump_rows *rows)
+{
+    return i->nlink > 0 || (rows->with_trash && i->trash.names > 0);
+}
+
 static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *rows)
 {
     struct inode i;
     if (key.size != 9 || inode_unpack(key_u64(key, 1), value, &i) != 0)
         return -ERR_CORRUPT;
-    if (i.nlink == 0)
+    if (!is_dumped(&i, rows))
         return 0;
     struct rec_dump_inode r = {.number = i.number,
                                .mode = i.mode,
@@ -183,19 +189,39 @@ uint32_t fs_dump_chunk_index(struct slice key)
 /* ---- pieces of a snapshot ---- */
 
 /* An inode that is not there counts as living: a dump shows damage, and does not hide it. */
-static bool is_orphan(struct fs_view *v, uint64_t number)
+static bool is_orphan(struct fs_view *v, uint64_t number, const struct fs_dump_rows *rows)
 {
     struct inode i;
-    return inode_get(v, number, &i) == 0 && i.nlink == 0;
+    return inode_get(v, number, &i) == 0 && !is_dumped(&i, rows);
 }
 
 /* True of a row if it is of all later ones of the inode in that table, too. */
-static bool is_left_out(struct fs_view *v, struct slice key)
+static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dump_rows *rows)
 {
     uint64_t owner = fs_dump_owner(key);
     uint32_t index = fs_dump_chunk_index(key);
     return key.data[0] != 'i' && owner != 0 && owner != UINT64_MAX &&
-           (is_orphan(v, owner) || (index != 0 && index >= fence_index(v, owner)));
+           (is_orphan(v, owner, rows) || (index != 0 && index >= fence_index(v, owner)));
+}
+
+/* An evicted name has inode 0. It counts all the same, so that a piece has an end. */
+static int add_removed(struct fs_view *v, struct slice key, struct slice value,
+                       struct fs_dump_rows *rows)
+{
+    struct trash_row row;
+    struct inode i = {.mode = S_IFREG};
+    if (trash_unpack(key, value, &row) != 0 ||
+        (!(row.flags & TRASH_EVICTED) && inode_get(v, row.inode, &i) != 0))
+        return -ERR_CORRUPT;
+    struct rec_dump_name r = {.parent = row.dir,
+                              .cookie = row.number,
+                              .inode = i.number,
+                              .type = (uint8_t)inode_type(i.mode),
+                              .name = row.name,
+                              .is_removed = 1};
+    put_rec_dump_name(&rows->names, &r);
+    rows->name_count++;
+    return 1;
 }
 
 static bool is_full(const struct fs_dump_rows *r)
@@ -210,14 +236,17 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
                       struct bytes *ret_last)
 {
     struct slice key, value;
+    bool is_trash = from.bytes[0] == 'V';
+    if (is_trash && !rows->with_trash)
+        return 0;
     int status = row_seek(v, from, 1, &key, &value);
     while (status == 0) {
-        if (is_left_out(v, key)) { /* a removed file may have millions of rows */
+        if (is_left_out(v, key, rows)) { /* a removed file may have millions of rows */
             status =
                 row_seek(v, key_of_u64((char)key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
             continue;
         }
-        int added = fs_dump_add_row(key, value, rows);
+        int added = is_trash ? add_removed(v, key, value, rows) : fs_dump_add_row(key, value, rows);
         if (added < 0)
             return added;
         if (is_full(rows)) {

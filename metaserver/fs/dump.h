@@ -1,7 +1,7 @@
 /* The namespace as records, for dumps: names, extended attributes, chunks, links, inodes, in
  * this order and within each by key. Not in it: sessions and what only they hold (orphans), the
- * trash, deleted chunks, the shard table, and the versions of inodes, which are indexes of this
- * cluster's log. */
+ * trash unless it is asked for, deleted chunks, the shard table, and the versions of inodes, which
+ * are indexes of this cluster's log. */
 #ifndef CAIRN_METASERVER_FS_DUMP_H
 #define CAIRN_METASERVER_FS_DUMP_H
 
@@ -9,6 +9,8 @@
 
 /* Lists of records, encoded one behind the other. */
 struct fs_dump_rows {
+    bool with_trash; /* the caller's wish: also the names in the trash, behind the links, and their
+                        inodes */
     struct bytes names, xattrs, chunks, links, inodes;
     uint32_t name_count, xattr_count, chunk_count, link_count, inode_count;
 };

@@ -120,14 +120,14 @@ static int examine_all(struct disks *d, const struct map *doubtful, struct damag
     return 0;
 }
 
-static void add_name(void *arg, void *file, const char *path)
+static void add_name(void *arg, void *file, const char *path, bool is_removed)
 {
     struct damage *found = arg;
     if (found->name_count == found->name_capacity) {
         found->name_capacity = found->name_capacity * 2 + 16;
         found->names = xrealloc(found->names, found->name_capacity * sizeof *found->names);
     }
-    found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file};
+    found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file, is_removed};
 }
 
 static int compare_names(const void *a, const void *b)

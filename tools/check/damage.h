@@ -8,6 +8,7 @@
 struct damaged_name {
     char *path;
     struct file_report *file; /* the names of one file share it */
+    bool is_removed;          /* the name is in the trash */
 };
 
 /* Its memory grows with the number of damaged files. */

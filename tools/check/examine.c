@@ -241,7 +241,7 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
 static int fetch_attr(struct disks *d, uint64_t inode, struct wire_attr *ret_attr)
 {
     int status = blocking_getattr(d->files, caller_self(), inode, ret_attr);
-    if (status == -ERR_STALE_HANDLE || (status == 0 && ret_attr->nlink == 0))
+    if (status == -ERR_STALE_HANDLE)
         status = -ERR_NO_ENTRY;
     return status ? err_set((enum err) - status, &d->why, "%s", err_text(status)) : 0;
 }

@@ -17,7 +17,8 @@
 /* The name follows it in the file. */
 struct name_head {
     uint64_t parent, inode;
-    uint32_t size, is_directory;
+    uint32_t size;
+    uint16_t is_directory, is_removed;
 };
 
 struct fetch {
@@ -105,7 +106,7 @@ static int add_piece(void *arg, const struct msg_meta_dump_r *r, struct err_text
     struct rec_dump_inode inode;
     for (struct slice at = r->names.raw; rec_dump_name_next(&at, &name);) {
         struct name_head head = {name.parent, name.inode, (uint32_t)name.name.size,
-                                 name.type == INODE_DIRECTORY};
+                                 name.type == INODE_DIRECTORY, name.is_removed};
         (void)fwrite(&head, sizeof head, 1, f->spool->names);
         (void)fwrite(name.name.data, 1, name.name.size, f->spool->names);
     }
@@ -147,8 +148,9 @@ int spool_fetch(struct disks *d, struct spool *s)
     struct fetch f = {.spool = s, .shard_count = d->table.shard_count};
     f.chunks = temporary_file();
     f.further = temporary_file();
-    int status = s->names && f.chunks && f.further ? admin_dump(d->admin, add_piece, &f, &d->why)
-                                                   : temporary_error(&d->why);
+    int status = s->names && f.chunks && f.further
+                     ? admin_dump(d->admin, true, add_piece, &f, &d->why)
+                     : temporary_error(&d->why);
     if (status == 0)
         status = sort_chunks(&f, &d->why);
     if (f.chunks)
@@ -231,7 +233,7 @@ int spool_paths(struct spool *s, const struct map *wanted, spool_path_fn *each, 
         if (!value)
             continue;
         build_path(&directories, head.parent, text, &path);
-        each(arg, value, (const char *)path.data);
+        each(arg, value, (const char *)path.data, head.is_removed);
     }
     int status = is_good && !ferror(s->names) ? 0 : temporary_error(why);
     for (struct map_entry *e; (e = map_next(&directories, &cursor));)

@@ -16,7 +16,7 @@ struct named_chunk {
 };
 
 struct spool {
-    uint64_t file_count;        /* regular ones */
+    uint64_t file_count;        /* regular ones, with those in the trash */
     struct named_chunk *chunks; /* mapped; ordered by copies, shard and id */
     size_t chunk_count;
     FILE *names; /* private */
@@ -28,7 +28,7 @@ void spool_release(struct spool *s);
 
 /* Calls `each` for every name of the inodes that are keys of `wanted`. The path is that of the
  * moment of the dump, and is borrowed. Holds the names of all directories in memory meanwhile. */
-typedef void spool_path_fn(void *arg, void *value, const char *path);
+typedef void spool_path_fn(void *arg, void *value, const char *path, bool is_removed);
 int spool_paths(struct spool *s, const struct map *wanted, spool_path_fn *each, void *arg,
                 struct err_text *why);
 

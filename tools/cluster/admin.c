@@ -47,13 +47,15 @@ int admin_jobs(struct blocking_client *b, struct bytes *out, struct msg_job_list
     return status ? status : decode_job_list_r(bytes_slice(out), ret_jobs);
 }
 
-int admin_dump(struct blocking_client *b, dump_piece_fn *each, void *arg, struct err_text *why)
+int admin_dump(struct blocking_client *b, bool with_trash, dump_piece_fn *each, void *arg,
+               struct err_text *why)
 {
     struct bytes body = {0}, answer = {0};
     struct msg_meta_dump_r r = {.end = 0};
     int status = 0;
     while (status == 0 && !r.end) {
-        encode_meta_dump(&body, &(struct msg_meta_dump){.dump = r.dump, .after = r.last});
+        encode_meta_dump(&body, &(struct msg_meta_dump){
+                                    .dump = r.dump, .after = r.last, .with_trash = with_trash});
         status = admin_ask(b, MSG_meta_dump, &body, MSG_meta_dump_r, &answer, why);
         if (status == 0)
             status = decode_meta_dump_r(bytes_slice(&answer), &r);

@@ -26,7 +26,8 @@ int admin_plan(struct blocking_client *b, const struct target_set *set, struct b
 /* Fetches one snapshot of the namespace, and calls `each` for its pieces until that returns an
  * error. The piece is borrowed. */
 typedef int dump_piece_fn(void *arg, const struct msg_meta_dump_r *piece, struct err_text *why);
-int admin_dump(struct blocking_client *b, dump_piece_fn *each, void *arg, struct err_text *why);
+int admin_dump(struct blocking_client *b, bool with_trash, dump_piece_fn *each, void *arg,
+               struct err_text *why);
 
 enum drain_match {
     DRAIN_SAME,   /* just these targets */

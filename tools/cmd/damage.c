@@ -47,7 +47,8 @@ static void print_name(const struct damaged_name *name)
         (void)printf("lost the last %s of %s", lost, text_bytes(f->size, at));
     else
         (void)printf("lost %s, first at %s", lost, text_bytes(f->first_lost, at));
-    (void)printf("   changed %s%s\n", changed, f->may_return ? "   (not final)" : "");
+    (void)printf("   changed %s%s%s\n", changed, f->may_return ? "   (not final)" : "",
+                 name->is_removed ? "   (in the trash)" : "");
 }
 
 static void print_json(const struct damage *found)
@@ -57,12 +58,13 @@ static void print_json(const struct damage *found)
         const struct file_report *f = found->names[i].file;
         json_array_append_new(
             list,
-            json_pack("{s:o s:o s:o s:o s:o s:o s:I s:b s:b}", "path",
+            json_pack("{s:o s:o s:o s:o s:o s:o s:I s:b s:b s:b}", "path",
                       json_of_text(found->names[i].path), "inode", json_of_number(f->inode), "size",
                       json_of_number(f->size), "lost_bytes", json_of_number(f->lost_bytes),
                       "first_lost", json_of_number(f->first_lost), "good_size",
                       json_of_number(f->good_size), "mtime_ns", (json_int_t)f->mtime_ns, "final",
-                      !f->may_return, "copies_differ", f->differs));
+                      !f->may_return, "copies_differ", f->differs, "in_trash",
+                      found->names[i].is_removed));
     }
     json_print(json_pack("{s:i s:o s:o s:o}", "version", 1, "files",
                          json_of_number(found->file_count), "unchecked",
@@ -72,9 +74,11 @@ static void print_json(const struct damage *found)
 static int summarize(const struct damage *found)
 {
     char all[TEXT_SIZE], some[TEXT_SIZE];
-    bool may_return = false;
-    for (size_t i = 0; i < found->name_count; i++)
+    bool may_return = false, has_removed = false;
+    for (size_t i = 0; i < found->name_count; i++) {
         may_return = may_return || found->names[i].file->may_return;
+        has_removed = has_removed || found->names[i].is_removed;
+    }
     (void)fflush(stdout);
     (void)fprintf(stderr, "%s %s, %s damaged\n", text_count(found->file_count, all),
                   text_plural(found->file_count, "file", "files"),
@@ -82,6 +86,9 @@ static int summarize(const struct damage *found)
     if (may_return)
         (void)fprintf(stderr, "not final: a server that is away or being refilled may have the "
                               "bytes; start all servers, and check again\n");
+    if (has_removed)
+        (void)fprintf(stderr, "a damaged file counts while it can be restored; to give it up: "
+                              "cairn trash purge cairn:/PATH\n");
     if (found->differing_count > 0)
         (void)fprintf(stderr, "copies that differ are a defect: keep the output of cairn file "
                               "locate, and report it; then rewrite the file\n");
@@ -101,8 +108,10 @@ static int list_damage(struct disks *d, const struct arguments *a)
     if (status == 0) {
         status = damage_tell(d, &found); /* before a reader of the output can end this process */
         for (size_t i = 0; !a->is_json && i < found.name_count; i++)
-            option_given(a, "null") ? (void)printf("%s%c", found.names[i].path, 0)
-                                    : print_name(&found.names[i]);
+            if (!option_given(a, "null"))
+                print_name(&found.names[i]);
+            else if (!found.names[i].is_removed)
+                (void)printf("%s%c", found.names[i].path, 0);
         if (a->is_json)
             print_json(&found);
         code = summarize(&found);
@@ -158,17 +167,24 @@ const struct command command_damage_ls = {
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"null", '0', OPTION_SWITCH, NULL,
-                 "print only the paths, each ended by a zero byte"},
+                 "only the paths outside the trash, each ended by a zero byte"},
                 {"if-due", 0, OPTION_SWITCH, NULL,
                  "only if the last check is a week old, or data may have been lost since"}},
 };
 
 /* ---- truncate ---- */
 
+/* NULL: there is none. */
+static const char *obstacle_of(const struct damaged_name *name)
+{
+    return name->is_removed ? "it is in the trash; restore or purge it"
+                            : file_cut_obstacle(name->file);
+}
+
 static void print_cut(const struct damaged_name *name)
 {
     const struct file_report *f = name->file;
-    const char *why_not = file_cut_obstacle(f);
+    const char *why_not = obstacle_of(name);
     print_path(name->path);
     if (why_not)
         (void)printf("stays (first lost byte: %llu): %s\n", (unsigned long long)f->first_lost,
@@ -218,12 +234,12 @@ static int cut_all(struct disks *d, struct damage *found, bool is_agreed)
     bool has_some = false;
     for (size_t i = 0; i < found->name_count; i++) {
         print_cut(&found->names[i]);
-        has_some = has_some || !file_cut_obstacle(found->names[i].file);
+        has_some = has_some || !obstacle_of(&found->names[i]);
     }
     (void)fflush(stdout);
     int code = has_some ? confirm_or_refuse(is_agreed, "cut these files?") : EXIT_GOOD;
     for (size_t i = 0; code == EXIT_GOOD && i < found->name_count; i++)
-        if (found->names[i].file->lost_bytes > 0 && !file_cut_obstacle(found->names[i].file))
+        if (found->names[i].file->lost_bytes > 0 && !obstacle_of(&found->names[i]))
             (void)cut(d, &found->names[i], found);
     int status = damage_tell(d, found);
     if (status != 0)

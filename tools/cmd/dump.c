@@ -40,7 +40,8 @@ static int run_meta_dump(const struct arguments *a)
         code = connect_admin(cluster, &client);
     if (code != EXIT_GOOD)
         return code;
-    int status = admin_dump(client, print_piece, &(struct printing){.has_header = false}, &why);
+    int status =
+        admin_dump(client, false, print_piece, &(struct printing){.has_header = false}, &why);
     (void)blocking_stop(client);
     if (status != 0)
         return complain(status, "the dump is not complete (%s)", why.text);

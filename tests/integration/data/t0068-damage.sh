@@ -82,9 +82,10 @@ check "to the last good byte" equal "$(cd "$M" && stat -c %s gone short far midd
 check "the rest is listed" equal "$(listed)" "/last /middle "
 check "and only that is unreadable" equal "$(unreadable)" "/last /middle "
 rm "$M/middle" && truncate -s 49152 "$M/last"
-check "no damage is left" "$cairn" damage ls
+refuse "a removed file still counts" 1 "^/middle .*in the trash" "$cairn" damage ls
 check "health says where the last lost chunk may be" says "LOST .*cairn trash purge"
 purge_trash
+check "no damage is left" "$cairn" damage ls
 check "nor a lost chunk" wait_for 30 eval '! says "LOST|DAMAGED"'
 
 # ---- two servers burn
