@@ -10,6 +10,9 @@
 #include "tools/cluster/targets.h"
 #include "tools/report/progress.h"
 
+#define TRASH_KEEPS_REPLICAS \
+    "files in the trash keep their number of replicas; to give them up: cairn trash purge PATH"
+
 enum { JOB_NAME_MAX = 16 };
 
 /* "d-17": the letter tells the kind. */

@@ -102,6 +102,18 @@ static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_
     }
 }
 
+/* df counts the trash as free, and `cairn replicas set` does not reach it. A drain does not purge
+ * it unasked: the operator may rather add a server. */
+static void print_trash(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    char size[TEXT_SIZE];
+    if (s->trash_bytes > 0 && (c->check == JOB_CHECK_SPACE || c->check == JOB_CHECK_FULLEST))
+        (void)fprintf(out, "        the trash takes %s; to free that: cairn trash purge cairn:/\n",
+                      text_bytes(s->trash_bytes, size));
+    if (s->trash_names > 0 && c->check == JOB_CHECK_COPIES)
+        (void)fprintf(out, "        " TRASH_KEEPS_REPLICAS "\n");
+}
+
 void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set *set,
                 const struct msg_job_plan_r *plan)
 {
@@ -124,8 +136,10 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
         (void)fprintf(out, " %s %-10s ", c.is_good ? "\xe2\x9c\x93" : "\xe2\x9c\x97",
                       check_name(c.check));
         print_check(out, s, &c);
-        if (!c.is_good)
-            print_fix(out, s, &c);
+        if (c.is_good)
+            continue;
+        print_fix(out, s, &c);
+        print_trash(out, s, &c);
     }
 }
 
