@@ -16,7 +16,8 @@ enum {
 struct check {
     const struct maintenance_request *request;
     const struct shard_table *table;
-    bool *is_named; /* by the table's order of targets */
+    bool *is_named;   /* by the table's order of targets */
+    bool *is_resting; /* the same: its server is in maintenance */
 };
 
 static size_t index_of(const struct check *c, uint32_t target)
@@ -31,7 +32,7 @@ static bool stays(const struct check *c, size_t at)
     const struct cluster_view *view = c->request->view;
     const struct target *t = &c->table->targets[at];
     const struct target_view *seen = plan_view_of(view, t->id);
-    if (c->is_named[at] || t->admin == TARGET_MAINTENANCE)
+    if (c->is_named[at] || c->is_resting[at])
         return false;
     return t->state == TARGET_UP && seen && view->now_ms < seen->heard_ms + SILENT_MS;
 }
@@ -204,6 +205,16 @@ int maintenance_check_removal(const struct shard_table *table, const struct rec_
         maintenance_covers(table, going->address) ? "in maintenance" : "on a drained server");
 }
 
+/* A target that drains cannot also be in maintenance, but it goes down with its host. Until the
+ * drain ends, it may have a shard's last copy. */
+static void add_draining(const struct shard_table *table, bool *is_going)
+{
+    const struct target *all = table->targets;
+    for (unsigned i = 0; i < table->target_count; i++)
+        for (unsigned k = 0; all[i].admin == TARGET_DRAINING && k < table->target_count; k++)
+            is_going[i] |= is_going[k] && strcmp(all[i].host, all[k].host) == 0;
+}
+
 int maintenance_check(const struct maintenance_request *request, struct err_text *why)
 {
     struct check c = {.request = request, .table = request->view->table};
@@ -219,9 +230,15 @@ int maintenance_check(const struct maintenance_request *request, struct err_text
     while (rec_target_ref_next(&cursor, &ref))
         if (shard_table_target(c.table, ref.target))
             c.is_named[index_of(&c, ref.target)] = true;
+    c.is_resting = xcalloc(c.table->target_count + 1, sizeof *c.is_resting);
+    for (unsigned i = 0; i < c.table->target_count; i++)
+        c.is_resting[i] = c.table->targets[i].admin == TARGET_MAINTENANCE;
+    add_draining(c.table, c.is_named);
+    add_draining(c.table, c.is_resting);
     int status = check_shards(&c, why);
     if (status == 0)
         status = check_metas(&c, why);
     free(c.is_named);
+    free(c.is_resting);
     return status;
 }

@@ -67,8 +67,26 @@ static int check_back(const struct msg_status_r *s, const struct rec_target_stat
     return 0;
 }
 
-int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
-                             struct err_text *why)
+static int check_drained(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct err_text *why)
+{
+    char name[TARGET_NAME_MAX];
+    uint32_t needed = metaserver_needed_at(s, t->address);
+    (void)target_name(s, t->target, name);
+    if (t->admin != TARGET_DRAINING)
+        return err_set(ERR_REFUSED, why, "the drain of %s was cancelled; run this command again",
+                       name);
+    if (t->slots > 0)
+        return err_set(ERR_BUSY, why, "%s is being drained, and has %u shards left", name,
+                       t->slots);
+    return needed ? err_set(ERR_BUSY, why, "the majority needs metaserver m%u", needed) : 0;
+}
+
+typedef int target_check_fn(const struct msg_status_r *s, const struct rec_target_status *t,
+                            struct err_text *why);
+
+static int await(struct blocking_client *b, const struct target_set *set, target_check_fn *check,
+                 struct err_text *why)
 {
     for (unsigned try = 0;; try++) {
         struct bytes bytes = {0};
@@ -77,10 +95,22 @@ int maintenance_await_return(struct blocking_client *b, const struct target_set 
         int status = status_fetch(b, &bytes, &s, why);
         for (unsigned i = 0; status == 0 && i < set->count; i++)
             if (target_find(&s, set->refs[i].target, &t))
-                status = check_back(&s, &t, why);
+                status = check(&s, &t, why);
         bytes_release(&bytes);
         if (!may_come_back(status))
             return status;
         pause_for(why, try);
     }
+}
+
+int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
+                             struct err_text *why)
+{
+    return await(b, set, check_back, why);
+}
+
+int maintenance_await_drained(struct blocking_client *b, const struct target_set *set,
+                              struct err_text *why)
+{
+    return await(b, set, check_drained, why);
 }

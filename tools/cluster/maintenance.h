@@ -1,4 +1,4 @@
-/* Asking for a maintenance, and waiting for it. One thread. While they wait, both functions say on
+/* Asking for a maintenance, and waiting for it. One thread. While they wait, the functions say on
  * standard error for what. They wait without a limit, also through a change of the leader. */
 #ifndef CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
 #define CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
@@ -19,5 +19,10 @@ int maintenance_begin(struct blocking_client *b, const struct maintenance_order 
  * that have failed, or hold nothing any more, are left out. */
 int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
                              struct err_text *why);
+
+/* Until these draining targets hold nothing, and the majority can do without their machines.
+ * -ERR_REFUSED: one is active again. */
+int maintenance_await_drained(struct blocking_client *b, const struct target_set *set,
+                              struct err_text *why);
 
 #endif

@@ -221,6 +221,20 @@ uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address
     return 2 * staying > voters ? 0 : metaserver_at(s, address);
 }
 
+bool targets_have_drained_server(const struct msg_status_r *s, const struct target_set *set)
+{
+    struct rec_target_status t, other;
+    for (unsigned i = 0; i < set->count; i++) {
+        bool is_alone = target_find(s, set->refs[i].target, &t) && t.admin == TARGET_DRAINING;
+        for (unsigned k = 0; is_alone && k < set->count; k++)
+            is_alone = !target_find(s, set->refs[k].target, &other) ||
+                       other.admin == TARGET_DRAINING || !is_same_server(&t, &other);
+        if (is_alone)
+            return true;
+    }
+    return false;
+}
+
 static bool has_namesake(const struct msg_status_r *s, const struct target_set *set,
                          const struct rec_target_status *t, bool is_up)
 {

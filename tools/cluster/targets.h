@@ -54,6 +54,8 @@ uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address
 unsigned targets_drop_successors(const struct msg_status_r *s, struct target_set *set);
 /* The other way round, for what only those need that do return. */
 unsigned targets_drop_predecessors(const struct msg_status_r *s, struct target_set *set);
+/* True if all disks that the set has of some server are draining. */
+bool targets_have_drained_server(const struct msg_status_r *s, const struct target_set *set);
 struct wire_list target_refs(const struct target_set *set);
 
 /* With the targets of a job, ascending as the metaservers keep them: the same; some in common. */

@@ -111,14 +111,15 @@ static unsigned count_in(const struct order *o, enum target_admin admin)
     return count;
 }
 
-/* One that is drained would be filled again. */
-static struct target_set only_in(const struct order *o, enum target_admin admin)
+/* `admins`: a bit for each enum target_admin. */
+static struct target_set only_in(const struct order *o, unsigned admins)
 {
     struct target_set set = o->set;
     struct rec_target_status t;
     set.count = 0;
     for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t) && t.admin == admin)
+        if (target_find(&o->status, o->set.refs[i].target, &t) && t.admin <= TARGET_MAINTENANCE &&
+            (admins >> t.admin & 1))
             set.refs[set.count++] = o->set.refs[i];
     return set;
 }
@@ -131,7 +132,7 @@ static int end_maintenance(struct order *o, bool waits)
     if (status != 0)
         return complain(status, "no status of the cluster (%s)", why.text);
     unsigned draining = count_in(o, TARGET_DRAINING);
-    o->set = only_in(o, TARGET_MAINTENANCE);
+    o->set = only_in(o, 1u << TARGET_MAINTENANCE);
     if (o->set.count == 0)
         return complain_text(waits ? EXIT_GOOD : EXIT_NOTHING,
                              "%s is not in maintenance: nothing to end\n"
@@ -145,6 +146,20 @@ static int end_maintenance(struct order *o, bool waits)
     return EXIT_GOOD;
 }
 
+/* A loop over all servers must get past one that is drained whole. */
+static int pass_drained(struct order *o, bool waits)
+{
+    struct err_text why = {""};
+    int status =
+        waits ? maintenance_await_drained(o->client, &o->set, &why)
+              : err_set(ERR_REFUSED, &why,
+                        "it is drained, and needs none; --wait returns when it may be restarted");
+    if (status != 0)
+        return admin_refused(o, status, "go into maintenance", &why);
+    (void)printf("%s is drained: it may be restarted without a maintenance\n", o->set.text);
+    return EXIT_GOOD;
+}
+
 static int begin_maintenance(struct order *o, const struct arguments *a, uint64_t for_ms)
 {
     struct err_text why = {""};
@@ -152,10 +167,15 @@ static int begin_maintenance(struct order *o, const struct arguments *a, uint64_
     if (targets_drop_predecessors(&o->status, &o->set) > 0)
         (void)printf(
             "the dead disk that had the name before is left out: its copies are rebuilt\n");
-    if (count_in(o, TARGET_DRAINING))
+    if (count_in(o, TARGET_DRAINING) == o->set.count)
+        return pass_drained(o, option_given(a, "wait"));
+    if (targets_have_drained_server(&o->status, &o->set))
         return admin_refused(
             o, -ERR_REFUSED, "go into maintenance",
-            &(struct err_text){"it is drained, and would be filled again; remove or activate it"});
+            &(struct err_text){"one of them is drained whole; name that one by itself"});
+    /* A drained disk keeps its state, or it would be filled again. The leader counts it as away
+     * with the other disks of its server. */
+    o->set = only_in(o, 1u << TARGET_ACTIVE | 1u << TARGET_MAINTENANCE);
     struct maintenance_order order = {.set = &o->set,
                                       .for_ms = for_ms,
                                       .force = option_given(a, "force"),

@@ -147,6 +147,24 @@ static int may_go(uint32_t a, uint32_t b)
     return status;
 }
 
+static void a_draining_disk_goes_with_its_host(void)
+{
+    start_machines(2);
+    struct chain_view chain = shard_table_chain(&l.f.table, 2, 0);
+    uint32_t one = chain.member[0], other = chain.member[1];
+    memset(metas, 0, sizeof metas);
+    CU_ASSERT_EQUAL_FATAL(fixture_register(&l.f, l.f.table.target_count + 1, 1), 0);
+    struct target *beside = &l.f.table.targets[l.f.table.target_count - 1]; /* it has no slots */
+    memcpy(beside->host, shard_table_target(&l.f.table, other)->host, sizeof beside->host);
+    leader_heard(&l, beside->id);
+    leader_set_admin(&l, other, TARGET_DRAINING);
+    CU_ASSERT(may_go(one, 0) == 0 && may_go(beside->id, 0) == 0);
+    CU_ASSERT_EQUAL(may_go(one, beside->id), -ERR_REFUSED);
+    leader_set_admin(&l, beside->id, TARGET_MAINTENANCE);
+    CU_ASSERT_EQUAL(may_go(one, 0), -ERR_LOCKED);
+    leader_release(&l);
+}
+
 /* The other copy counts only while it is heard, in sync, and not about to go itself. */
 static void a_copy_stays(void)
 {
@@ -230,15 +248,16 @@ static void a_removal_keeps_the_promise(void)
     finish();
 }
 
-#define TESTS(T)                        \
-    T(a_copy_stays)                     \
-    T(a_majority_stays)                 \
-    T(a_drained_machine_does_not_count) \
-    T(a_removal_keeps_the_promise)      \
-    T(is_waited_for)                    \
-    T(last_copy_is_copied)              \
-    T(failed_disk)                      \
-    T(no_storm)                         \
+#define TESTS(T)                          \
+    T(a_copy_stays)                       \
+    T(a_majority_stays)                   \
+    T(a_drained_machine_does_not_count)   \
+    T(a_removal_keeps_the_promise)        \
+    T(a_draining_disk_goes_with_its_host) \
+    T(is_waited_for)                      \
+    T(last_copy_is_copied)                \
+    T(failed_disk)                        \
+    T(no_storm)                           \
     T(receives_nothing)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
