@@ -55,7 +55,7 @@ void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, stru
         fuse_reply_err(req, EINVAL);
         return;
     }
-    if (ask.code != MSG_trash_list && ask.code != MSG_trash_dir && !d->is_writable) {
+    if (!client_trash_only_reads(ask.code) && !d->is_writable) {
         reply(req, -ERR_READ_ONLY, 0, slice_of(NULL, 0));
         return;
     }

@@ -97,6 +97,7 @@ static int check_watcher(const struct rpc_request *request, struct err_text *why
     case MSG_job_list:
     case MSG_client_list:
     case MSG_session_list:
+    case MSG_quota_list:
         return 0;
     default:
         return err_set(

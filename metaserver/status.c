@@ -135,7 +135,10 @@ static void fill_quotas(struct metaserver *m, const struct rpc_remote *remote,
             continue;
         r->quota_percent = percent;
         *ret_fullest = q;
-        r->quota_path = slice_str(tells_path ? ret_fullest->path : "");
+    }
+    if (r->quotas_nearly_full > 0 && tells_path) {
+        (void)fs_quota_find_path(meta_view(m), ret_fullest, &(unsigned){0});
+        r->quota_path = slice_str(ret_fullest->path);
     }
 }
 

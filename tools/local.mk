@@ -97,6 +97,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/job_wait.c %D%/report/job_wait.h \
     %D%/report/plan_text.c \
     %D%/report/progress.c %D%/report/progress.h \
+    %D%/report/quotas.c %D%/report/quotas.h \
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \
     %D%/report/survey.c %D%/report/survey.h \

@@ -474,11 +474,12 @@ struct client_call {
 /* A mount reports each request of the kernel. The client counts the requests of a tool itself. */
 void client_count_call(struct client *c, const struct client_call *call);
 
-/* Sends one of the trash_ requests of messages.tbl, after all queued changes. The client replaces
- * the caller and `top` in `body`, so that a mount can pass on what any program has written.
- * -ERR_INVALID for another code. The client's cache follows by recalls. */
+/* Sends one of the trash_ requests of messages.tbl, meta_usage or quota_near, after all queued
+ * changes. The client replaces the caller and `top` in `body`, so that a mount can pass on what any
+ * program has written. -ERR_INVALID for another code. The client's cache follows by recalls. */
 void client_trash(struct client *c, const struct client_caller *who, uint64_t top, uint16_t code,
                   struct slice body, client_reply_fn *done, void *arg);
+bool client_trash_only_reads(uint16_t code); /* true of those that are queries; any thread */
 
 struct client_counters {
     uint64_t metadata_calls, metadata_repeats; /* rpcs sent; rpcs sent again */

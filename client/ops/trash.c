@@ -1,4 +1,4 @@
-/* Requests about the trash, passed on in the name of a caller. */
+/* Requests about the trash and quotas, passed on in the name of a caller. */
 #include "client/core/meta_op.h"
 #include "common/wire/prim.h"
 
@@ -12,13 +12,20 @@ static void finish(struct meta_op *op, int status, struct rpc_reply *reply)
         op->fn.reply(op->arg, status, 0, slice_of(NULL, 0), reply ? reply->detail : "");
 }
 
-/* A listing shows what this client has just removed. */
+/* A listing shows what this client has just changed. */
 static void on_synced(void *arg, int status)
 {
+    struct meta_op *op = arg;
     if (status == 0)
-        meta_op_start(arg, META_READ, MSG_trash_list);
+        meta_op_start(op, META_READ, (uint16_t)op->flags);
     else
-        meta_op_fail(arg, status);
+        meta_op_fail(op, status);
+}
+
+bool client_trash_only_reads(uint16_t code)
+{
+    return code == MSG_trash_list || code == MSG_trash_dir || code == MSG_meta_usage ||
+           code == MSG_quota_near;
 }
 
 void client_trash(struct client *c, const struct client_caller *who, uint64_t top, uint16_t code,
@@ -29,8 +36,8 @@ void client_trash(struct client *c, const struct client_caller *who, uint64_t to
     struct wire_caller claimed;
     uint64_t claimed_top;
     /* T3: a mount passes on no other request, and none in another name. */
-    if ((!is_change && code != MSG_trash_list && code != MSG_trash_dir) ||
-        !get_caller(&in, &claimed) || !get_u64(&in, &claimed_top)) {
+    if ((!is_change && !client_trash_only_reads(code)) || !get_caller(&in, &claimed) ||
+        !get_u64(&in, &claimed_top)) {
         done(arg, -ERR_INVALID, 0, slice_of(NULL, 0), "");
         return;
     }
@@ -39,7 +46,8 @@ void client_trash(struct client *c, const struct client_caller *who, uint64_t to
     put_caller(&op->call.body, meta_caller(who));
     put_u64(&op->call.body, top);
     bytes_append(&op->call.body, in.at, (size_t)(in.end - in.at));
-    if (code == MSG_trash_list)
+    op->flags = code;
+    if (!is_change && code != MSG_trash_dir)
         client_sync(c, on_synced, op);
     else
         meta_op_start(op, is_change ? META_CHANGE : META_READ, code);

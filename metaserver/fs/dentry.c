@@ -117,3 +117,18 @@ int name_check(struct slice name)
         return -ERR_INVALID;
     return 0;
 }
+
+int dentry_of_directory(struct fs_view *v, const struct inode *dir, uint64_t after,
+                        unsigned *budget, struct dentry *ret)
+{
+    struct slice key, value;
+    struct row_key from = key_of_pair('D', dir->parent, after + 1);
+    int status = row_seek(v, from, 9, &key, &value);
+    for (; status == 0 && *budget > 0; --*budget) {
+        status = dentry_unpack(key, value, ret);
+        if (status != 0 || ret->inode == dir->number)
+            return status;
+        status = row_next(v, from, 9, &key, &value);
+    }
+    return status ? status : -ERR_LIMIT;
+}

@@ -201,10 +201,13 @@ bool fs_has_leftovers(struct fs_view *view);
 struct fs_quota {
     uint64_t dir;
     struct quota_amount limit, used; /* limit 0 = none */
-    char path[QUOTA_PATH_MAX + 1];
+    char path[QUOTA_PATH_MAX + 1];   /* when it was last set */
 };
 /* The first quota with dir > after; -ERR_NO_ENTRY. */
 int fs_next_quota(struct fs_view *view, uint64_t after, struct fs_quota *ret);
+/* Brings q->path up to date. False: that takes too long, or the path does not fit; the old one then
+ * ends with the inode number. Adds the rows that it has read to *reads. */
+bool fs_quota_find_path(struct fs_view *view, struct fs_quota *q, unsigned *reads);
 /* The directory of the inode's nearest quota; 0 = none, or no such inode. */
 uint64_t fs_quota_of(struct fs_view *view, uint64_t inode);
 /* The log index of the last pause; 0 = there was none. */

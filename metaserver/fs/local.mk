@@ -38,7 +38,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_trash.c \
     %D%/op_xattr.c \
     %D%/ops.tbl \
-    %D%/query.c %D%/query_trash.c \
+    %D%/query.c %D%/query_quota.c %D%/query_trash.c \
     %D%/removal.c %D%/removal.h \
     %D%/quota.c %D%/quota.h \
     %D%/restore.c %D%/restore.h %D%/restore_newer.c \

@@ -111,26 +111,17 @@ int query_trash_list(struct query *q, const struct msg_trash_list *m)
 
 /* ---- their paths ---- */
 
-/* No row leads from an inode to its name, so the parent's entries are searched. */
 static int find_name(struct fs_view *v, const struct inode *dir, uint64_t after,
                      struct msg_trash_dir_r *reply)
 {
-    struct slice key, value;
     struct dentry d = {.cookie = 0};
-    struct row_key from = key_of_pair('D', dir->parent, after + 1);
-    int status = row_seek(v, from, 9, &key, &value);
-    for (unsigned n = 0; status == 0 && n < NAMES_MAX; n++) {
-        status = dentry_unpack(key, value, &d);
-        if (status)
-            return status;
-        if (d.inode == dir->number) {
-            reply->name = d.name;
-            return 0;
-        }
-        status = row_next(v, from, 9, &key, &value);
-    }
-    reply->cookie = status == 0 ? d.cookie : 0; /* at the end: it was renamed meanwhile */
-    return status == -ERR_NO_ENTRY ? 0 : status;
+    unsigned budget = NAMES_MAX;
+    int status = dentry_of_directory(v, dir, after, &budget, &d);
+    if (status == 0)
+        reply->name = d.name;
+    if (status == -ERR_LIMIT)
+        reply->cookie = d.cookie;
+    return status == -ERR_LIMIT || status == -ERR_NO_ENTRY ? 0 : status; /* renamed meanwhile */
 }
 
 static int get_name(struct trash_scope *s, uint64_t after, struct msg_trash_dir_r *reply)

@@ -350,27 +350,3 @@ void fs_quota_statfs(struct fs_view *v, uint64_t inode, struct msg_meta_statfs_r
         r->file_count = used.files;
     }
 }
-
-int query_quota_list(struct query *q, const struct msg_quota_list *m)
-{
-    struct fs_quota one = {.dir = m->after};
-    struct bytes rows = {0};
-    struct msg_quota_list_r reply = {.has_sums = fs_has_sums(q->view)};
-    int status = 0;
-    while (rows.size < FS_READDIR_BYTES_MAX &&
-           (status = fs_next_quota(q->view, one.dir, &one)) == 0) {
-        put_rec_quota_info(&rows, &(struct rec_quota_info){.dir = one.dir,
-                                                           .path = slice_str(one.path),
-                                                           .bytes = one.used.bytes,
-                                                           .files = one.used.files,
-                                                           .bytes_max = one.limit.bytes,
-                                                           .files_max = one.limit.files});
-        reply.quotas.count++;
-    }
-    reply.quotas.raw = bytes_slice(&rows);
-    reply.end = status == -ERR_NO_ENTRY;
-    if (status == 0 || reply.end)
-        encode_quota_list_r(q->out, &reply);
-    bytes_release(&rows);
-    return reply.end ? 0 : status;
-}

@@ -415,6 +415,11 @@ int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
 void dentry_put(struct fs *fs, uint64_t parent, uint64_t cookie, uint64_t inode, uint32_t mode,
                 struct slice name);
 void dentry_remove(struct fs *fs, uint64_t parent, uint64_t cookie);
+/* The entry of a directory in its parent. No row leads there, so this searches the parent behind
+ * the cookie `after`, and takes each entry off *budget. -ERR_LIMIT: that is used up, and *ret is
+ * the last entry seen; -ERR_NO_ENTRY. */
+int dentry_of_directory(struct fs_view *v, const struct inode *dir, uint64_t after,
+                        unsigned *budget, struct dentry *ret);
 bool directory_is_empty(struct fs_view *v, uint64_t number);
 int name_check(struct slice name); /* -ERR_INVALID, -ERR_NAME_TOO_LONG */
 

@@ -1,10 +1,14 @@
 /* cairn du: the sums that the metaservers keep for each directory. */
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 
+#include "common/base/xalloc.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
+#include "tools/trash/top.h"
 
 struct listing {
     json_t *list; /* NULL: lines of text */
@@ -22,14 +26,8 @@ static void print_line(struct listing *l, const char *path, const struct client_
                     text_count(u->files, files), text_count(u->dirs, dirs), path);
 }
 
-static int du_each(void *arg, struct blocking_client *b, const char *path)
+static int show(struct listing *l, const char *path, int status, struct client_usage u)
 {
-    struct listing *l = arg;
-    struct wire_attr attr;
-    struct client_usage u;
-    int status = blocking_resolve(b, caller_self(), path, &attr);
-    if (status == 0)
-        status = blocking_usage(b, caller_self(), attr.inode, &u);
     if (status == -ERR_NOT_SUPPORTED || (status == 0 && !u.is_complete))
         return complain_text(EXIT_REFUSED,
                              "%s: the cluster has no sums yet; it counts its files in the "
@@ -47,10 +45,82 @@ static int du_each(void *arg, struct blocking_client *b, const char *path)
     return EXIT_GOOD;
 }
 
+static int du_each(void *arg, struct blocking_client *b, const char *path)
+{
+    struct wire_attr attr;
+    struct client_usage u = {.bytes = 0};
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    if (status == 0)
+        status = blocking_usage(b, caller_self(), attr.inode, &u);
+    return show(arg, path, status, u);
+}
+
+/* ---- through a mount, which needs no key ---- */
+
+/* -ERR_CROSS_DEVICE: no mount tells it. */
+static int ask_mount(const char *word, struct client_usage *ret)
+{
+    struct trash_top top;
+    struct bytes body = {0}, out = {0};
+    struct msg_meta_usage_r r;
+    int status = trash_top_in_mount(word, &top);
+    if (status != 0)
+        return status;
+    encode_meta_usage(&body, &(struct msg_meta_usage){.inode = top.inode});
+    status = trash_ask(&top, MSG_meta_usage, &body, &out);
+    if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
+        *ret = (struct client_usage){
+            .is_complete = r.is_complete, .bytes = r.bytes, .files = r.files, .dirs = r.dirs};
+    bytes_release(&body);
+    bytes_release(&out);
+    trash_top_close(&top);
+    return status == -ERR_VERSION || status == -ERR_READ_ONLY ? -ERR_CROSS_DEVICE
+                                                              : status; /* too old */
+}
+
+struct measured {
+    int status;
+    struct client_usage usage;
+};
+
+static struct measured measure(const char *word)
+{
+    struct measured m = {.usage = {.is_complete = true, .files = 1}};
+    struct place place;
+    struct stat st;
+    if (lstat(word, &st) != 0 || S_ISDIR(st.st_mode))
+        m.status = ask_mount(word, &m.usage);
+    else if (place_parse(word, &place) == 0 && !place.cluster[0])
+        m.status = -ERR_CROSS_DEVICE;
+    else
+        m.usage.bytes = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0;
+    return m;
+}
+
+/* False: some word needs a key, and nothing was printed. */
+static bool du_in_mounts(const struct arguments *a, struct listing *l, int *code)
+{
+    struct measured *all = xcalloc(a->word_count, sizeof *all);
+    struct place place;
+    unsigned count = 0;
+    while (count < a->word_count &&
+           (all[count] = measure(a->words[count])).status != -ERR_CROSS_DEVICE)
+        count++;
+    for (unsigned i = 0; count == a->word_count && i < count; i++) {
+        const char *path = place_parse(a->words[i], &place) == 0 ? place.path : a->words[i];
+        int its = show(l, path, all[i].status, all[i].usage);
+        *code = its > *code ? its : *code;
+    }
+    free(all);
+    return count == a->word_count;
+}
+
 static int run_du(const struct arguments *a)
 {
     struct listing l = {.list = a->is_json ? json_array() : NULL};
-    int code = places_each(a, 0, du_each, &l);
+    int code = EXIT_GOOD;
+    if (!du_in_mounts(a, &l, &code))
+        code = places_each(a, 0, du_each, &l);
     if (l.list)
         json_print(l.list);
     return code;

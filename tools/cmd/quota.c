@@ -13,6 +13,8 @@
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
+#include "tools/report/quotas.h"
+#include "tools/trash/top.h"
 
 enum {
     TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
@@ -186,19 +188,6 @@ const struct command command_quota_rm = {
 
 /* ---- ls ---- */
 
-static json_t *json_of_limit(uint64_t limit)
-{
-    return limit ? json_of_number(limit) : json_null();
-}
-
-static json_t *quota_json(const struct rec_quota_info *q)
-{
-    return json_pack("{s:o s:o s:o s:o s:o s:o}", "path", json_of_slice(q->path), "inode",
-                     json_of_number(q->dir), "bytes", json_of_number(q->bytes), "bytes_max",
-                     json_of_limit(q->bytes_max), "files", json_of_number(q->files), "files_max",
-                     json_of_limit(q->files_max));
-}
-
 /* The path comes last, so that it is never cut. */
 static void print_quota(const struct rec_quota_info *q)
 {
@@ -213,36 +202,7 @@ static void print_quota(const struct rec_quota_info *q)
                  q->files_max ? text_count(q->files_max, files_max) : "-", percent, path);
 }
 
-/* Prints them, or with `list` appends them to it. */
-static int list_quotas(struct blocking_client *b, json_t *list, struct err_text *why)
-{
-    struct bytes out = {0};
-    struct msg_quota_list_r page = {.end = 0};
-    struct rec_quota_info q;
-    uint64_t after = 0;
-    int status = 0;
-    while (status == 0 && !page.end) {
-        struct bytes body = {0};
-        encode_quota_list(&body, &(struct msg_quota_list){.after = after});
-        status = admin_ask(b, MSG_quota_list, &body, MSG_quota_list_r, &out, why);
-        if (status == 0)
-            status = decode_quota_list_r(bytes_slice(&out), &page);
-        if (status == -ERR_NOT_SUPPORTED || (status == 0 && !page.has_sums))
-            status = err_set(ERR_REFUSED, why, NO_SUMS);
-        if (status == 0 && !list && after == 0)
-            (void)printf("%10s  %10s  %11s  %11s  %4s  %s\n", "SIZE", "LIMIT", "FILES", "LIMIT",
-                         "USED", "PATH");
-        for (; status == 0 && rec_quota_info_next(&page.quotas.raw, &q); after = q.dir)
-            if (list)
-                (void)json_array_append_new(list, quota_json(&q));
-            else
-                print_quota(&q);
-    }
-    bytes_release(&out);
-    return status;
-}
-
-static int run_quota_ls(const struct arguments *a)
+static int fetch_all(const struct arguments *a, struct bytes *rows)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *b;
@@ -251,22 +211,88 @@ static int run_quota_ls(const struct arguments *a)
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &b);
     if (code != EXIT_GOOD)
-        return code;
-    json_t *list = a->is_json ? json_array() : NULL;
-    int status = list_quotas(b, list, &why);
+        return complain_text(
+            (enum exit_code)code,
+            "without a key, name a directory of a mount: cairn quota ls DIRECTORY");
+    int status = quotas_fetch(b, rows, &why);
     (void)blocking_stop(b);
-    if (status == 0 && list)
-        json_print(list);
-    else
-        json_decref(list);
+    if (status == -ERR_NOT_SUPPORTED)
+        return complain_text(EXIT_REFUSED, NO_SUMS);
     return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+}
+
+/* The way up may leave a bind mount. Then the dots stay. */
+static void add_near(const struct trash_top *top, struct rec_quota_info q, struct bytes *rows)
+{
+    char path[PATH_MAX + QUOTA_PATH_MAX], real[PATH_MAX];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "%s%.*s", top->path, (int)q.path.size,
+                   q.path.size ? (const char *)q.path.data : "");
+    q.path =
+        slice_str(realpath(path, real) && stat(real, &st) == 0 && st.st_ino == q.dir ? real : path);
+    put_rec_quota_info(rows, &q);
+}
+
+static int fetch_near(const struct trash_top *top, struct bytes *rows)
+{
+    struct bytes body = {0}, out = {0};
+    struct msg_quota_list_r page = {.end = 0};
+    struct rec_quota_info q;
+    int status = 0;
+    while (status == 0 && !page.end) {
+        encode_quota_near(&body, &(struct msg_quota_near){.top = top->inode, .after = page.last});
+        status = trash_ask(top, MSG_quota_near, &body, &out);
+        if (status == 0)
+            status = decode_quota_list_r(bytes_slice(&out), &page);
+        while (status == 0 && rec_quota_info_next(&page.quotas.raw, &q))
+            add_near(top, q, rows);
+    }
+    bytes_release(&body);
+    bytes_release(&out);
+    return status;
+}
+
+static int fetch_in_mount(const char *word, struct bytes *rows)
+{
+    struct trash_top top;
+    int status = trash_top_in_mount(word, &top);
+    if (status == -ERR_CROSS_DEVICE)
+        return complain_text(EXIT_USAGE,
+                             "%s is not in a mount\n  to list all quotas: cairn quota ls", word);
+    if (status == 0) {
+        status = fetch_near(&top, rows);
+        trash_top_close(&top);
+    }
+    if (status == -ERR_VERSION || status == -ERR_READ_ONLY)
+        return complain_text(
+            EXIT_REFUSED, "%s: the mount or the cluster is too old for this; try df there", word);
+    return status ? complain(status, "%s", word) : EXIT_GOOD;
+}
+
+static int run_quota_ls(const struct arguments *a)
+{
+    struct bytes rows = {0};
+    struct rec_quota_info q;
+    int code = a->word_count ? fetch_in_mount(a->words[0], &rows) : fetch_all(a, &rows);
+    if (code == EXIT_GOOD && a->is_json) {
+        json_print(quotas_json(bytes_slice(&rows)));
+    } else if (code == EXIT_GOOD) {
+        (void)printf("%10s  %10s  %11s  %11s  %4s  %s\n", "SIZE", "LIMIT", "FILES", "LIMIT", "USED",
+                     "PATH");
+        for (struct slice at = bytes_slice(&rows); rec_quota_info_next(&at, &q);)
+            print_quota(&q);
+    }
+    bytes_release(&rows);
+    return code;
 }
 
 const struct command command_quota_ls = {
     .name = "ls",
     .run = run_quota_ls,
-    .usage = "[-o json]",
-    .summary = "list all quotas, and how much of each is used",
-    .examples = "cairn quota ls\n",
+    .usage = "[DIRECTORY] [-o json]",
+    .summary = "list all quotas with their use, or those around a directory of a mount",
+    .examples = "cairn quota ls\n"
+                "cairn quota ls /mnt/cairn/home/bob   # needs no key\n",
+    .words_max = 1,
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };

@@ -111,6 +111,12 @@ int trash_top_at(struct blocking_client *client, const char *word, struct trash_
     return exit_of_open(status ? status : open_top(client, path, 0, ret), word);
 }
 
+int trash_top_in_mount(const char *word, struct trash_top *ret)
+{
+    return !*word || strncmp(word, "cairn:", 6) == 0 ? -ERR_CROSS_DEVICE
+                                                     : open_top(NULL, word, 0, ret);
+}
+
 /* Opens the longest proper beginning of `path` that is a directory. */
 static int open_above(struct blocking_client *client, const char *path, struct trash_top *ret)
 {

@@ -24,6 +24,9 @@ int trash_top_at(struct blocking_client *client, const char *word, struct trash_
 int trash_top_above(struct blocking_client *client, const char *word, struct trash_top *ret);
 /* The nearest directory that contains both. */
 int trash_top_of_both(const struct trash_top *a, const struct trash_top *b, struct trash_top *ret);
+/* The word is a directory in a mount. Prints nothing, and returns 0 or a negated err.
+ * -ERR_CROSS_DEVICE: it lies in no mount of Cairn. */
+int trash_top_in_mount(const char *word, struct trash_top *ret);
 void trash_top_close(struct trash_top *t);
 /* Moves the top up as far as the caller can open directories; the word stays the same. False: it
  * has not moved. */

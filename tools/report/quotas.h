@@ -1,0 +1,14 @@
+/* The list of all quotas, for `cairn quota ls` and `cairn web`. One thread. */
+#ifndef CAIRN_TOOLS_REPORT_QUOTAS_H
+#define CAIRN_TOOLS_REPORT_QUOTAS_H
+
+#include "tools/cli/json.h"
+#include "tools/cluster/admin.h"
+
+/* Appends the records quota_info to `rows`. Blocks. -ERR_NOT_SUPPORTED: the cluster has no sums
+ * yet; else the errors of admin_ask. */
+int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text *why);
+/* The caller owns the array. */
+json_t *quotas_json(struct slice rows);
+
+#endif
