@@ -70,6 +70,17 @@ groups:
           summary: "At this rate the disks of {{ $labels.job }} are 90 % full within three days"
           action: "Delete files or add a server. To see who writes: cairn top"
 
+      - alert: CairnQuotaIsNearlyFull
+        expr: >
+          max by (job, path)
+          (cairn_quota_used_bytes / (cairn_quota_limit_bytes > 0) >= 0.9
+           or cairn_quota_used_files / (cairn_quota_limit_files > 0) >= 0.9)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota of {{ $labels.path }} is used to {{ $value | humanizePercentage }}"
+          action: "Delete files there, or raise the limit. See: cairn quota ls"
+
       - alert: CairnCallsFail
         expr: max by (job) (rate(cairn_client_errors_total[5m])) > 0
         for: 10m

@@ -7,6 +7,7 @@
 #include "common/wire/load.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
+#include "tools/report/quotas.h"
 
 #include "common/base/banned.h"
 
@@ -18,6 +19,11 @@ int look_fetch(struct blocking_client *client, const char *cluster, struct look 
     l->at_ms = loop_now_ms();
     if (status == 0)
         status = survey_fetch(client, cluster, &l->survey, why);
+    if (status == 0) {
+        status = quotas_fetch(client, &l->quotas, why);
+        if (status == -ERR_NOT_SUPPORTED || status == -ERR_REFUSED)
+            status = 0; /* an older leader has none, or keeps them from a key that watches */
+    }
     if (status != 0) {
         look_destroy(l);
         return status;
@@ -39,6 +45,7 @@ void look_destroy(struct look *look)
         return;
     survey_release(&look->survey);
     bytes_release(&look->session_bytes);
+    bytes_release(&look->quotas);
     free(look->disks);
     free(look->sessions);
     free(look);

@@ -8,6 +8,7 @@ struct look {
     uint64_t at_ms; /* loop_now_ms, when the leader was asked */
     struct survey survey;
     struct bytes session_bytes;
+    struct bytes quotas; /* records quota_info */
     struct msg_session_list_r session_list;
     /* The records of the two long lists, decoded once. */
     struct rec_target_status *disks;

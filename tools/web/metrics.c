@@ -54,6 +54,14 @@ static const struct column session_columns[] = {
     {"session_errors_total", "counter", "Calls that the cluster failed.", LOAD(errors)},
 };
 
+#define QUOTA(name) offsetof(struct rec_quota_info, name)
+static const struct column quota_columns[] = {
+    {"quota_used_bytes", "gauge", "Sizes of the files below the directory.", QUOTA(bytes)},
+    {"quota_limit_bytes", "gauge", "Their limit; 0 means none.", QUOTA(bytes_max)},
+    {"quota_used_files", "gauge", "Files and directories below it.", QUOTA(files)},
+    {"quota_limit_files", "gauge", "Their limit; 0 means none.", QUOTA(files_max)},
+};
+
 static double value_at(const void *row, size_t offset)
 {
     uint64_t value;
@@ -298,6 +306,21 @@ static void write_jobs(struct exposition *e, const struct msg_job_list_r *jobs)
                      progress_of(&job).permille / 1000.0);
 }
 
+static void write_quotas(struct exposition *e, struct slice quotas)
+{
+    struct rec_quota_info q;
+    struct bytes labels = {0};
+    for (size_t i = 0; i < sizeof quota_columns / sizeof *quota_columns; i++) {
+        const struct column *c = &quota_columns[i];
+        expose_family(e, c->name, c->type, c->help);
+        for (struct slice at = quotas; rec_quota_info_next(&at, &q); bytes_clear(&labels)) {
+            label_add(&labels, "path", q.path);
+            expose(e, &labels, value_at(&q, c->offset));
+        }
+    }
+    bytes_release(&labels);
+}
+
 void metrics_write(const struct watch *w, struct bytes *out)
 {
     struct exposition e = {.out = out};
@@ -311,4 +334,5 @@ void metrics_write(const struct watch *w, struct bytes *out)
     write_clients(&e, &look->session_list.total);
     write_sessions(&e, look);
     write_jobs(&e, &look->survey.jobs);
+    write_quotas(&e, bytes_slice(&look->quotas));
 }

@@ -6,7 +6,8 @@ const POLL_MS = 1000;     // half the server's step
 const PATIENCE_MS = 5000; // without a reply for so long, the figures count as old
 const TABLE_DISKS = 16;   // more disks are drawn as tiles
 // So many items of each list are shown until "Show all".
-const FIRST = {problems: 6, jobs: 4, servers: innerWidth > 640 ? 60 : 12, clients: 6, changes: 5};
+const FIRST = {problems: 6, jobs: 4, servers: innerWidth > 640 ? 60 : 12, clients: 6, quotas: 6,
+               changes: 5};
 
 const page = {
   data: null,        // the last overview
@@ -251,7 +252,7 @@ function showDetails() {
     server && diskTable([server]));
 }
 
-// ---- clients, metaservers, safety, changes ----
+// ---- clients, quotas, metaservers, safety, changes ----
 
 function clients(last) {
   const [shown, more] = firstOf('clients', [...last.clients].sort(
@@ -266,6 +267,23 @@ function clients(last) {
       : [one.busiest_file, one.busiest_uid != null && note(`uid ${one.busiest_uid}`)]]);
   return card('clients', 'Clients', rows.length > 0 && `${count(last.clients.length)}, by load`,
               rows.length ? table(columns, rows) : note('Nobody has mounted the cluster.'), more);
+}
+
+const shareOf = quota => Math.max(quota.bytes_max ? quota.bytes / quota.bytes_max : 0,
+                                  quota.files_max ? quota.files / quota.files_max : 0);
+
+function quotas({quotas: all}) {
+  const [shown, more] = firstOf('quotas', [...all].sort((a, b) => shareOf(b) - shareOf(a)));
+  const columns = [['Directory', 'name'], ['Used', 'wide'], ['Size', 'number.spare'],
+                   ['Files', 'number.spare']];
+  const of = (format, used, limit) => [format(used), limit && note(`of ${format(limit)}`)];
+  const rows = shown.map(one => [
+    one.path,
+    h('span.meter', bar([shareOf(one) >= 0.9 ? 'warn' : 'info', Math.min(shareOf(one), 1)]),
+      percent(shareOf(one))),
+    of(bytes, one.bytes, one.bytes_max), of(count, one.files, one.files_max)]);
+  return rows.length > 0 &&
+    card('quotas', 'Quotas', `${count(all.length)}, the fullest first`, table(columns, rows), more);
 }
 
 function metaservers({metaservers: list, last}) {
@@ -345,7 +363,7 @@ function showFigures() {
       `The figures below are old: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
     jobs(last),
     h('div.load', capacity(last), graphs(data)),
-    h('div.columns', h('div', chunkservers(last), clients(last)),
+    h('div.columns', h('div', chunkservers(last), clients(last), quotas(last)),
       h('div', metaservers(data), safety(last), isTall && changes(data))),
     !isTall && changes(data)]);
 }

@@ -74,3 +74,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="CairnCallsFail",job="cairn-bad"}', value: 1}
           - {labels: '{alertname="CairnCallsAreSlow",job="cairn-bad"}', value: 1}
+
+  - name: quotas that are nearly full, and one without a limit for files
+    interval: 1m
+    input_series:
+      - {series: 'cairn_quota_used_bytes{job="cairn",path="/a"}', values: 95x10}
+      - {series: 'cairn_quota_limit_bytes{job="cairn",path="/a"}', values: 100x10}
+      - {series: 'cairn_quota_used_files{job="cairn",path="/a"}', values: 1x10}
+      - {series: 'cairn_quota_limit_files{job="cairn",path="/a"}', values: 0x10}
+      - {series: 'cairn_quota_used_bytes{job="cairn",path="/b"}', values: 1x10}
+      - {series: 'cairn_quota_limit_bytes{job="cairn",path="/b"}', values: 100x10}
+      - {series: 'cairn_quota_used_files{job="cairn",path="/b"}', values: 95x10}
+      - {series: 'cairn_quota_limit_files{job="cairn",path="/b"}', values: 100x10}
+      - {series: 'cairn_quota_used_bytes{job="cairn",path="/c"}', values: 1x10}
+      - {series: 'cairn_quota_limit_bytes{job="cairn",path="/c"}', values: 100x10}
+      - {series: 'cairn_quota_used_files{job="cairn",path="/c"}', values: 5x10}
+      - {series: 'cairn_quota_limit_files{job="cairn",path="/c"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (path) (ALERTS{alertname="CairnQuotaIsNearlyFull",alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{path="/a"}', value: 1}, {labels: '{path="/b"}', value: 1}]
