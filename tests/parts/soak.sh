@@ -51,6 +51,7 @@ t0101-database-flips         FLIPS=1000
 t0125-hostile                REQUESTS=1000000 SANITIZED=1
 t0127-huge-file              CHUNKS=20000000
 t0128-queue-waits-for-room   AWAITED=630
+t0131-greedy-user            LENGTH=300
 tests/sim/sim-raft           SEEDS=100000
 tests/sim/sim-meta           SEEDS=20000
 tests/sim/sim-chain          SEEDS=100000

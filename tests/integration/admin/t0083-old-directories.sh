@@ -24,6 +24,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
     if [ "$release" != 0.2.0 ]; then
         refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
+        check "$release: its trash is listed" sh -c "'$cairn' trash ls '$M/removed' | grep ' $M/removed/$'"
         check "$release: its trash has a tree with a quota" sh -c "'$cairn' trash restore '$M/removed' && '$cairn' quota ls | grep /removed"
         check "$release: and its contents" grep restorable "$M/removed/file"
     fi

@@ -18,7 +18,7 @@ from cluster import wait_for
 from events import Busy, Event, Stage
 from faults import FAULTS
 from machines import Site, read_text
-from workloads import DIRECTORIES, QUOTA, WORKLOADS
+from workloads import DIRECTORIES, MIRROR_QUOTA, QUOTA, WORKLOADS
 
 DOWN_OUT_S = 12  # some faults last longer, and some shorter
 AFTERMATH_S = 20  # a fault that has ended so long before a finding may still be its cause
@@ -40,7 +40,8 @@ class Storm:
         self.site = Site(build, work, net, [word.split('=') for word in addresses], os.environ['BROKEN'])
         self.site.found(setting('SHARDS', 256), [('replicas', 'set', replicas, 'cairn:/'), ('config', 'set', 'down_out', f'{DOWN_OUT_S}s'),
                                                  ('mkdir', *(f'cairn:/{name}' for name in DIRECTORIES)),
-                                                 ('quota', 'set', 'cairn:/quota', '--size', QUOTA)])
+                                                 ('quota', 'set', 'cairn:/quota', '--size', QUOTA),
+                                                 ('quota', 'set', 'cairn:/mirror', '--size', MIRROR_QUOTA)])
         self.stage = Stage(self.site, replicas, bool(setting('GENTLE', 0)))
         self.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]
         self.first_usage, self.hung = {}, set()

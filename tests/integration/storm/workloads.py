@@ -1,12 +1,13 @@
 """What programs do meanwhile. Each workload is a process with a model: all that a name or a sector may hold.
 
 A change is added to the model before its first call. When its fsync returns, it is all that is left."""
-import collections, contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, random, re, shutil, sqlite3, struct, time
+import collections, contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, random, re, shutil, sqlite3, struct, subprocess, time
 
 import journal
 from machines import TIMED_OUT
 
 QUOTA = 8 << 20
+MIRROR_QUOTA = 6 << 20
 NOT_FOUND = 3  # the tool's exit code
 CALL_LIMIT_S = 60
 
@@ -43,6 +44,14 @@ class Workload(multiprocessing.get_context('fork').Process):
 
     def finding(self, *words, since=0):
         journal.finding(f'{self.name}:', *words, since=since)
+
+    def undo(self, client, name):
+        done = client.cairn('trash', 'restore', self.path(client, name), limit_s=self.hang_s, is_quiet=True)
+        if (done.returncode == NOT_FOUND and client.is_mounted()) or 'not whole' in done.stdout:
+            journal.note('not in the trash:', name)  # see verdict.trash_kept
+            raise Expected
+        if done.returncode != 0:
+            raise OSError(errno.EDQUOT if 'quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
 
     def try_step(self):
         begun = self.step_begun.value = time.time()
@@ -199,12 +208,7 @@ class Files(Workload):
             return
         name = self.chance.choice(list(self.trash))
         with self.change({name: self.trash[name]}):
-            done = self.host.cairn('trash', 'restore', self.path(self.host, name), limit_s=self.hang_s, is_quiet=True)
-            if done.returncode == NOT_FOUND and self.host.is_mounted():
-                journal.note('not in the trash:', name)  # see verdict.trash_kept
-                raise Expected
-            if done.returncode != 0:
-                raise OSError(errno.EDQUOT if 'quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
+            self.undo(self.host, name)
 
     def unpack(self, _):
         """A new directory with small files, by metadata write-behind. They are synced after they were closed."""
@@ -258,6 +262,63 @@ class Limited(Files):
             super().step()
         except OSError as error:
             raise Expected if error.errno == errno.EDQUOT else error
+
+
+class Trees(Workload):
+    """One host removes a tree, and either host restores it. A restore that says 0 has brought back exactly what that command removed."""
+    pause_s = 1
+    hang_s = 400
+    COMMANDS = 'rm -r "$0"', 'find "$0" -delete', 'set -o pipefail; find "$0" -type f | xargs -n 3 rm'
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.number, self.model, self.known = 0, {}, 0  # after a failure the next step begins another tree
+
+    def judge(self, client, model):
+        with opened(self.path(client, self.number), os.O_RDONLY) as top:
+            seen = {}
+            for directory in 'ab':
+                with opened(directory, os.O_RDONLY, top) as fd:
+                    seen |= {f'{directory}/{name}': read(name, fd) for name in os.listdir(fd)}
+        if seen != model:
+            self.finding(f'tree {self.number} on {client} differs:', sorted({name for name, _ in seen.items() ^ model.items()}), since=self.known)
+
+    def change(self, top, model):
+        """Leaves an older removal in the trash, too."""
+        if model:
+            os.unlink(f'{self.number}/{model.popitem()[0]}', dir_fd=top)
+        else:
+            self.number += 1
+            for directory in '', 'a', 'b':
+                os.mkdir(f'{self.number}/{directory}', dir_fd=top)
+        while len(model) < 8:
+            name = f'{self.chance.choice("ab")}/{self.chance.randrange(10)}'
+            model[name] = self.chance.randbytes(self.chance.randrange(9000))
+            with opened(f'{self.number}/{name}', os.O_WRONLY | os.O_CREAT | os.O_TRUNC, top) as fd:
+                write(fd, model[name])
+                os.fsync(fd)
+
+    def step(self):
+        model, self.model, self.known = self.model, {}, time.time()
+        remover, restorer = self.chance.choices(self.site.clients, k=2)
+        self.doing = self.chance.choice(self.COMMANDS)
+        with opened(self.path(remover), os.O_RDONLY) as top:
+            self.change(top, model)
+            done = subprocess.run(['bash', '-c', self.doing, self.path(remover, self.number)], capture_output=True, text=True)
+            if done.returncode != 0:
+                raise OSError(errno.EIO, done.stderr[-200:])
+            os.fsync(top)
+        self.undo(restorer, self.number)
+        self.judge(remover, model)
+        self.model = model
+
+    def verify(self, client):
+        if self.model:
+            self.judge(client, self.model)
+
+    def tidy(self):
+        for number in range(self.number + (not self.model)):
+            shutil.rmtree(self.path(self.site.admin, number), ignore_errors=True)
 
 
 class OneFile(Workload):
@@ -506,7 +567,7 @@ class Counter(Workload):
 
 
 class Mirror(Workload):
-    """`cairn sync` into the cluster, `cairn cp` out of it, and a look through the other host's mount."""
+    """`cairn sync` into a quota that is nearly full, `cairn cp` out of it, and a look through the other host's mount."""
     pause_s = 2
     hang_s = 400
 
@@ -537,7 +598,11 @@ class Mirror(Workload):
         for _ in range(6):
             with open(f'{self.source}/{self.chance.randrange(30)}', 'wb') as file:
                 file.write(self.chance.randbytes(self.chance.choice([10, 9000, 200000, 1200000])))
-        os.unlink(f'{self.source}/{self.chance.choice(sorted(os.listdir(self.source)))}')
+        paths = sorted(glob.glob(f'{self.source}/*'))
+        self.chance.shuffle(paths)
+        os.unlink(paths.pop())
+        while sum(map(os.path.getsize, paths)) > MIRROR_QUOTA - 2 * 1200000:  # a file needs room beside its old version
+            os.unlink(paths.pop())
         self.model, self.known = None, time.time()
         self.tool('sync', '-q', '--max-delete', 999, self.source, f'cairn:/{self.directory}')
         self.model = self.digests(self.source)
@@ -556,6 +621,7 @@ WORKLOADS = [
     (Files, 'a'),
     (Files, 'b'),
     (Limited, 'quota'),
+    (Trees, 'trees'),
     (Image, 'image'),
     (Sparse, 'sparse', 0),
     (Appends, 'log', 0),
