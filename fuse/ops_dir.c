@@ -12,6 +12,7 @@
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
+#include "fuse/removers.h"
 
 /* A reply being filled. */
 struct filling {
@@ -151,14 +152,14 @@ void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 void ops_readdir(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
                  struct fuse_file_info *fi)
 {
-    (void)inode;
+    removers_note_listing(request_mount(req)->removers, fuse_req_ctx(req)->pid, inode);
     read_directory(req, size, offset, fi, false);
 }
 
 void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
                      struct fuse_file_info *fi)
 {
-    (void)inode;
+    removers_note_listing(request_mount(req)->removers, fuse_req_ctx(req)->pid, inode);
     read_directory(req, size, offset, fi, true);
 }
 

@@ -17,6 +17,7 @@
 #include "fuse/raw.h"
 #include "fuse/refusal.h"
 #include "fuse/remount.h"
+#include "fuse/removers.h"
 #include "fuse/size_watch.h"
 
 #include "common/base/banned.h"
@@ -152,6 +153,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     r->parent = parent;
     r->name = estale_name(parent, name);
     r->is_direct = wants_direct(fi);
+    removers_note_create(r->m->removers, fuse_req_ctx(req)->pid, parent, name);
     if (strcmp(name, RAW_NO_NAME) == 0) {
         flags |= OPEN_NAMELESS;
         name = "";

@@ -116,8 +116,8 @@ void ops_setlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, stru
 {
     (void)inode;
     struct client_lock wanted = lock_of(lock, fi);
-    removers_note_lock(request_mount(req)->removers, fuse_req_ctx(req)->pid,
-                       wanted.type == LOCK_EXCLUSIVE);
+    if (wanted.type == LOCK_EXCLUSIVE)
+        removers_note_write_lock(request_mount(req)->removers, fuse_req_ctx(req)->pid);
     set_lock(req, fi, &wanted, waits != 0);
 }
 

@@ -377,8 +377,7 @@ static struct client_caller remover_of(fuse_req_t req, fuse_ino_t parent, const 
 {
     struct client_caller who = request_caller(req);
     who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
-    who.removal =
-        removers_find(request_mount(req)->removers, fuse_req_ctx(req)->pid, loop_now_ms());
+    who.removal = removers_find(request_mount(req)->removers, fuse_req_ctx(req)->pid, parent, name);
     return who;
 }
 
@@ -421,6 +420,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         return;
     }
     struct client_caller who = remover_of(req, parent, name);
+    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
     who.flags |= saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
     struct request *r = request_in(req, new_parent, new_name);
     if (flags & RENAME_FLAG_EXCHANGE)

@@ -2,12 +2,15 @@
 #include "fuse/removers.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "common/net/loop.h"
 #include "fuse/caller.h"
+#include "fuse/estale.h"
 
 #include "common/base/banned.h"
 
@@ -19,6 +22,7 @@ enum {
      * call can hang, so an election splits none. */
     REST_MS = 120000,
     ANCESTORS_MAX = 4,
+    CREATED_MAX = 8, /* scratch files of one thread at a time; older ones count as ordinary */
 };
 
 struct command_at_work {
@@ -29,9 +33,15 @@ struct command_at_work {
 };
 
 struct thread_slot {
-    pid_t thread, locker; /* locker: the thread of this slot that holds a write lock, or 0 */
+    pid_t thread;
     uint64_t until_ms;
     struct client_removal removal;
+    bool has_locked; /* since it last listed a directory */
+    unsigned created_count;
+    struct {
+        uint64_t parent;    /* 0 = it has listed that since */
+        uint64_t name;      /* by estale_name */
+    } created[CREATED_MAX]; /* a ring */
 };
 
 struct removers {
@@ -42,11 +52,17 @@ struct removers {
 /* Each of these is one command, together with the processes that it starts. */
 static const char *const jobs[] = {"rm", "find", "xargs", "parallel", "rsync", NULL};
 /* These may stand between, as in: xargs sh -c 'rm "$@"' */
-static const char *const wrappers[] = {"sh", "dash", "bash", "sudo", NULL};
+static const char *const wrappers[] = {"sh",   "[bd]ash", "[akz]sh", "sudo", "doas",
+                                       "time", "timeout", "flock",   NULL};
+/* These count as one program. */
+static const char *const like_rm[] = {"rm", "rmdir", "unlink", NULL};
+static const char *const journals[] = {"*-journal", "*-wal", "*-shm", "*-mj?????????", NULL};
+static const char *const temporaries[] = {"*.lock", "*.lck",    "*.tmp", "tmp*",
+                                          ".*.sw?", ".~lock.*", NULL};
 
 static bool is_among(const char *name, const char *const *names)
 {
-    while (*names && strcmp(*names, name) != 0)
+    while (*names && fnmatch(*names, name, 0) != 0)
         names++;
     return *names != NULL;
 }
@@ -81,7 +97,9 @@ static bool is_over(const struct command_at_work *c, uint64_t now_ms)
 /* The program counts, too: a job of xargs may run a database, and then rm. */
 static bool is_same(const struct command_at_work *a, const struct command_at_work *b)
 {
-    return a->process == b->process && strcmp(a->removal.program, b->removal.program) == 0;
+    const char *one = a->removal.program, *other = b->removal.program;
+    return a->process == b->process &&
+           (strcmp(one, other) == 0 || (is_among(one, like_rm) && is_among(other, like_rm)));
 }
 
 static struct client_removal removal_of(struct removers *r, pid_t thread, uint64_t now_ms)
@@ -97,37 +115,70 @@ static struct client_removal removal_of(struct removers *r, pid_t thread, uint64
         idlest = c->used_ms < idlest->used_ms ? c : idlest;
     }
     seen.used_ms = now_ms;
-    seen.removal.id = random_u64() & ~(uint64_t)REMOVAL_UNDER_LOCK;
+    seen.removal.id = random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH;
     *idlest = seen;
     return seen.removal;
 }
 
 static struct thread_slot *slot_of(struct removers *r, pid_t thread)
 {
-    return &r->threads[(unsigned)thread % THREAD_SLOTS];
+    struct thread_slot *slot = &r->threads[(unsigned)thread % THREAD_SLOTS];
+    if (slot->thread != thread)
+        *slot = (struct thread_slot){.thread = thread};
+    return slot;
 }
 
-struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t now_ms)
+/* T15: a program may commit to a database, and then remove its directory. The last journal must not
+ * come back with that, but a write-ahead log that the program has found there must. So the name
+ * alone does not decide. */
+static bool is_scratch(const struct thread_slot *slot, uint64_t parent, const char *name)
+{
+    for (unsigned i = 0; i < slot->created_count && i < CREATED_MAX; i++)
+        if (slot->created[i].parent == parent && slot->created[i].name == estale_name(parent, name))
+            return true;
+    return slot->has_locked && is_among(name, journals);
+}
+
+struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t parent,
+                                    const char *name)
 {
     struct thread_slot *slot = slot_of(r, thread);
-    if (slot->thread != thread || now_ms >= slot->until_ms) {
-        slot->thread = thread;
+    uint64_t now_ms = loop_now_ms();
+    if (now_ms >= slot->until_ms) {
         slot->until_ms = now_ms + THREAD_MS;
         slot->removal = removal_of(r, thread, now_ms);
     }
     struct client_removal removal = slot->removal;
-    /* T15: a program may commit to a database, and then remove its directory. The last journal
-     * must not come back with that. */
-    if (thread != 0 && slot->locker == thread)
-        removal.id |= REMOVAL_UNDER_LOCK;
+    /* An rm may have got the id of a thread that has ended. */
+    if (thread != 0 && is_scratch(slot, parent, name) && !is_among(removal.program, like_rm))
+        removal.id |= REMOVAL_OF_SCRATCH;
     return removal;
 }
 
-void removers_note_lock(struct removers *r, pid_t thread, bool is_exclusive)
+void removers_note_create(struct removers *r, pid_t thread, uint64_t parent, const char *name)
 {
+    if (!is_among(name, temporaries))
+        return;
     struct thread_slot *slot = slot_of(r, thread);
-    if (is_exclusive || slot->locker == thread)
-        slot->locker = is_exclusive ? thread : 0;
+    unsigned at = slot->created_count++ % CREATED_MAX;
+    slot->created[at].parent = parent;
+    slot->created[at].name = estale_name(parent, name);
+}
+
+void removers_note_write_lock(struct removers *r, pid_t thread)
+{
+    slot_of(r, thread)->has_locked = true;
+}
+
+void removers_note_listing(struct removers *r, pid_t thread, uint64_t dir)
+{
+    struct thread_slot *slot = &r->threads[(unsigned)thread % THREAD_SLOTS];
+    if (slot->thread != thread)
+        return;
+    slot->has_locked = false;
+    for (unsigned i = 0; i < CREATED_MAX; i++)
+        if (slot->created[i].parent == dir)
+            slot->created[i].parent = 0;
 }
 
 struct removers *removers_create(void)

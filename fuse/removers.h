@@ -11,10 +11,14 @@ struct removers;
 
 struct removers *removers_create(void);
 void removers_destroy(struct removers *r); /* NULL is allowed */
-/* The removal for an unlink, rmdir or rename of this thread. Reads /proc once a second for each
- * thread. Threads that are not visible from here (0) count as one program. */
-struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t now_ms);
-/* The thread has asked for an fcntl write lock, or for less. */
-void removers_note_lock(struct removers *r, pid_t thread, bool is_exclusive);
+/* The removal for this thread's unlink, rmdir or rename of `name`. Reads /proc once a second for
+ * each thread. Threads that are not visible from here (0) count as one program. */
+struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t parent,
+                                    const char *name);
+
+/* What a thread did before tells its own scratch files from the names of a tree that it removes. */
+void removers_note_create(struct removers *r, pid_t thread, uint64_t parent, const char *name);
+void removers_note_write_lock(struct removers *r, pid_t thread);
+void removers_note_listing(struct removers *r, pid_t thread, uint64_t dir);
 
 #endif

@@ -145,7 +145,7 @@ void client_on_news(struct client *c, client_news_fn *fn, void *arg);
 /* ---- metadata ---- */
 /* The command that removes or replaces a name. The trash keeps its names together. */
 struct client_removal {
-    uint64_t id; /* random, but for REMOVAL_UNDER_LOCK; 0 = unknown */
+    uint64_t id; /* random, but for REMOVAL_OF_SCRATCH; 0 = unknown */
     char program[REMOVAL_PROGRAM_MAX + 1];
 };
 

@@ -253,9 +253,8 @@ enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
 enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2 };
 enum {
     LEVEL_REMOVALS = 3, /* brought removals, evictions, and orphans that count for quotas */
-    /* A bit in the id of a removal: the program held a write lock, as a database does when it
-     * removes its journal. */
-    REMOVAL_UNDER_LOCK = 1,
+    /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
+    REMOVAL_OF_SCRATCH = 1,
     REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
     REMOVAL_HOST_MAX = 64,
 };

@@ -300,7 +300,7 @@ const struct client_caller *caller_self(void)
         caller.group_count = count > 0 ? (unsigned)count : 0;
         caller.groups = groups;
         caller.removal =
-            (struct client_removal){random_u64() & ~(uint64_t)REMOVAL_UNDER_LOCK, "cairn"};
+            (struct client_removal){random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH, "cairn"};
         caller.umask = umask(0);
         (void)umask((mode_t)caller.umask);
     }

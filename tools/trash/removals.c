@@ -35,7 +35,7 @@ static bool is_the_word(struct trash_listing *l, const struct trash_item *item)
 static bool is_meant(struct trash_listing *l, const struct trash_undo *undo,
                      const struct trash_removal *r)
 {
-    bool is_routine = ((r->id & REMOVAL_UNDER_LOCK) && r->dirs == 0) ||
+    bool is_routine = ((r->id & REMOVAL_OF_SCRATCH) && r->dirs == 0) ||
                       (r->replaced == r->files + r->dirs && !undo->goes_elsewhere);
     return r->newest->entry.time_ns >= undo->since_ns &&
            (!is_routine || undo->is_named || is_the_word(l, r->newest));

@@ -42,6 +42,13 @@ check "cairn rm -r" undoes delete "'$cairn' rm -r \"\$0\""
 check "the database's own process" undoes delete ''
 check "not even --all brings a journal back" eval 'trash restore "$dir" --all && [ -e "$dir/1" ] && [ ! -e "$dir/db-journal" ]'
 
+check "rm and rmdir by turns, through a wrapper" undoes delete 'find "$0" -depth -type d -exec rmdir {} \; -o -exec timeout 60 rm {} \;'
+rm "$dir/2" && git -C "$dir" commit -qam 3 && python3 - "$dir" << 'P'
+import sqlite3, sys
+sqlite3.connect(f'{sys.argv[1]}/db').executescript(f"attach '{sys.argv[1]}/x' as x; create table x.u(n); insert into u select * from t")
+P
+check "programs that work on hide no removal" eval 'trash restore "$dir" && [ -e "$dir/2" ] && ! find "$dir" | grep -E "(journal|lock)$"'
+
 # ---- ls, and a dry run
 mkdir -p "$M"/photos/{a,b} && echo old | tee "$M"/photos/{a,b}/{1,2} > /dev/null && rm -r "$M/photos"
 all="./a/1 ./a/2 ./b/1 ./b/2"
