@@ -249,8 +249,9 @@ enum open_flags {
 enum trash_setting { TRASH_INHERIT, TRASH_ON, TRASH_OFF };
 enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
 /* Of a name in the trash. REPLACED: a rename has put another file in its place. EVICTED: its file
- * was given up for lack of space, and only the name is left. */
-enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2 };
+ * was given up for lack of space, and only the name is left. Only listings have the other two, of
+ * directories. GUARDED: it has an ACL or a quota. WAS_OFF: the trash has not kept its files. */
+enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2, TRASH_GUARDED = 4, TRASH_WAS_OFF = 8 };
 enum {
     LEVEL_REMOVALS = 3, /* brought removals, evictions, and orphans that count for quotas */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */

@@ -43,6 +43,15 @@ static bool has_name(struct listing *l, const struct trash_row *row)
            slice_equal(its.name, l->ask->name);
 }
 
+static uint8_t flags_of_directory(struct fs_view *v, const struct inode *dir)
+{
+    struct slice quota;
+    bool is_guarded =
+        (dir->extras & ATTR_HAS_ACL) || row_get(v, key_of_u64('h', dir->number), &quota) == 0;
+    return (uint8_t)((is_guarded ? TRASH_GUARDED : 0) |
+                     (dir->trash.setting == TRASH_OFF ? TRASH_WAS_OFF : 0));
+}
+
 static int add_entry(struct listing *l, const struct trash_row *row)
 {
     struct inode i;
@@ -53,6 +62,7 @@ static int add_entry(struct listing *l, const struct trash_row *row)
     struct removal removal = removal_get(l->scope.view, is_described ? 0 : row->removal, row->uid);
     l->last_removal = row->removal;
     l->last_uid = row->uid;
+    uint8_t flags = row->flags | (S_ISDIR(i.mode) ? flags_of_directory(l->scope.view, &i) : 0);
     put_rec_trash_entry(&l->entries,
                         &(struct rec_trash_entry){.row = row->number,
                                                   .time_ns = row->time_ns,
@@ -64,7 +74,9 @@ static int add_entry(struct listing *l, const struct trash_row *row)
                                                   .uid = i.uid,
                                                   .size = i.size,
                                                   .removal = row->removal,
-                                                  .flags = row->flags,
+                                                  .flags = flags,
+                                                  .gid = i.gid,
+                                                  .names = removal.names,
                                                   .gone = removal.gone,
                                                   .program = slice_str(removal.program),
                                                   .host = slice_str(removal.host)});

@@ -35,6 +35,7 @@ struct run {
     struct trash_listing listing;
     struct trash_undo undo;
     unsigned refusals;
+    bool was_off; /* in a directory that has come back */
 };
 typedef int run_fn(struct run *r); /* returns an exit code */
 
@@ -186,10 +187,15 @@ static void on_name(void *arg, const struct trash_item *item, int status)
 {
     struct run *r = arg;
     struct bytes path = {0};
+    if (status == 0 && (item->entry.flags & TRASH_WAS_OFF)) {
+        r->was_off = true;
+        text_print_line(stderr, "%s: not whole: the trash is off there",
+                        trash_word(&r->listing, item, &path));
+    }
     if (status != 0 && r->refusals++ < REFUSALS_SHOWN)
         text_print_line(stderr, "%s: %s", trash_word(&r->listing, item, &path),
                         refusal_text(status));
-    else if (status == 0 && option_given(r->a, "dry-run"))
+    else if (status == 0 && (option_given(r->a, "dry-run") || r->listing.chosen_count == 1))
         text_print_line(stdout, "%s%s", trash_word(&r->listing, item, &path),
                         S_ISDIR(item->entry.mode) ? "/" : "");
     bytes_release(&path);
@@ -205,9 +211,6 @@ static void tell_result(const struct run *r, const struct trash_restore *job)
         text_print_line(stdout, ", removed %s", trash_remover_text(u->newest, by));
     else
         (void)printf(" of %s removals\n", text_count(u->count, count));
-    if (caller_self()->uid != 0 && caller_self()->uid != u->newest->uid)
-        (void)printf(
-            "you see only your own files of it; its user or root can restore any others\n");
     if (u->others > 0)
         (void)printf("%s other %s in the trash there; see cairn trash ls, and use --id or --all\n",
                      text_count(u->others, count),
@@ -223,7 +226,15 @@ static void tell_result(const struct run *r, const struct trash_restore *job)
 static int tell_missing(const struct run *r, const struct trash_restore *job)
 {
     char names[2 * TEXT_SIZE], id[REMOVAL_ID_SIZE];
-    int code = EXIT_GOOD;
+    int code = r->was_off ? EXIT_PARTIAL : EXIT_GOOD;
+    if (r->undo.may_hide)
+        code = complain_text(
+            EXIT_PARTIAL,
+            "you see only your own files of this removal; its user or root can restore the others");
+    if (job->in_older_dirs > 0 && r->undo.count > 1)
+        code = complain_text(
+            EXIT_PARTIAL, "in earlier directories of the same names: %s; for those, run this again",
+            names_text(job->in_older_dirs, names));
     if (job->evicted > 0)
         code = complain_text(
             EXIT_PARTIAL,

@@ -114,6 +114,7 @@ static struct trash_removal *removal_of(struct trash_listing *l, const struct re
         r = xcalloc(1, sizeof *r);
         r->id = e->removal;
         r->uid = e->removed_by;
+        r->names = e->names;
         keep_text(r->program, sizeof r->program, e->program);
         keep_text(r->host, sizeof r->host, e->host);
         (void)map_put_bytes(&l->removals, slice_of(key, sizeof key), r);

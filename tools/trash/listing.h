@@ -10,12 +10,13 @@
 struct trash_removal {
     uint64_t id;
     uint32_t uid;
-    uint64_t gone; /* names that have expired or were purged, at any path */
+    uint64_t gone;  /* names that have expired or were purged, at any path */
+    uint64_t names; /* in the trash, at any path, also those that are hidden from the caller */
     char program[REMOVAL_PROGRAM_MAX + 1], host[REMOVAL_HOST_MAX + 1];
     /* Of its chosen names; trash_removals_sum sets the rest. */
-    struct trash_item *newest;
+    struct trash_item *oldest, *newest;
     uint64_t files, dirs, bytes, replaced, evicted;
-    bool is_wanted; /* for removals.c */
+    bool is_judged, is_wanted; /* for removals.c */
 };
 
 struct trash_item {

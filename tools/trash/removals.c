@@ -16,6 +16,7 @@ void trash_removals_sum(struct trash_listing *l)
         if (!l->items[i].is_chosen)
             continue;
         r->newest = &l->items[i];
+        r->oldest = r->oldest ? r->oldest : r->newest;
         r->dirs += S_ISDIR(e->mode);
         r->files += !S_ISDIR(e->mode);
         r->bytes += S_ISREG(e->mode) ? e->size : 0;
@@ -30,15 +31,29 @@ static bool is_the_word(struct trash_listing *l, const struct trash_item *item)
     return strcmp(trash_listing_path(l, item) + 1, l->top->rest) == 0;
 }
 
+/* A restore has put its names into directories that were made again. The old ones stay behind. */
+static bool is_merged(struct trash_listing *l, const struct trash_removal *r)
+{
+    struct wire_attr dir;
+    for (const struct trash_item *item = r->newest; r->files == 0; item--) {
+        if (item->removal == r && item->is_chosen &&
+            trash_top_descend(l->top, slice_str(trash_listing_path(l, item)), false, &dir) != 0)
+            return false;
+        if (item == r->oldest)
+            return true;
+    }
+    return false;
+}
+
 /* Programs at work make removals all the time, which no user wants undone. T15: a journal that
  * comes back rolls a committed transaction back. Replaced files cannot return to their places. */
 static bool is_meant(struct trash_listing *l, const struct trash_undo *undo,
                      const struct trash_removal *r)
 {
-    bool is_routine = ((r->id & REMOVAL_OF_SCRATCH) && r->dirs == 0) ||
+    bool is_routine = (r->id & REMOVAL_OF_SCRATCH) ||
                       (r->replaced == r->files + r->dirs && !undo->goes_elsewhere);
     return r->newest->entry.time_ns >= undo->since_ns &&
-           (!is_routine || undo->is_named || is_the_word(l, r->newest));
+           (undo->is_named || ((!is_routine || is_the_word(l, r->newest)) && !is_merged(l, r)));
 }
 
 /* What `cairn cp` has begun and given up. */
@@ -50,6 +65,7 @@ static bool is_scrap(const struct trash_item *item)
 
 void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
 {
+    uint32_t uid = caller_self()->uid;
     l->chosen_count = 0;
     for (size_t i = l->count; i-- > 0;) {
         struct trash_item *item = &l->items[i];
@@ -60,12 +76,15 @@ void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
         bool is_old_version =
             (item->entry.flags & TRASH_REPLACED) && undo->takes_all && !undo->goes_elsewhere;
         item->is_chosen = item->is_chosen && !is_too_old && !is_old_version && !is_scrap(item);
-        if (item->is_chosen && !r->is_wanted && (undo->takes_all || !undo->newest) &&
-            is_meant(l, undo, r)) {
+        bool is_first = item->is_chosen && !r->is_judged;
+        r->is_judged |= is_first;
+        if (is_first && (undo->takes_all || !undo->newest) && is_meant(l, undo, r)) {
             bool is_one_file = !S_ISDIR(item->entry.mode) && is_the_word(l, item);
             r->is_wanted = true;
             undo->newest = undo->newest ? undo->newest : r;
             undo->gone += is_one_file ? 0 : r->gone;
+            undo->may_hide |=
+                uid != 0 && uid != r->uid && r->dirs > 0 && r->names > r->files + r->dirs;
             undo->count++;
             undo->others--;
         }

@@ -86,6 +86,7 @@ static size_t plan(struct trash_listing *l, struct trash_restore *r, struct step
         steps[i].item->is_planned = i == 0 || by_place(steps[i - 1].item, steps[i].item) != 0;
     for (size_t i = l->count; i-- > 0;) {
         struct trash_item *item = &l->items[i], *above = item->above;
+        r->in_older_dirs += item->is_planned && above && !above->is_planned;
         item->is_planned = item->is_planned && (!above || above->is_planned);
         if (!item->is_planned)
             continue;
@@ -195,16 +196,41 @@ static int find_parent(struct trash_listing *l, const struct trash_restore *r, s
     return 0;
 }
 
+static bool protects_as_well(const struct wire_attr *now, const struct rec_trash_entry *old)
+{
+    bool group_matters = (now->mode >> 3 & ~old->mode & 07) != 0;
+    return now->uid == old->uid && (now->gid == old->gid || !group_matters) &&
+           (now->mode & ~old->mode & 077) == 0 && (old->mode & ~now->mode & S_ISVTX) == 0 &&
+           !(old->flags & TRASH_GUARDED);
+}
+
+/* What has the item's new name now. -ERR_NOT_DIR: something else than a directory. */
+static int look_at_place(struct trash_listing *l, const struct trash_restore *r,
+                         const struct trash_item *item, struct wire_attr *ret_dir)
+{
+    return trash_top_descend(r->to ? r->to : l->top, slice_str(new_path(l, r, item)), false,
+                             ret_dir);
+}
+
+static void pretend(struct trash_listing *l, const struct trash_restore *r, struct step *step)
+{
+    struct trash_item *item = step->item;
+    struct wire_attr now;
+    bool is_in_old_dir = item->above && item->above->back_as == item->above->entry.inode;
+    int status = is_in_old_dir ? -ERR_NO_ENTRY : look_at_place(l, r, item, &now);
+    if (status == 0 || status == -ERR_NOT_DIR)
+        step->status = -ERR_EXISTS;
+    else
+        item->back_as = item->entry.inode;
+}
+
 /* A program has made a removed directory again. That takes the old one's names, unless more users
- * could reach them there. */
+ * could reach them there, or they would leave a quota. */
 static void merge(struct trash_listing *l, const struct trash_restore *r, struct step *step)
 {
-    const struct rec_trash_entry *old = &step->item->entry;
     struct wire_attr now;
-    if (trash_top_descend(r->to ? r->to : l->top, slice_str(new_path(l, r, step->item)), false,
-                          &now) != 0)
-        return;
-    if (step->item->oldest && (now.uid != old->uid || (now.mode & ~old->mode & 077) != 0))
+    if (look_at_place(l, r, step->item, &now) != 0 ||
+        (step->item->oldest && !protects_as_well(&now, &step->item->entry)))
         return;
     step->item->back_as = now.inode;
     step->status = 0;
@@ -219,8 +245,8 @@ static int restore_wave(struct trash_listing *l, const struct trash_restore *r, 
         s->status = find_parent(l, r, &made, s);
         if (s->status != -ERR_NO_DATA && !is_about_the_name(s->status))
             status = s->status;
-        if (r->is_dry && s->status == 0)
-            s->item->back_as = s->item->entry.inode;
+        if (r->is_dry && s->parent != 0)
+            pretend(l, r, s);
     }
     map_release(&made);
     if (status == 0 && !r->is_dry)

@@ -16,6 +16,7 @@ struct trash_restore {
     void *arg;
     /* Results. `older`: a younger entry had the same name, or that of a directory above. */
     size_t restored, left, evicted, older;
+    size_t in_older_dirs; /* of `older`: the second kind */
 };
 
 /* An error that is not about one name ends all, and is returned. */

@@ -56,6 +56,7 @@ check "a removal is one line" eval '[ "$(trash ls "$M/photos" | wc -l)" = 2 ] &&
 check "a dry run lists it, and changes nothing" eval '[ "$(trash restore -n "$M/photos" | grep -c "^$M/photos")" = 7 ] && [ ! -e "$M/photos" ]'
 mkdir -m 777 "$M/photos"
 refuse "a new directory that is more open takes nothing" 6 "in use" "$cairn" trash restore "$M/photos"
+refuse "as a dry run says" 6 "in use" "$cairn" trash restore -n "$M/photos"
 chmod 700 "$M/photos"
 check "one that is not takes all" eval 'trash restore "$M/photos" && equal "$(files "$M/photos")" "$all"'
 
@@ -72,4 +73,9 @@ rm -r "$M/two" && trash purge "$M/two/photos/a" --yes > /dev/null
 check "one file of it is whole" trash restore "$M/two/photos/b/1"
 refuse "the tree is not" 6 "not whole.* 3 names" "$cairn" trash restore "$M/two"
 check "the rest is back" equal "$(files "$M/two/photos")" "./b/1 ./b/2"
+mkdir -m 750 "$M/group" && touch "$M"/group/{old,f} && rm "$M/group/old" && rm -r "$M/group" && install -d -m 750 -g 1002 "$M/group"
+refuse "a directory of another group takes nothing" 6 "in use" "$cairn" trash restore "$M/group"
+check "each restore goes further back" eval 'chgrp 0 "$M/group" && trash restore "$M/group" && trash restore "$M/group" && ls "$M"/group/{old,f}'
+mkdir -p "$M/src/build" && trash off "$M/src/build" > /dev/null && touch "$M/src/build/f" && rm -r "$M/src"
+refuse "a directory without a trash is named" 6 "build: not whole" "$cairn" trash restore "$M/src"
 check "the metadata is sound" "$cairn" fsck
