@@ -22,9 +22,11 @@ static int read_lines(struct filter *f, const char *path, const char *option)
     for (ssize_t size; (size = getline(&line, &capacity, file)) > 0;) {
         if (line[size - 1] == '\n')
             line[size - 1] = '\0';
+        if (!*line)
+            continue; /* as a name it would mean the whole tree */
         if (strcmp(option, "files-from") == 0)
             filter_name(f, line);
-        else if (*line && *line != '#')
+        else if (*line != '#')
             filter_add(f, line, false);
     }
     free(line);

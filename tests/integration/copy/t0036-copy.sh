@@ -99,6 +99,7 @@ check "patterns" "$cairn" sync --include keep.log --exclude '*.log' --exclude=/t
 check "leave out what they should" test "$("$cairn" ls -R cairn:/site | tr '\n' ' ')" = "a.html img keep.log  /site/img: x.png "
 printf 'img/x.log\ntmp\n' > "$L/list"
 check "a list of names" "$cairn" cp -r --files-from "$L/list" "$L/site" cairn:/listed
+check "an empty line names nothing" sh -c "echo | '$cairn' cp -r --files-from - '$L/site' cairn:/blank && [ ! -e '$M/blank/a.html' ]"
 check "copies those" test "$("$cairn" ls -R cairn:/listed | tr '\n' ' ')" = "img tmp  /listed/img: x.log  /listed/tmp: t "
 
 refuse "names that are not there are told" 6 'site/../all/file: no such' "$cairn" cp -r --files-from <(printf 'a.html\n../all/file\n') "$L/site" cairn:/listed
