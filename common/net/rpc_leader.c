@@ -184,6 +184,13 @@ static uint64_t sweep(struct rpc_leader *leader, uint64_t now_ms)
     return next_ms;
 }
 
+static void start_check(struct rpc_leader *leader, uint64_t deadline_ms)
+{
+    if (!loop_timer_is_running(&leader->check_timer) ||
+        deadline_ms < leader->check_timer.expires_ms)
+        loop_timer_start_at_ms(&leader->check_timer, deadline_ms);
+}
+
 static void on_check(void *arg)
 {
     struct rpc_leader *leader = arg;
@@ -194,14 +201,7 @@ static void on_check(void *arg)
         return;
     if (next_ms < now_ms + SWEEP_MIN_MS)
         next_ms = now_ms + SWEEP_MIN_MS;
-    loop_timer_start_at_ms(&leader->check_timer, next_ms);
-}
-
-static void start_check(struct rpc_leader *leader, uint64_t deadline_ms)
-{
-    if (!loop_timer_is_running(&leader->check_timer) ||
-        deadline_ms < leader->check_timer.expires_ms)
-        loop_timer_start_at_ms(&leader->check_timer, deadline_ms);
+    start_check(leader, next_ms); /* a callback may have made a call with an earlier deadline */
 }
 
 /* ---- calls ---- */

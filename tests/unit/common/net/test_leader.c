@@ -389,6 +389,25 @@ static void a_timeout_lists_the_problems(void)
     rpc_leader_destroy(leader);
 }
 
+static struct outcome second_call;
+
+static void ask_again(void *leader, struct rpc_reply *reply)
+{
+    (void)reply;
+    ask(leader, MSG_session_open, 100, &second_call);
+}
+
+static void a_call_from_a_timeout_times_out(void)
+{
+    start_node(0, NODE_NO_HINT);
+    struct rpc_leader *leader = make_leader(1);
+    struct rpc_call_options options = {.code = MSG_session_open,
+                                       .deadline_ms = loop_now_ms() + 100};
+    (void)rpc_leader_call(leader, &options, ask_again, leader);
+    CU_ASSERT(wait_for(&second_call.count, 1) && second_call.status == -ERR_TIMEOUT);
+    rpc_leader_destroy(leader);
+}
+
 /* A new list: the calls go on with it; destroying cancels what is left. */
 static void addresses_can_be_replaced(void)
 {
@@ -460,6 +479,7 @@ static void the_list_is_learnt(void)
     T(a_slow_leader_is_waited_for)     \
     T(an_own_pause_is_no_silence)      \
     T(a_timeout_lists_the_problems)    \
+    T(a_call_from_a_timeout_times_out) \
     T(addresses_can_be_replaced)       \
     T(the_list_is_learnt)
 static CU_TestInfo tests[] = {
