@@ -42,7 +42,8 @@ int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk
     struct slice key, value;
     int status = row_seek(v, key_of_chunk(inode, from), CHUNK_PREFIX, &key, &value);
     if (status == 0)
-        status = view_fail(v, slot_unpack(value, ret));
+        status = slot_unpack(value, ret);
+    view_fail(v, status);
     if (status == 0)
         ret->index = (uint32_t)key_u64(key, 5);
     return status;

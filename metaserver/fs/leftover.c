@@ -30,7 +30,10 @@ int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('d', inode), &value);
-    return status ? status : view_fail(v, fence_unpack(value, ret));
+    if (status == 0)
+        status = fence_unpack(value, ret);
+    view_fail(v, status);
+    return status;
 }
 
 uint32_t fence_index(struct fs_view *v, uint64_t inode)

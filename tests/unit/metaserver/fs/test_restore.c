@@ -54,6 +54,7 @@ static void lost_chunks_are_dead(void)
     CU_ASSERT_TRUE(is_dead(file, 1, 1));  /* it had grown, */
     CU_ASSERT_TRUE(is_dead(file, 0, 70)); /* and was truncated often */
     CU_ASSERT_TRUE(is_dead((uint64_t)3 << EXPORT_SHIFT | 5000, 0, 1));
+    CU_ASSERT_TRUE(is_dead(5000, 0, 1));
     CU_ASSERT_FALSE(is_dead(5001, 0, 1));
     CU_ASSERT_EQUAL(fs_config(m.fs, CONFIG_hold_deletes), 1);
     machine_stop(&m);
