@@ -428,6 +428,11 @@ class Faults(threading.Thread):
 
     def wake(self, mount):
         """Programs that have files open see old pages until its process has run again."""
+        try:
+            os.chmod(mount.path, 0o755)
+        except OSError as error:  # a change that meets the loss of the session has an unknown outcome
+            if error.errno != errno.EIO:
+                raise
         os.mkdir(f"{mount.path}/awake")
         os.rmdir(f"{mount.path}/awake")
         mount.is_up = True
