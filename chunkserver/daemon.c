@@ -1,4 +1,4 @@
-/* The targets of one process, each with a life of its own. */
+/* Opens, retries, reloads and closes the targets of one process, each independently. */
 #include "chunkserver/daemon.h"
 
 #include <stdio.h>
@@ -14,14 +14,14 @@
 
 enum {
     DAEMON_MAGIC = 0x6461656d,
-    RETRY_MS = 30000,       /* a disk that is mounted late */
-    CLOSE_MS = 60000,       /* longer than that no flush takes: the disk hangs */
+    RETRY_MS = 30000,       /* for a disk that is mounted late */
+    CLOSE_MS = 60000,       /* a disk that takes longer to close counts as hung */
     OPEN_CHUNKS_MAX = 1024, /* what the store takes by default */
     OPEN_CHUNKS_MIN = 8,
 };
 
-/* Requests in flight of all targets together; a server with few of them gives each what a single
- * one has, and one with many at least room for 16 blocks of the largest size. */
+/* The limit on request bytes in flight, shared out among all targets. A target gets at most the
+ * default of a single one, and at least room for 16 payloads of the largest size. */
 #define REQUEST_BYTES     ((uint64_t)1 << 30)
 #define REQUEST_BYTES_MAX ((uint64_t)256 << 20)
 #define REQUEST_BYTES_MIN ((uint64_t)64 << 20)
@@ -32,12 +32,12 @@ enum unit_state { UNIT_OPENING, UNIT_UNLABELLED, UNIT_SERVING, UNIT_CLOSING, UNI
 struct unit {
     struct list node; /* daemon.units, in the order of the configuration */
     struct daemon *d;
-    struct daemon_target target; /* data is ours */
+    struct daemon_target target; /* owns its `data` string */
     enum unit_state state;
     struct chunkserver *cs;  /* not while UNLABELLED or DOWN */
     struct loop_timer close; /* chunkserver_close must not be called from its callbacks */
     int status;              /* why it was not opened; 0 once it served */
-    struct err_text why;     /* what is the matter with it */
+    struct err_text why;     /* why it does not serve */
     bool failed, refused;    /* ended by itself; no retry */
     bool unclean;
     bool removed; /* not in the configuration any more */
@@ -122,7 +122,8 @@ static void on_close_limit(void *arg)
     end(d, true);
 }
 
-/* After each change: is anybody left for whom the process should stay? */
+/* Call after each change of a unit. Ends the daemon when all targets are down, and limits the wait
+ * for the last ones to close. */
 static void settle(struct daemon *d)
 {
     unsigned serving = count_of(d, UNIT_SERVING), opening = count_of(d, UNIT_OPENING);
@@ -211,7 +212,7 @@ static void unit_open(struct unit *u, bool make)
     u->cs = chunkserver_begin(u->d->loop, &config, on_opened, on_ended, u);
 }
 
-/* Says it once, however often it is tried again. */
+/* Records why the target is down. Logs only a new reason, not each retry. */
 static void unit_down(struct unit *u, int status, const char *text)
 {
     struct err_text before = u->why;
@@ -233,9 +234,9 @@ static void unlabelled(struct unit *u)
     unit_down(u, -ERR_NO_ENTRY, text.text);
 }
 
-/* The first start of a server, when none of its directories is a target: all are made. Once there
- * is one, a directory without a label is a disk that is not mounted, unless somebody says
- * otherwise. */
+/* Decides on directories without a label. At a server's first start none is a target, and all are
+ * initialized. Later such a directory counts as an unmounted disk, until the operator runs
+ * --init. */
 static void unlabelled_decide(struct daemon *d)
 {
     bool make = !d->settled && !d->stopping;
@@ -362,7 +363,7 @@ static void on_closed(void *arg, int status)
         unit_free(u);
         loop_timer_start_ms(&d->retry, 0); /* another one may have waited for its address */
     } else if (!d->stopping && u->status == 0 && !u->failed && !u->refused)
-        unit_open(u, false); /* removed, and then put back */
+        unit_open(u, false); /* it asked for a restart, or was removed and added again */
     unlabelled_decide(d);
     settle(d);
 }

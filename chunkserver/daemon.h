@@ -37,9 +37,9 @@ enum daemon_exit {
     DAEMON_UNCLEAN = 4, /* a target could not be closed in order */
 };
 
-/* Once, on the loop: all were stopped, or none is left to serve. `exit` is the worst that is the
- * matter with any target: FAILED before UNCLEAN before STARTUP. With `hangs` a disk did not let its
- * target be closed: the process must end without daemon_destroy. */
+/* Called once, on the loop, when no target serves any more. `exit` is the worst outcome of any
+ * target: FAILED before UNCLEAN before STARTUP. `hangs`: a hung disk has kept its target from
+ * closing, and the process must exit without daemon_destroy. */
 typedef void daemon_ended_fn(void *arg, enum daemon_exit exit, bool hangs);
 
 struct daemon;
@@ -61,13 +61,13 @@ void daemon_stop(struct daemon *d);
 /* After `ended`, not from inside of it. */
 void daemon_destroy(struct daemon *d);
 
-/* How many serve now. */
+/* The number of targets that serve. */
 unsigned daemon_serving(const struct daemon *d);
-/* How many are being opened or closed. */
+/* The number of targets that are being opened or closed. */
 unsigned daemon_busy(const struct daemon *d);
 /* The chunkserver of this target while it serves, otherwise NULL. For tests. */
 struct chunkserver *daemon_target(struct daemon *d, unsigned number);
-/* What is the matter with the first target that does not serve; "" when there is none. */
+/* Why the first target in trouble does not serve; "" if there is none. */
 const char *daemon_trouble(const struct daemon *d);
 
 /* Makes the directory of this target a new target, as chunkserver_make_target. -ERR_CONFIG when

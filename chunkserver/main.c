@@ -43,7 +43,7 @@ static void options_free(struct options *options)
     free(options);
 }
 
-/* Which targets there are is read again; all else is as it was at the start. */
+/* Rereads the list of targets. Those that serve keep their options. */
 static void reload(struct program *p)
 {
     struct options *options = calloc(1, sizeof *options);
@@ -89,10 +89,10 @@ static void on_end(void *arg, enum daemon_exit exit, bool hangs)
 }
 
 static char **own_argv;
-static char own_path[4096]; /* a process is called after it */
+static char own_path[4096]; /* for exec: the process takes its name from this path */
 
-/* Perhaps in a signal handler. The other targets of this process shall not be away for one bad
- * page. */
+/* Restarts the process, so that one bad index page does not keep all its targets down. May run in a
+ * signal handler. */
 static void begin_anew(void)
 {
     sigset_t none;
@@ -102,11 +102,11 @@ static void begin_anew(void)
     (void)sigemptyset(&none);
     (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
     (void)execv(own_path, own_argv);
-    (void)execv("/proc/self/exe", own_argv); /* it was replaced meanwhile */
+    (void)execv("/proc/self/exe", own_argv); /* the program file is gone from its path */
     _exit(EXIT_STARTUP);
 }
 
-/* `p->options` may be others afterwards. */
+/* A reload may replace `p->options` during this call. */
 static int serve(struct program *p)
 {
     p->loop = loop_create();

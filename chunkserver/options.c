@@ -61,8 +61,8 @@ static int addresses_split(struct options *o, struct err_text *why)
     return 0;
 }
 
-/* What the others are told: `address`, or else `listen`. When that is every address of this host,
- * it is the one from which the metaservers are reached; a name cannot be looked up for that. */
+/* Checks the advertised address: `address`, or else `listen`. A wildcard `listen` stands for the
+ * local address that reaches the metaservers. To find that, one of them needs a numeric address. */
 static int address_check(const struct options *o, struct err_text *why)
 {
     const struct chunkserver_config *c = &o->config.common;
@@ -89,7 +89,7 @@ static int address_of(const char *listen, unsigned number, char ret_address[TARG
     char *end = NULL;
     unsigned long port = colon ? strtoul(colon + 1, &end, 10) : 0;
     unsigned step = number > 0 && port > 0 ? number - 1 : 0;
-    /* One alone need not be understood here: whoever listens says what is wrong with it. */
+    /* The unnumbered target takes the address unparsed. An error shows when it listens. */
     if (number == 0)
         return snprintf(ret_address, TARGET_TEXT_MAX, "%s", listen) < TARGET_TEXT_MAX
                    ? 0
@@ -125,7 +125,7 @@ static int target_add(struct options *o, unsigned number, const char *data, stru
     return status;
 }
 
-/* Without links, as far as it exists. */
+/* Resolves symbolic links in the path, or in its parent if the path does not exist. */
 static void resolve(const char *path, char ret_path[PATH_MAX])
 {
     char parent[PATH_MAX], above[PATH_MAX];

@@ -295,7 +295,7 @@ static void on_pause(void *arg)
 }
 
 /* The dead mount stays until the cluster answers: else programs would write into the directory
- * below it. False: somebody has unmounted it, and it shall stay so. */
+ * below it. False: it was unmounted meanwhile, and must stay so. */
 static bool replace_dead(struct program *p, bool is_connected)
 {
     if (!unmount_is_dead(p->mount_point)) {

@@ -25,7 +25,7 @@ struct watched *watched_create(void)
     return shared;
 }
 
-/* SIGKILL is none: whoever sent it may be about to mount again himself. */
+/* SIGKILL is no crash: its sender may be about to mount again. */
 static bool is_crash(int status)
 {
     int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;

@@ -1,8 +1,8 @@
-/* A new directory: does it found a cluster, or join one that exists?
+/* Decides whether a metaserver with a new directory founds a cluster or joins one.
  *
- * Raft cannot tell a disk that is new from one that was wiped; a wiped one that votes can undo what
- * was promised. So before raft starts all first members are asked (member_file.h has the rule).
- * Until each of them has answered nothing is founded: any of them may hold the cluster's data. */
+ * Raft cannot tell a new disk from a wiped one, and the vote of a wiped one can undo committed
+ * entries. So before Raft starts, the node asks all initial members (member_file.h has the rule).
+ * It founds nothing until each has replied, because any of them may hold the cluster's data. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 
 enum {
     PAUSE_MS = 50,
-    PAUSE_LATER_MS = 1000, /* whom it asks logs each refusal: of a wrong key, for one */
+    PAUSE_LATER_MS = 1000, /* the peers log each refusal, for example of a wrong key */
     ANSWER_MS = 1000,
     COMPLAIN_MS = 5000
 };
@@ -23,7 +23,7 @@ struct asked {
     struct bootstrap *bootstrap;
     struct rpc_peer *rpc;
     char address[RAFT_ADDRESS_MAX + 1];
-    struct err_text why; /* it has not answered */
+    struct err_text why; /* why it has not answered */
 };
 
 struct bootstrap {
@@ -171,7 +171,7 @@ struct bootstrap *bootstrap_start(struct metaserver *m, void (*decided)(struct m
     if (f->count > 0)
         loop_timer_start_ms(&f->timer, 0);
     else
-        loop_defer_schedule(&f->end); /* nobody to ask */
+        loop_defer_schedule(&f->end); /* no peer to ask */
     return f;
 }
 
@@ -182,7 +182,7 @@ void bootstrap_stop(struct bootstrap *f)
     f->m->bootstrap = NULL;
     loop_timer_stop(&f->timer);
     for (unsigned i = 0; i < f->count; i++)
-        rpc_peer_destroy(f->asked[i].rpc); /* its call ends, and schedules */
+        rpc_peer_destroy(f->asked[i].rpc); /* ends its call, which may schedule `end` */
     loop_defer_cancel(&f->end);
     free(f);
 }

@@ -1,4 +1,5 @@
-/* Hosts with a key of their own: what it opens, and who they are. */
+/* Clients, the hosts with a key of their own: checks their requests against their rights, and lists
+ * them and their sessions. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,14 +10,15 @@
 
 #define ON_A_SERVER "on a server of the cluster: sudo cairn client add NAME"
 
-/* ---- what it opens ---- */
+/* ---- rights ---- */
 
-/* -ERR_NO_SESSION, -ERR_REFUSED; -ERR_NOT_LEADER: this one may not have heard of the client yet. */
+/* The sender's rights and export root. -ERR_NO_SESSION. -ERR_REFUSED: its key is revoked.
+ * -ERR_NOT_LEADER: this node may not have applied the client's entry yet. */
 static int find_rights(struct metaserver *m, const struct rpc_request *request, uint8_t *ret_rights,
                        uint64_t *ret_root, struct err_text *why)
 {
     struct fs_client client;
-    if (msg_names_session(request->code)) /* only a leader comes to serve these */
+    if (msg_names_session(request->code)) /* any node but a ready leader refuses these later */
         return !meta_is_ready(m) || sessions_rights(m, request, ret_rights, ret_root)
                    ? 0
                    : -ERR_NO_SESSION;
@@ -37,8 +39,8 @@ static bool is_within(void *arg, uint64_t *inode)
     return export_of(*inode) == *(const uint16_t *)arg;
 }
 
-/* Whether a client that is bound to one directory learns of nothing outside: no inode, no way up
- * from its root (S23), no paths. */
+/* Confines a client to its export (S23). Refuses an inode outside, ".." of the root, and the list
+ * of jobs, which has paths. */
 static int check_dir(const struct rpc_request *request, uint64_t root)
 {
     struct msg_meta_lookup lookup;
@@ -61,7 +63,7 @@ static int check_dir(const struct rpc_request *request, uint64_t root)
     return status;
 }
 
-/* What anybody may ask for who works with files, and changes more than those. */
+/* True if the request needs admin rights. */
 static bool changes_cluster(const struct rpc_request *request)
 {
     struct msg_job_start job;
@@ -78,16 +80,16 @@ static bool changes_files(const struct rpc_request *request)
     if (request->code == MSG_meta_open)
         return decode_meta_open(request->body, &open) == 0 &&
                (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-    if (request->code == MSG_meta_lock) /* who reads may ask writers to wait until he has */
+    if (request->code == MSG_meta_lock) /* a reader may take a shared lock */
         return decode_meta_lock(request->body, &lock) == 0 && lock.type == LOCK_EXCLUSIVE;
-    if (request->code == MSG_meta_claim) /* who may not write holds up nobody who reads */
+    if (request->code == MSG_meta_claim) /* a write delegation would block other readers */
         return decode_meta_claim(request->body, &claim) == 0 && claim.hold == DELEG_MODE_WRITE;
     return fs_is_command(request->code) && msg_may_send(request->code, ROLE_CLIENT) &&
            request->code != MSG_session_open && request->code != MSG_session_close;
 }
 
-/* S27: all that a key may ask that only watches. A request that is added later is closed to it.
- * Without a session it reaches no chunk. */
+/* The requests that a --watch key may make, so that a stolen one does little harm (S27). A new
+ * request is refused by default. The key gets no session, so it reaches no chunk. */
 static int check_watcher(const struct rpc_request *request, struct err_text *why)
 {
     switch (request->code) {
@@ -106,13 +108,13 @@ static int check_watcher(const struct rpc_request *request, struct err_text *why
     }
 }
 
-/* S20: root of this host is nobody. Before anybody reads who asks. */
+/* Maps root to the user `nobody` (S20). This must run before any code reads the caller. */
 static int squash_root(const struct rpc_request *request, struct err_text *why)
 {
     struct msg_job_start job;
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
-    if (msg_has_caller(request->code)) /* the body is the request's own */
+    if (msg_has_caller(request->code)) /* in place: the request owns its body */
         caller_squash_root((uint8_t *)(uintptr_t)request->body.data, request->body.size);
     while (rec_change_next(&changes, &change))
         caller_squash_root((uint8_t *)(uintptr_t)change.body.data, change.body.size);
@@ -192,7 +194,7 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
     return 0;
 }
 
-/* ---- who they are ---- */
+/* ---- lists ---- */
 
 void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
 {

@@ -1,7 +1,7 @@
-/* Dumps of the namespace.
+/* Serves dumps of the namespace.
  *
- * A dump is read piece by piece from a snapshot that the leader keeps for it. A snapshot keeps old
- * pages of the database from being used again, so one that nobody asks about is closed soon. */
+ * A tool reads a dump piece by piece, from a snapshot that the leader keeps for it. A snapshot
+ * keeps old pages of the database from being reused, so an idle one is closed soon. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -161,7 +161,7 @@ void dumper_on_dump(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    if (ask.dump == 0) { /* of the state as it is now, not as a leader of yesterday knows it */
+    if (ask.dump == 0) { /* a new dump: confirm the leadership, or it could be stale */
         struct waiting_dump *w = malloc(sizeof *w);
         CHECK(w != NULL);
         *w = (struct waiting_dump){m, take_request};

@@ -1,6 +1,6 @@
-/* The check of all invariants while the service goes on: a worker walks a read snapshot. One at a
- * time, because each keeps old pages of the database from being used again and takes the memory of
- * one range of inodes. */
+/* Serves `cairn fsck`: a worker checks all invariants on a read snapshot, while the leader goes on.
+ * Only one check runs at a time. Each keeps old pages of the database from being reused, and takes
+ * the memory for one range of inodes. */
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -16,7 +16,7 @@ enum { FINDINGS_MAX = 1000 };
 
 struct fsck {
     struct metaserver *m;
-    struct work_pool *pool; /* made for each check: its thread rarely has work */
+    struct work_pool *pool; /* made for the first check: its thread rarely has work */
     struct work work;
     struct rpc_request *request; /* NULL = none under way */
     atomic_bool is_cancelled;

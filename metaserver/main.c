@@ -29,7 +29,7 @@ enum { OPTION_COUNT = sizeof option_table / sizeof option_table[0] };
 enum {
     STALL_TOLD_MS = 1000,
     DESCRIPTORS_KEPT = 256,
-    UNHELLOED_MAX = 4096, /* anybody can open these, and each holds the buffers of TLS */
+    UNHELLOED_MAX = 4096, /* such connections need no key, and each holds TLS buffers */
 };
 
 static uint64_t table_version(void *arg)
@@ -53,7 +53,7 @@ static void install(void *arg, uint64_t index, uint64_t term)
 {
     struct metaserver *m = arg;
     struct err_text why = {""};
-    checkpointer_cancel(m); /* it reads the database that goes */
+    checkpointer_cancel(m); /* it reads the old database */
     fsck_cancel(m->fsck);
     dumper_close_all(m->dumper);
     (void)meta_commit(m); /* or the transaction would outlive its database */
@@ -64,7 +64,7 @@ static void install(void *arg, uint64_t index, uint64_t term)
         exit(3);
     }
     m->checkpoint = (struct checkpoint_id){index, term};
-    m->session_lost_ms = loop_now_ms(); /* it does not say when */
+    m->session_lost_ms = loop_now_ms(); /* a checkpoint does not say when a session was lost */
 }
 
 static void checkpoint_lost(void *arg)
@@ -80,7 +80,7 @@ static int joined(void *arg)
     return meta_store_member_file(m);
 }
 
-/* What the kernel could not write it may have dropped, pages of the database among it. */
+/* The kernel may have dropped pages that it could not write, also of the database. */
 static void disk_failed(void *arg)
 {
     (void)arg;
@@ -97,10 +97,10 @@ static const struct raft_driver_ops driver_ops = {
     .disk_failed = disk_failed,
 };
 
-/* This process stood still: stopped, a virtual machine that was paused, a disk that hung. The
- * heartbeats of that time wait to be read, or were given up by who sent them. Without this all
- * targets would be called dead at once, and each shard would go on with one copy. Some of the time
- * counts, so that even a leader that is always late finds out who is dead. */
+/* Detects that this process was stalled: by a signal, a paused virtual machine or a hung disk. The
+ * heartbeats of that time are still unread, or their senders gave up. Without this the leader would
+ * call all targets dead at once, and each shard would go on with one copy. A part of the time still
+ * counts, so that a leader that is always late finds dead targets, too. */
 static void excuse_silence(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), since = m->ticked_ms;
@@ -151,7 +151,7 @@ static void on_signal(void *arg, int signal_number)
         loop_stop(m->loop);
         return;
     }
-    /* Clients find a leader at once when there is one: hand over first, but not for ever. */
+    /* Hand over first, so that clients need not wait for an election. The timer limits the wait. */
     m->is_stopping = true;
     loop_timer_start_ms(&m->stop_timer, 2 * m->options.election);
     raft_driver_transfer(m->driver);
@@ -236,7 +236,8 @@ static int find_member(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE
 
 static int start_server(struct metaserver *m, struct err_text *why)
 {
-    /* The log and the checkpoints need some, too, or the leader ends for lack of them. */
+    /* Keeps descriptors for the log and the checkpoints, or the leader would end for lack of
+     * them. */
     unsigned descriptors = descriptors_raise();
     unsigned kept = descriptors / 2 < DESCRIPTORS_KEPT ? descriptors / 2 : DESCRIPTORS_KEPT;
     unsigned connections = descriptors - kept;
@@ -257,7 +258,7 @@ static int start_server(struct metaserver *m, struct err_text *why)
     return rpc_server_create(m->loop, &options, &m->server, why);
 }
 
-/* The directory is new no more: how to start is known and stored. */
+/* The bootstrap has decided to found or join, and has stored that. Starts Raft. */
 static void on_decided(struct metaserver *m)
 {
     struct err_text why = {""};
@@ -278,7 +279,7 @@ static int start(struct metaserver *m, struct err_text *why)
         return meta_force_new_cluster(m, why);
     if (status != 0)
         return status;
-    if (m->fs && fs_sessions_end(m->fs) > 1) /* what was applied before is not told again */
+    if (m->fs && fs_sessions_end(m->fs) > 1) /* a session may have been lost just before */
         m->session_lost_ms = loop_now_ms();
     m->identity = (struct rpc_identity){.cluster = m->cluster,
                                         .tls = m->tls,
@@ -324,7 +325,7 @@ static void stop(struct metaserver *m, bool is_clean)
     leasing_stop(m);
     if (m->driver) {
         meta_refuse_waiting(m);
-        raft_driver_destroy(m->driver); /* answers what waits for it */
+        raft_driver_destroy(m->driver); /* ends the pending proposals and reads */
     }
     m->driver = NULL;
     m->leader_ready_ms = 0; /* so what ends below proposes nothing */
@@ -363,7 +364,7 @@ static int check_times(const struct metaserver_options *o, struct err_text *why)
     return 0;
 }
 
-/* All that can be known to be wrong before anything is opened. */
+/* Checks the options, and reads the key, before the data directory is opened. */
 static int check(struct metaserver *m, enum log_level *ret_level, struct key *ret_key,
                  struct err_text *why)
 {

@@ -1,5 +1,5 @@
-/* What `cairn meta` asks one metaserver: who it is and how far it is, a checkpoint, a transfer, a
- * change of the members. */
+/* Requests about the metaservers themselves: a member's state, a checkpoint, the key for a joining
+ * host, a transfer of the leadership, and a change of the members. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,7 +56,8 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
     bytes_release(&out);
 }
 
-/* S14: the end of the line is a part of the key that opened this connection. */
+/* Gives a joining host its key. The join line's expiry needs no check here: it is part of the key
+ * that opened this connection (S14). */
 static void answer_join(struct metaserver *m, struct rpc_request *take_request)
 {
     char text[KEY_TEXT_SIZE];
@@ -64,7 +65,7 @@ static void answer_join(struct metaserver *m, struct rpc_request *take_request)
     struct key key;
     struct err_text why = {""};
     int status = clients_key(m, take_request, tls_key(m->identity.tls), &key, &why);
-    if (status == 0 && tls_has_two(m->tls)) /* S15: the line may be made with the old one */
+    if (status == 0 && tls_has_two(m->tls)) /* S15: a thief of the old key can make lines */
         status = err_set(ERR_BUSY, &why,
                          "the key of the cluster is being changed; on a server: sudo cairn key "
                          "change, and then this command again");
@@ -97,7 +98,7 @@ bool member_dispatch(struct metaserver *m, struct rpc_request *take_request)
     }
 }
 
-/* Only one who answers can take over; waiting for it would only stop all changes meanwhile. */
+/* Refuses a successor that does not answer: the attempt would only stop all changes for a while. */
 void member_on_transfer(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_transfer ask;
@@ -141,7 +142,7 @@ static void on_changed(void *arg, int status, uint64_t index)
     struct waiting_change *w = arg;
     struct bytes out = {0};
     if (status != 0) {
-        /* Another leader knows; asked again, it says whether it was done. */
+        /* The outcome is unknown. The tool learns it from the next leader. */
         rpc_reply_error(w->request, -ERR_NOT_LEADER, "the leader changed meanwhile: ask again",
                         raft_driver_leader_address(w->m->driver));
     } else {
@@ -173,7 +174,7 @@ static bool is_address(struct slice text)
     return true;
 }
 
-/* Two names for one process would count it twice. */
+/* True if a member has this address. With two ids, one process would count twice. */
 static bool is_taken(const struct metaserver *m, struct slice address)
 {
     const struct raft_config *config = raft_driver_config(m->driver);
@@ -213,7 +214,7 @@ static int check_removal(struct metaserver *m, uint32_t node, struct err_text *w
     return maintenance_check_removal(fs_shard_table(m->fs), metas, count, node, why);
 }
 
-/* R12, R26: the core decides what may follow what; here nothing from outside is believed. */
+/* Validates the request (R26). The Raft core ensures that no two changes overlap (R12). */
 void member_on_change(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_change ask;
@@ -238,8 +239,9 @@ void member_on_change(struct metaserver *m, struct rpc_request *take_request)
         why = "there is a metaserver with this number or at this address";
     } else if (kind == RAFT_CHANGE_REMOVE &&
                !raft_driver_most_answer(m->driver, ask.node, 3 * m->options.heartbeat)) {
-        /* The core counts who answered within an election timeout. One that died just now would be
-         * believed, and a removal that nobody can commit stops the cluster: look twice. */
+        /* The core counts the voters that answered within an election timeout, so also one that has
+         * just died. A removal that no majority can commit stops the cluster. So demand fresher
+         * answers, and let the tool retry in doubt. */
         status = raft_driver_most_answer(m->driver, ask.node, 2 * m->options.election)
                      ? -ERR_BUSY
                      : -ERR_REFUSED;

@@ -1,10 +1,11 @@
-/* The majority is lost for good: one surviving directory becomes a cluster of its own.
+/* Recovery after the majority is lost for good: one surviving directory becomes a cluster of one.
  *
- * Appends to its log a configuration of itself alone. What it does not hold of what was
- * acknowledged is lost, and what it holds that never was becomes true. The others must never come
- * back with their old directories: they would be a second cluster of the same name. Without the
- * confirmation it only tells what the directory holds, in the lines that tools/host/recover.c
- * reads. */
+ * This appends a configuration with only this node to its log. Acknowledged entries that the node
+ * lacks are lost, and unacknowledged ones that it has take effect. The other metaservers must never
+ * return with their old directories: they would be a second cluster of the same name.
+ *
+ * Without the operator's confirmation it only prints what the directory holds, in the lines that
+ * tools/host/recover.c reads. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -21,7 +22,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
     (void)snprintf(path, sizeof path, "%s/log", m->options.data);
     if (stat(path, &st) != 0)
         return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
-    /* Files that this process makes would lock out the one whose directory it is. */
+    /* The directory's owner could not use files that another user's process makes. */
     if (st.st_uid != geteuid())
         return err_set(ERR_REFUSED, why,
                        "%.120s belongs to user %u; run this as that user: sudo -u '#%u' ...",
@@ -84,10 +85,10 @@ static void tell(const struct metaserver *m, const struct survey *s)
     (void)fflush(stdout);
 }
 
-/* ---- doing it ---- */
+/* ---- forcing the new cluster ---- */
 
-/* The options come first: the machine may have moved. But `listen` alone may be no address at which
- * others reach it. */
+/* This node's address in the new configuration. The options come first, because the machine may
+ * have moved. If `peers` omits this node, the old address stays: others may not reach `listen`. */
 static struct slice own_address(const struct metaserver *m, const struct survey *s)
 {
     uint32_t self = (uint32_t)m->options.id;
@@ -104,7 +105,7 @@ static int append_config(struct metaserver *m, const struct survey *s, uint64_t 
     uint8_t bytes[RAFT_CONFIG_BYTES_MAX];
     uint64_t last = last_entry(m);
     int status = raft_config_add(&alone, (uint32_t)m->options.id, true, own_address(m, s));
-    /* It died between installing a checkpoint and moving the log behind it (R9). */
+    /* The last process died after it installed a checkpoint, and before it reset the log (R9). */
     if (status == 0 && m->recovery.last_index < last)
         status = log_store_reset(m->log, last, m->checkpoint.term);
     struct log_entry entry = {.index = last + 1,
@@ -117,7 +118,7 @@ static int append_config(struct metaserver *m, const struct survey *s, uint64_t 
     return status == 0 ? log_store_sync(m->log) : status;
 }
 
-/* S13: who was taken away after what this directory holds is back. */
+/* A client that was removed after this state is valid again, so the operator must check (S13). */
 void meta_tell_clients(struct metaserver *m)
 {
     struct fs_client c;
@@ -147,7 +148,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
             "--yes-i-may-lose-data yes");
     }
     log_store_vote(m->log, &vote);
-    /* In this order: a term that nobody used does no harm without the entry. */
+    /* The term first: after a crash in between, an unused term does no harm. */
     int status = log_store_set_vote(m->log, vote.term + 1, (uint32_t)m->options.id);
     if (status == 0)
         status = append_config(m, &survey, vote.term + 1, &index);

@@ -55,7 +55,8 @@ static int open_backup(struct restore *r, struct err_text *why)
     return 0;
 }
 
-/* What root makes would lock out the user of the service, who owns the directory above. */
+/* Root switches to the owner of the data directory, or else of its parent. The service runs as that
+ * user, and could not use files that root makes. */
 static int become_owner(const struct restore *r, struct err_text *why)
 {
     struct stat st;
@@ -171,7 +172,8 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     return status;
 }
 
-/* As a metaserver that has installed a checkpoint, and is the only one in it. */
+/* Writes checkpoint, vote, log and member file, as if this node had just installed a checkpoint
+ * that names it as the only member. */
 static int begin_log(struct restore *r, struct err_text *why)
 {
     struct metaserver *m = r->m;

@@ -8,7 +8,7 @@
 
 enum { LANES = 32, LIST_MS = 60000 };
 
-/* Goes through one shard number after the other. */
+/* One of LANES parallel series of requests. It lists one shard number after the other. */
 struct lane {
     struct listing *listing;
     struct msg_chunk_list ask;

@@ -54,8 +54,9 @@ static void add_place(struct survey *s, struct slice address, bool is_metaserver
 
 /* ---- replies ---- */
 
-/* A disk that has joined a cluster which was founded by mistake has a table that does not follow.
- */
+/* Keeps a shard table if it is the newest so far, and adds its targets to the survey. Ignores a
+ * table that cannot follow the backup's: its disk has joined a cluster that was founded by
+ * mistake. */
 static int take_table(struct survey *s, struct slice encoded)
 {
     struct msg_shard_table_r m;
@@ -178,7 +179,8 @@ static bool is_at(const struct target *t, const struct place *p)
     return p && p->has_replied && memcmp(&p->uuid, &t->uuid, sizeof t->uuid) == 0;
 }
 
-/* Where it has replied, at whatever address. Else where it was asked in vain, or NULL. */
+/* The place where the target has replied, at any address. Else where it was asked in vain, or
+ * NULL. */
 static const struct place *place_of(const struct survey *s, const struct target *t)
 {
     const struct place *asked = NULL;
@@ -193,7 +195,8 @@ static const struct place *place_of(const struct survey *s, const struct target 
     return asked;
 }
 
-/* A silent disk may have a newer table. One that was down and empty has none. */
+/* Refuses the restore if a metaserver runs, or if a disk is silent: it may have a newer table. A
+ * disk that was down and empty does not count. */
 static int judge(const struct survey *s, struct err_text *why)
 {
     const struct shard_table *t = s->newest;

@@ -1,4 +1,4 @@
-/* Requests: who may ask, who answers; and what happens when this node begins or ends to lead. */
+/* Dispatches requests to their handlers, answers queries, and begins and ends a term as leader. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -39,15 +39,15 @@ static bool must_wait(struct metaserver *m, const struct rpc_request *request)
     return meta_removes(m, ask.inode) || tickets_is_changing(m, ask.inode);
 }
 
-/* An open of a file in the trash succeeds only when its hold is in the log. The client asks again.
- */
+/* An open of a file in the trash succeeds only when its hold is in the log. Until then the client
+ * retries. */
 static bool awaits_hold(struct metaserver *m, const struct rpc_request *request)
 {
     struct msg_meta_open ask;
     if (request->code != MSG_meta_open || decode_meta_open(request->body, &ask) != 0 ||
         !(ask.flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask.caller.session, ask.inode))
         return false;
-    claims_opened(m->claims, ask.caller.session, ask.inode, false); /* or it is released at once */
+    claims_opened(m->claims, ask.caller.session, ask.inode, false); /* or the hold is released */
     return true;
 }
 
@@ -64,8 +64,8 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
     struct bytes out = {0}, told = {0};
     uint16_t code = 0;
     int status = 0;
-    /* It waited, and the sessions are another leader's now; or what was acknowledged is not to be
-     * seen for want of free space. */
+    /* The leadership may have ended while the query waited. Or acknowledged changes are rolled back
+     * for lack of space. */
     if (!meta_is_ready(m) || meta_commit(m) != 0) {
         meta_refuse(m, take_request);
         return;
@@ -107,8 +107,8 @@ static void answer_sure(struct metaserver *m, struct rpc_request *take_request)
     answer_query(m, take_request, true);
 }
 
-/* One block of answers is built. What makes them valid is written in queries.h: the lease is asked
- * after the last of them was built and before the first is sent (R16). */
+/* Sends one block of replies. The leader lease is checked after the last is built and before the
+ * first is sent, or a deposed leader could serve old state (R16). queries.h has the proof. */
 void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count)
 {
     struct metaserver *m = arg;
@@ -124,9 +124,8 @@ void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned
             meta_await_sure(m, a->request, answer_sure);
             continue;
         }
-        if (a->moment !=
-            m->private_ends) { /* somebody has told what only he knew: is it in there? */
-            answer_query(m, a->request, false); /* at once: it may change all the time */
+        if (a->moment != m->private_ends) { /* it may lack changes of inodes that were private */
+            answer_query(m, a->request, false); /* on the loop, or it might never catch up */
             continue;
         }
         if (private_holds_up_query(m, a->request, a->told, query))
@@ -151,7 +150,7 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
     rpc_request_expect(take_request, queries_reply_bytes(take_request));
     /* Without the commit a helper's snapshot could be older than the request. */
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
-        /* An open also changes what the leader knows of holders, at the same moment. */
+        /* An open stays on the loop, which must record the holder at the same moment. */
         if (queries_takes(take_request->code))
             queries_add(m->queries, take_request, m->leader_term, m->private_ends);
         else
@@ -190,7 +189,7 @@ static void on_reports_done(struct metaserver *m, void *take_request, int status
     bytes_release(&out);
 }
 
-/* False: it is of an epoch that has passed, or too early. */
+/* False if the report is of another epoch, or is an accusation that no probe supports yet. */
 static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
 {
     const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->copies, report->shard);
@@ -313,7 +312,7 @@ static void dispatch_leader(struct metaserver *m, struct rpc_request *take_reque
         jobs_on_remove(m, take_request);
         return;
     default:
-        if (fs_is_command(take_request->code)) /* nobody may send what only the log holds (S8) */
+        if (fs_is_command(take_request->code)) /* S8: log-only commands never get here */
             change(m, take_request);
         else
             rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, "not a request for a metaserver",
@@ -407,8 +406,8 @@ static void initialize(struct metaserver *m)
     bytes_release(&body);
 }
 
-/* A read is confirmed only after this term's no-op is applied, so everything of earlier terms is
- * (R15). One that was asked for in an earlier term has ended with that term. */
+/* Raft confirms a read only after this term's no-op is applied, and with it all entries of earlier
+ * terms (R15). A read of an earlier term has failed when that term ended. */
 static void on_leader_ready(void *arg, int status)
 {
     struct metaserver *m = arg;
@@ -460,7 +459,7 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         m->is_leader = true;
         m->leader_term = term;
         m->leader_ready_ms = 0;
-        if (m->driver) /* a lone one leads before its driver is made: the tick asks */
+        if (m->driver) /* else the tick asks */
             ask_ready(m);
     }
     if (m->is_stopping && !leads)

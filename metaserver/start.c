@@ -1,9 +1,9 @@
-/* Opening what is on disk, and deciding what of it may be trusted.
+/* Opens the data directory, and decides whether its database may be trusted.
  *
- * The database is written without fsync, because the log is the durable truth. It may be trusted
- * when the last process closed it, or when that process died but the kernel that holds its pages
- * did not: same boot, same mount. Otherwise it is rebuilt from the newest good checkpoint, and the
- * log is replayed on top. */
+ * The database is written without fsync, because the log is the durable truth. It may be trusted if
+ * the last process closed it, or if that process died but the kernel that holds its pages did not:
+ * same boot, same mount. Otherwise it is rebuilt from the newest good checkpoint, and the log is
+ * replayed on top. */
 #include "config.h"
 #include <dirent.h>
 #include <errno.h>
@@ -35,7 +35,7 @@ static void path_of(const struct metaserver *m, char ret_path[PATH_SIZE], const 
 
 /* ---- from a checkpoint ---- */
 
-/* With the files in it. Absent is fine. */
+/* Removes a directory and its files. A missing directory is no error. */
 static int remove_dir(const char *path, struct err_text *why)
 {
     char name[PATH_SIZE];
@@ -126,7 +126,7 @@ static int peek_piece(void *arg, struct slice piece)
     return status == 0 ? -ERR_CANCELLED : status; /* the rest does not matter */
 }
 
-/* The configuration that a checkpoint holds, when the state itself is there already. */
+/* Reads only the Raft configuration from a checkpoint. */
 static int peek_config(struct metaserver *m, struct checkpoint_id id,
                        struct raft_config *ret_config, struct err_text *why)
 {
@@ -180,8 +180,8 @@ int meta_fill_database(struct metaserver *m, struct checkpoint_id id,
         return 0;
     log_error("checkpoint.bad", "index=%llu error=%s why=\"%s\"", (unsigned long long)id.index,
               err_name(status), why->text);
-    (void)remove_dir(fresh, NULL); /* the next one to need it does */
-    /* Left where it is, it would count as one of the two that are kept. */
+    (void)remove_dir(fresh, NULL); /* if this fails, the next fill removes it */
+    /* A damaged checkpoint would count as one of the two that are kept. */
     if (status == -ERR_CORRUPT)
         (void)checkpoint_store_remove(m->checkpoints, id);
     return status;
@@ -222,15 +222,15 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     int status = -ERR_NO_ENTRY, unread = 0;
     if (count < 0)
         return count;
-    /* Not to be trusted, and the new one needs the space. Left there, it could be taken for
-     * good. */
+    /* Removes the untrusted database first. The new one needs its space, and the old one could
+     * later be taken for good. */
     int removed = remove_dir(m->database, why);
     if (removed != 0)
         return removed;
     for (int i = 0; i < count && status != 0 && status != -ERR_NO_SPACE && status != -ERR_REFUSED;
          i++) {
         if (infos[i].id.index + 1 < m->recovery.first_index)
-            continue; /* what is between it and the log was acknowledged, and is not here */
+            continue; /* entries between this checkpoint and the log are missing */
         status = meta_fill_database(m, infos[i].id, &m->config, why);
         if (status == 0)
             status = meta_swap_database(m, why);
@@ -258,17 +258,16 @@ static int build_anew(struct metaserver *m, struct err_text *why)
     return removed != 0 ? removed : open_state(m, why);
 }
 
-/* What the database holds must be within reach of checkpoint and log. */
+/* True if the log can continue the database, and the checkpoint is not ahead of it. */
 static bool fits(const struct metaserver *m)
 {
     uint64_t applied = meta_applied(m);
     return applied + 1 >= m->recovery.first_index && applied >= m->checkpoint.index;
 }
 
-/* Only what was durable in the log was ever applied. A log that ends before it has lost entries
- * that were acknowledged: with a vote this node could help to lose them everywhere. (After a
- * checkpoint of another node was loaded and before the log was moved behind it, the checkpoint says
- * so.) */
+/* Refuses a log that ends before the applied index. Only durable entries are applied, so such a log
+ * has lost acknowledged entries. This node's vote could help to lose them everywhere. The exception
+ * is a crash after a peer's checkpoint was loaded, and before the log was reset. */
 static int check_log_end(const struct metaserver *m, struct err_text *why)
 {
     uint64_t applied = meta_applied(m);
@@ -303,14 +302,14 @@ static int open_database(struct metaserver *m, struct err_text *why)
         if (status != 0)
             close_state(m);
         if (status == -ERR_NO_SPACE || status == -ERR_REFUSED)
-            return status; /* it is as good as before, and a rebuild would not help */
+            return status; /* the database is intact; a rebuild would not help */
     }
     if (status != 0) {
         log_warn("database.rebuild", "trusted=%d: from checkpoint and log", trusted);
-        meta_restart_by_damage(false); /* it would only come here again */
+        meta_restart_by_damage(false); /* a restart would only come here again */
         m->checkpoint = (struct checkpoint_id){0, 0};
         m->config = m->member.first;
-        /* What a crash leaves of it is not to be trusted, whatever the mark said. */
+        /* If the rebuild crashes, the old mark must not vouch for its remains. */
         status = meta_mark_database(m, "building", why);
         if (status == 0)
             status = build_anew(m, why);
@@ -320,9 +319,9 @@ static int open_database(struct metaserver *m, struct err_text *why)
 
 /* ---- life ---- */
 
-/* Nothing there, or what is left of a first start that was killed before its member file was
- * stored: that comes before all else. A directory that cannot be read is not new: it would be
- * founded again. */
+/* A directory is new if it is missing or empty, or has only the unfinished member file of a killed
+ * first start. An unreadable directory is an error: taken as new, it could found a second
+ * cluster. */
 static int is_new_dir(const char *path, bool *ret_is_new, struct err_text *why)
 {
     DIR *dir = opendir(path);
@@ -348,7 +347,7 @@ int meta_store_member_file(struct metaserver *m)
     return member_file_store(m->options.data, &m->cluster, (uint32_t)m->options.id, &m->member);
 }
 
-/* Before anything else is made. */
+/* Loads the member file, or creates it as the first file of a new directory. */
 static int open_member_file(struct metaserver *m, bool is_new, struct err_text *why)
 {
     int status = is_new ? -ERR_NO_ENTRY

@@ -63,7 +63,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
         ret->slots += counts->owed;
         ret->slots_moving += counts->owed;
     }
-    /* Those for which servers are missing; other reasons pass, and are in job_list. */
+    /* Counts slots that lack a server or space. Other reasons are transient, and job_list has
+     * them. */
     for (unsigned i = 0; i < m->plan->blocked_count; i++) {
         const struct plan_blocked *b = &m->plan->blocked[i];
         if (b->target == t->id && (b->reason == JOB_NO_TARGET || b->reason == JOB_NO_ROOM))
@@ -89,7 +90,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
         ret->heard_ms = (uint32_t)(loop_now_ms() - h->heard_ms);
 }
 
-/* Without those that a drain moves: these are still there, and the job tells. */
+/* Counts the slots that no target has room for. Those of a drain are left out: their copies still
+ * exist, and the job reports them. */
 static uint32_t count_no_room(const struct metaserver *m)
 {
     uint32_t slots = 0;
@@ -213,7 +215,7 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct fs_status counts;
     struct bytes out = {0};
-    uint64_t kept = 0, left = 0; /* what others keep on these disks is no part of it */
+    uint64_t kept = 0, left = 0; /* without other programs' data on these disks */
     uint64_t inodes = 0;
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < t->target_count; i++) {

@@ -1,5 +1,5 @@
-/* The moment an operation gets its place in a chunk's history: at the head a version, elsewhere the
- * check that it follows what this replica has. */
+/* Accepts an operation into a chunk's history. The head assigns its version. The other members
+ * check that it follows their latest one. Called from the chunk's queue (order.c). */
 #include "chunkserver/chain/chain_internal.h"
 #include "chunkserver/chain/allowlist.h"
 
@@ -22,7 +22,7 @@ static struct op *pending_find(struct chunk_state *k, struct chunk_version versi
     return NULL;
 }
 
-/* The same operation is under way: its answer goes to the latest asker. */
+/* `again` repeats the pending `op`. The reply goes to the newer request. */
 static void attach(struct chain *c, struct op *op, struct op *again)
 {
     op_answer(c, op, -ERR_CANCELLED);
@@ -32,8 +32,9 @@ static void attach(struct chain *c, struct op *op, struct op *again)
     op_destroy(c, again);
 }
 
-/* S29: the store has one place for an id. The table that comes first gets it. A write for another
- * one is refused before it is forwarded, or the members behind would keep what this one lacks. */
+/* Claims the chunk's id for this table; false if another table has it. The store holds only one
+ * chunk per id, and the first table keeps it (S29). The write must be refused before it is
+ * forwarded, or the successors would keep a chunk that this member lacks. */
 static bool takes_id(struct chain *c, const struct chunk_state *k)
 {
     struct chunk_state *others[COPIES_MAX + 1] = {NULL};
@@ -92,7 +93,7 @@ static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
         attach(c, pending, op);
         return true;
     }
-    if (proof_holds_acks(c, k->shard)) { /* we may have got it while we were being filled */
+    if (proof_holds_acks(c, k->shard)) { /* the op may have come during a resync */
         refuse(c, op, -ERR_STALE);
         return true;
     }
@@ -104,7 +105,8 @@ static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
 
 static int client_error(struct chain *c, struct chunk_state *k, const struct op *op)
 {
-    /* S12: it lived when the request came, and may have waited since. */
+    /* The session may have ended while the request waited. Its write must not land on newer data
+     * (S12). */
     if (c->options.allowlist && !allowlist_have(c->options.allowlist, op->session))
         return -ERR_NO_SESSION;
     if (op->kind == CHAIN_DELETE)
@@ -112,11 +114,11 @@ static int client_error(struct chain *c, struct chunk_state *k, const struct op 
     if (tombstone_has(c, k))
         return -ERR_STALE_HANDLE;
     bool creates = op->kind == CHAIN_WRITE && (op->flags & CHUNK_WRITE_CREATE);
-    /* That it is not here would be a read, and a leaving head may be behind the others already. */
+    /* "No such chunk" is a read result. A leaving head may be behind, and must not give one. */
     if (!k->exists && !creates)
         return shard_is_leaving(k->shard) ? -ERR_STALE : -ERR_LOST_CHUNK;
     if (!version_is_zero(op->previous) && !version_equal(op->previous, k->latest))
-        return -ERR_REFUSED; /* D9: a trim that comes late */
+        return -ERR_REFUSED; /* a late trim would remove a newer write (D9) */
     if (op->kind == CHAIN_WRITE && !op->space_ok)
         return -ERR_NO_SPACE;
     return 0;

@@ -1,4 +1,4 @@
-/* The allowlist: who may read and write. */
+/* The allowlist: the sessions that may read and write on this target. */
 #include "chunkserver/chain/allowlist.h"
 
 #include <stdlib.h>

@@ -24,7 +24,7 @@ void allowlist_release(struct allowlist *g);
 /* Takes the list, or its changes, from a heartbeat reply, unless that is older than the list. */
 void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m);
 bool allowlist_have(const struct allowlist *g, uint64_t session);
-/* True if a session is this client's. It looks at all of them. */
+/* True if the client has a session. Scans the whole list. */
 bool allowlist_has_client(const struct allowlist *g, const struct uuid *client);
 /* Checks whether `client` may read or write the file under this session. Returns 0 if so.
  * -ERR_BUSY: the session is newer than the list. -ERR_NO_SESSION: it has ended, or belongs to

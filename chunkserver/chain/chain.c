@@ -1,4 +1,4 @@
-/* The core's front: options, events to their duty, the work list, actions. */
+/* The entry point of the core: options, dispatch of events, the work list, actions. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

@@ -1,9 +1,9 @@
-/* Replication of chunk operations along a shard's chain, reads and resync: a pure function from
- * (state, event) to a list of work. No sockets, disks, clocks, threads, logging or global state.
- * The chunkserver daemon and the simulator (tests/sim/chain_sim.c) are its only two callers. The
- * protocol in words: docs/internals/data-path.md. Sources: van Renesse & Schneider, "Chain
- * Replication" (OSDI 2004) for the order and for joining at the tail; CRAQ (ATC 2009) for reads at
- * any replica.
+/* The replication core. It passes chunk operations along a shard's chain, serves reads and runs
+ * resyncs. It is a pure function from (state, event) to a list of work. No sockets, disks, clocks,
+ * threads, logging or global state. The chunkserver daemon and the simulator
+ * (tests/sim/chain_sim.c) are its only two callers. The protocol in words:
+ * docs/internals/data-path.md. Sources: van Renesse & Schneider, "Chain Replication" (OSDI 2004)
+ * for the order and for joining at the tail; CRAQ (ATC 2009) for reads at any replica.
  *
  * THE LOOP OF A DRIVER. For each event call chain_step, then carry out the work items IN ORDER and
  * empty the list. An item with an `id` is an action: it ends with exactly one CHAIN_EVENT_DONE that
@@ -12,8 +12,8 @@
  *   - Store actions may run on workers in any order; the core never has two changes of one chunk
  *     under way and needs no lock around the store.
  *   - Calls to another target leave in the order of the list over ONE connection per target. When
- *     it breaks, every call outstanding on it ends with -ERR_CLOSED before a later call leaves.
- *     A call has no time limit (B7): it ends with its answer, or with its connection, which the
+ *     it breaks, every call outstanding on it ends with -ERR_CLOSED before a later call leaves. A
+ *     call has no time limit (B7): it ends with its answer, or with its connection, which the
  *     driver closes when the table says that the target is down.
  *
  * RESTART. A new process knows nothing: it creates an empty chain, and views are ignored unless
@@ -27,9 +27,9 @@
  * WHAT THE LEADER MUST DO (checked by the simulator, data-path.md)
  *   - a target that becomes INSYNC moves behind the other INSYNC slots: its predecessors may hold
  *     operations that it has not seen; the reverse may not happen;
- *   - a target whose lease has not run out is removed from INSYNC only together with
- *     view.fence_ms > 0 for those who stay: it may go on answering reads until its lease ends.
- *     Not so one that was LEAVING and has reported REPORT_LEFT: it had stopped before.
+ *   - a target whose lease has not run out is removed from INSYNC only together with view.fence_ms
+ *     > 0 for the remaining members: it may go on answering reads until its lease ends. A LEAVING
+ *     target that has reported REPORT_LEFT needs no fence: it has stopped serving reads.
  *
  * MEMORY. Everything an event points to is borrowed for the call; the core takes references of
  * payload bufs. Pointers in work items stay valid until the next chain_step. THREAD: one at a time.
@@ -57,37 +57,37 @@ struct allowlist;
 
 /* All limits of the core; chain_options_defaults fills the values in brackets. */
 struct chain_options {
-    uint32_t target;      /* who we are in the shard table; never 0 */
+    uint32_t target;      /* this target's number in the shard table; never 0 */
     uint64_t incarnation; /* of this process, as registered */
-    bool has_suspects;    /* the store holds chunks with torn blocks: reads look before they
-                           * serve (see CHAIN_WORK_STORE_RESOLVE) */
-    bool simulated;       /* writes come without payload and CRCs */
-    const struct allowlist
-        *allowlist;             /* whose writes get a place; NULL: everybody's (simulations) */
-    uint32_t chunks_max;        /* [8192] chunks with state in memory; all busy: -ERR_BUSY */
-    uint32_t chunk_pending_max; /* [64] operations under way per chunk; beyond: -ERR_BUSY */
-    uint32_t held_max;        /* [1024] requests that wait for a newer table; beyond: -ERR_STALE */
-    uint32_t held_ms;         /* [2000] the longest such wait; then -ERR_STALE */
-    uint32_t reads_max;       /* [4096] reads under way; beyond: -ERR_BUSY */
-    uint32_t tombstones_max;  /* [65536] deleted chunks remembered; the oldest go first */
-    uint32_t tombstone_ms;    /* [600000] for how long */
-    uint32_t retry_ms;        /* [200] between attempts to reach a peer or the leader again */
-    uint32_t successor_ms;    /* [4000] a successor without progress is reported; times the number
-                               * of in-sync members behind us, so that the one next to the
-                               * trouble speaks first */
-    uint32_t resync_jobs_max; /* [4] shards resynced from here at a time; the rest wait */
+    /* the store may hold torn blocks, so each read loads its chunk first (see
+     * CHAIN_WORK_STORE_RESOLVE) */
+    bool has_suspects;
+    bool simulated;                    /* writes come without payload and CRCs */
+    const struct allowlist *allowlist; /* the sessions that may write; NULL: all (simulations) */
+    uint32_t chunks_max;               /* [8192] chunks with state in memory; all busy: -ERR_BUSY */
+    uint32_t chunk_pending_max;        /* [64] operations under way per chunk; beyond: -ERR_BUSY */
+    uint32_t held_max;       /* [1024] requests that wait for a newer table; beyond: -ERR_STALE */
+    uint32_t held_ms;        /* [2000] the longest such wait; then -ERR_STALE */
+    uint32_t reads_max;      /* [4096] reads under way; beyond: -ERR_BUSY */
+    uint32_t tombstones_max; /* [65536] deleted chunks remembered; the oldest go first */
+    uint32_t tombstone_ms;   /* [600000] for how long */
+    uint32_t retry_ms;       /* [200] between attempts to reach a peer or the leader again */
+    /* [4000] a successor without progress for this long is reported. Multiplied by the number of
+     * in-sync members behind this target, so that the member nearest the fault reports first */
+    uint32_t successor_ms;
+    uint32_t resync_jobs_max;   /* [4] shards resynced from here at a time; the rest wait */
     uint32_t resync_chunks_max; /* [8] chunks under way per job; at most 16 */
     uint32_t resync_batch;      /* [256] inventory entries per list; at most 1024 */
-    uint32_t resync_run_blocks; /* [64] blocks per CHAIN_WORK_RESYNC_COPY; a new chunk goes as a
-                                 * whole, of up to resync_lock_blocks unless it gives way to
-                                 * clients */
-    uint32_t resync_runs_max;   /* [4] such calls outstanding per chunk */
+    /* [64] blocks per CHAIN_WORK_RESYNC_COPY. A new chunk goes in one call if it has at most
+     * resync_lock_blocks; or at most this many, while the resync gives way to clients */
+    uint32_t resync_run_blocks;
+    uint32_t resync_runs_max; /* [4] such calls outstanding per chunk */
     uint32_t
-        resync_lock_blocks;   /* [256] no more than this is copied while writes to the chunk
-                               * wait; with more to copy another round without lock comes first */
-    uint32_t resync_lock_ms;  /* [100] writes never wait longer than this for a resync */
-    uint32_t resync_burst;    /* [1 MiB] under a limit of bytes a second (CHAIN_EVENT_PACE): so much
-                               * goes at once after a pause, or a quarter of a second's */
+        resync_lock_blocks;  /* [256] no more than this is copied while writes to the chunk
+                              * wait; with more to copy another round without lock comes first */
+    uint32_t resync_lock_ms; /* [100] writes never wait longer than this for a resync */
+    /* [1 MiB] the burst of the rate limit (CHAIN_EVENT_PACE); see bucket.h */
+    uint32_t resync_burst;
     uint32_t resync_redo_max; /* [8192] chunks to look at again; beyond: the job starts again */
 };
 
@@ -97,15 +97,15 @@ void chain_options_defaults(struct chain_options *ret_options);
 
 enum chain_event_kind {
     CHAIN_EVENT_TICK = 1, /* at least every 50 ms */
-    CHAIN_EVENT_RESTED,   /* it is chain_rests_until_ms (optional: anything else tells, too) */
+    CHAIN_EVENT_RESTED,   /* chain_rests_until_ms has come (optional: any event will do) */
     CHAIN_EVENT_LEASE,    /* lease: renewed, or lost (expires_ms = 0) */
     CHAIN_EVENT_VIEW,     /* view: a shard in the table changed, or we left it */
     CHAIN_EVENT_DONE,     /* done: an action ended */
     CHAIN_EVENT_LINK_UP,  /* target: can be reached again (optional, saves a retry_ms) */
-    CHAIN_EVENT_PACE,   /* pace: bytes a second that resyncs may send from here; 0, as at the start,
-                         * = no limit. Only blocks of chunks are held back, by whole runs: never
-                         * what compares, finishes or seals, nor the last blocks of a chunk while
-                         * its writes wait for them. Those who wait take turns */
+    /* pace: the rate limit of resyncs from this target, in bytes a second; 0 (the initial value) =
+     * none. Only whole runs of blocks wait for it, in turn. Comparing, finishing and sealing do
+     * not, nor do the last blocks of a locked chunk */
+    CHAIN_EVENT_PACE,
     CHAIN_EVENT_DELETE, /* delete: the leader says this chunk is dead (delete batch). Local; every
                          * member gets its own. Ends with a REPLY when `request` is not 0 */
     /* requests of clients */
@@ -126,7 +126,7 @@ enum chain_event_kind {
 struct chain_member {
     uint32_t target;
     uint8_t state;   /* enum slot_state: INSYNC, LEAVING or SYNCING */
-    bool is_witness; /* SYNCING: the authority compares its chunks before it fills anybody */
+    bool is_witness; /* SYNCING: the authority compares its chunks before any resync starts */
 };
 
 /* One shard's chain as the table has it. Only shards in which our target is or was a member. */
@@ -147,7 +147,7 @@ struct chain_shard_view {
 struct chain_inventory {
     struct chunk_id id;
     struct chunk_version version;
-    bool suspect;    /* its version proves nothing */
+    bool suspect;    /* suspect, damaged or with lost blocks: its version proves nothing */
     uint32_t length; /* STORE_LIST */
 };
 
@@ -178,9 +178,9 @@ struct chain_done {
     /* STORE_LOAD with status 0, STORE_READ with an error: there was a chunk, and nothing of it can
      * be used, its file or header is gone */
     bool damaged;
-    bool lost; /* STORE_LOAD, STORE_RESOLVE: it has blocks whose bytes nobody had */
+    bool lost; /* STORE_LOAD, STORE_RESOLVE: the chunk has lost blocks */
     struct chunk_version version;
-    uint32_t blocks; /* STORE_WRITE, TRUNCATE, ZERO: that the chunk has data in now */
+    uint32_t blocks; /* STORE_WRITE, TRUNCATE, ZERO: the chunk's written or reserved blocks */
     bool reserved;   /* STORE_WRITE, FORWARD, with CHUNK_WRITE_RESERVE: the space was reserved.
                       * A lack of space is no error: no contents are missing */
     /* STORE_LIST, RESYNC_INVENTORY: in the order of chunk_id_compare */
@@ -213,7 +213,7 @@ struct chain_event {
         uint32_t target;
         struct {
             uint64_t rate;
-            bool hurry; /* also what nobody needs does not wait for clients */
+            bool hurry; /* resyncs of moving slots do not give way to clients either */
         } pace;
         struct {
             struct chunk_id id;
@@ -260,26 +260,24 @@ enum chain_work_kind {
     CHAIN_WORK_STORE_READ,   /* offset, length; keep; `verify`: check the blocks here */
     CHAIN_WORK_STORE_LIST,   /* chunks of copies/shard with an id above `after`, count_max */
     CHAIN_WORK_STORE_CRCS,   /* keep is set when it is for a peer */
-    /* After an unclean stop this replica is the authority: make every block of the chunk readable
-     * (fetch bad ones from `target` by repair_read when it is not 0, accept the rest as they are,
-     * counted), set `version`, clear the suspicion, make it durable. Of a damaged chunk all blocks
-     * are bad: those that nobody has in the version that was here are lost. So are others that were
-     * lost before. */
+    /* Resolves a suspect or damaged chunk at the only in-sync member. Fetches bad blocks by
+     * repair_read, also from `target` if it is not 0. A block that no peer has is accepted as it is
+     * if a write can have torn it, and is lost otherwise. In a damaged chunk all blocks are bad.
+     * Then sets `version`, flushes the chunk and clears its suspect flag. */
     CHAIN_WORK_STORE_RESOLVE,
-    /* A block in [offset, offset + length) of our copy fails its check: fetch it from `target` by
-     * repair_read, put it in place if it matches our stored CRC. -ERR_CORRUPT: all who may have it
-     * have answered, and nobody has. */
+    /* Repairs the bad blocks in [offset, offset + length) of the local copy. Fetches them by
+     * repair_read from `target` and the other peers. -ERR_CORRUPT: all peers have answered, and a
+     * block stays lost. */
     CHAIN_WORK_STORE_REPAIR,
-    CHAIN_WORK_STORE_SYNC_SHARD,    /* every chunk of the shard becomes durable (what an earlier
-                                     * process left in the page cache is so since the start) */
-    CHAIN_WORK_STORE_RESYNC_WRITE,  /* whole blocks at offset, payload, crcs (0 = hole); creates the
-                                     * chunk; its version becomes (0, 0) = incomplete. `lost`: a
-                                     * block of zeros that does not match  its CRC is one that the
-                                     * source has lost. Good bytes of another version here are put
-                                     * away first, and the answer is -ERR_BUSY. With a version these
-                                     * blocks are all: STORE_RESYNC_FINISH is part of it, with
-                                     * `chunk_length`. `gently`: others go before it at the disk, now
-                                     * and when STORE_SYNC_SHARD makes it durable */
+    CHAIN_WORK_STORE_SYNC_SHARD, /* every chunk of the shard becomes durable (what an earlier
+                                  * process left in the page cache is so since the start) */
+    /* Writes whole blocks: offset, payload, crcs (0 = hole). Creates the chunk, and sets its
+     * version to (0, 0) = incomplete. `lost`: a block of zeros that fails its CRC is lost at the
+     * source. Good bytes of another version here then go to trash/, and the status is -ERR_BUSY.
+     * With a version the blocks are the whole chunk, and the action includes STORE_RESYNC_FINISH,
+     * with `chunk_length`. `gently`: other work goes first at the disk, now and in
+     * STORE_SYNC_SHARD. */
+    CHAIN_WORK_STORE_RESYNC_WRITE,
     CHAIN_WORK_STORE_RESYNC_FINISH, /* length becomes `length`, then version, suspicion cleared */
 
     /* calls to `target` */
@@ -309,7 +307,7 @@ struct chain_work {
     uint8_t copies;
     uint32_t shard;
     uint64_t epoch;
-    uint64_t job; /* calls of a resync: the target obeys the last one that asked for a list */
+    uint64_t job; /* resync calls: the receiver obeys only the latest job that asked for a list */
     struct chunk_id chunk;
     struct chunk_id after; /* lists; the zero id means from the start */
     uint32_t count_max;
@@ -331,7 +329,7 @@ struct chain_work {
                           and of STORE_RESYNC_FINISH: the block_map to be reserved, or nothing */
     enum shard_report_kind report;
     uint32_t witnesses[COPIES_MAX]; /* STORE_ADOPT: targets; 0 ends the list */
-    bool went_back;                 /* STORE_ADOPT: our disk did */
+    bool went_back;                 /* STORE_ADOPT: this disk went back to an older state */
 };
 
 /* A zeroed struct is an empty list. chain_step appends; the caller sets count = 0. */
@@ -361,7 +359,7 @@ void chain_destroy(struct chain *c);
  *   -ERR_NO_SPACE -ERR_BUSY -ERR_INVALID, and what the store reports */
 void chain_step(struct chain *c, const struct chain_event *event, struct chain_work_list *work);
 
-/* When copies go on that rest for the clients' sake; 0 = none does. */
+/* When the resync copies that pause for clients may continue; 0 = none pauses. */
 int64_t chain_rests_until_ms(const struct chain *c);
 
 #define CHAIN_COUNTERS(C)                                              \
@@ -388,12 +386,13 @@ struct chain_counters {
 };
 struct chain_counters chain_counters(const struct chain *c);
 
-/* Operations, reads and actions under way: 0 means that a clean stop loses nothing. */
+/* The number of operations, reads and actions under way. At 0 a clean stop loses nothing. */
 size_t chain_busy_count(const struct chain *c);
 
-/* For how long the store has had work of clients and ended none of it; 0 = it has none. */
+/* For how long the store has had client work and completed none of it; 0 = it has no such work. */
 int64_t chain_store_silent_ms(const struct chain *c);
-/* The same, or longer if it has ended only other kinds of work than the changes or the syncs. */
+/* Like chain_store_silent_ms, but also measures changes and syncs separately. Returns the
+ * longest. */
 int64_t chain_store_stalled_ms(const struct chain *c);
 
 /* Walks all invariants; NULL or a text that names the broken one. For tests; O(state). */

@@ -10,7 +10,7 @@
 
 enum { CHAIN_MAGIC = 0x43484e31, CHUNK_MAGIC = 0x43484b31, RESYNC_CHUNKS_MAX = 16 };
 
-/* What an op is beside the kinds that travel as chain_op. */
+/* Kinds of op beyond enum chain_kind. These are never forwarded. */
 enum op_kind {
     OP_RESYNC_WRITE = 32,
     OP_RESYNC_FINISH,
@@ -24,7 +24,7 @@ enum op_kind {
 struct op {
     struct list node;
     uint64_t serial;
-    uint64_t request; /* 0: nobody waits for the answer any more */
+    uint64_t request; /* 0: no reply is due */
     uint8_t kind;     /* enum chain_kind or enum op_kind */
     bool from_client, space_ok, absent, lost, suspect;
     bool crcs_only; /* OP_READ */
@@ -32,14 +32,14 @@ struct op {
     uint64_t job; /* of the resync that it belongs to */
     uint8_t copies;
     uint32_t shard;
-    uint64_t epoch; /* the sender believes in */
+    uint64_t epoch; /* as the sender knows it */
     int64_t held_until_ms;
     struct chunk_id id;
     uint64_t session, op;
     struct chunk_version version, previous, lost_version;
     uint32_t offset, length, chunk_length, flags;
-    uint32_t blocks; /* answered with it */
-    /* CHUNK_WRITE_RESERVE: done here, and by those behind us. */
+    uint32_t blocks; /* for the reply: the chunk's written or reserved blocks */
+    /* CHUNK_WRITE_RESERVE: the space was reserved here, and by the successors. */
     bool reserved, reserved_behind;
     struct buf *payload;
     uint32_t payload_size;
@@ -76,9 +76,9 @@ struct chunk_state {
     bool is_taken; /* a chunk of another table has its id here, or has had it */
     bool suspect;  /* as loaded; only an authority resolves it */
     bool lost;     /* as loaded: it has lost blocks, which a member that returns may still have */
-    bool look;     /* to be loaded although nobody waits for it */
+    bool look;     /* load it although no request waits */
     bool store_busy;
-    int64_t store_retry_ms; /* after a failure that must not be answered yet */
+    int64_t store_retry_ms; /* when to retry a change that the store has failed */
     bool reload;            /* set UNKNOWN as soon as the store is idle */
     bool running;
     struct chunk_version latest; /* last accepted op */
@@ -92,11 +92,11 @@ struct chunk_state {
     struct list parked;   /* OP_READ: until the ops accepted before them are stored */
     struct list reads;    /* struct read: done, waiting for the ack of what they saw */
     unsigned actions, pins;
-    unsigned locked;   /* copies that hold the order */
+    unsigned locked;   /* the number of resync copies that hold back new requests */
     uint16_t mirrored; /* syncing members that receive the ops of this chunk */
     uint32_t attempt, gap_count;
     struct list copies;  /* struct chunk_copy */
-    unsigned late_sends; /* blocks that were read for copies that were given up, and may arrive */
+    unsigned late_sends; /* calls of abandoned copies that are still in flight */
     struct op_id *memory;
     unsigned memory_next;
 };
@@ -115,10 +115,10 @@ struct member {
     struct resync *job;
 };
 
-/* Work of clients that our own store has and has not ended. */
+/* Client work that the local store has begun and not completed. */
 struct store_watch {
     unsigned count;
-    int64_t moved_ms; /* when some of it ended last, or the first of it began */
+    int64_t moved_ms; /* the last completion, or when `count` rose from 0 */
 };
 
 struct shard {
@@ -131,10 +131,10 @@ struct shard {
     bool store_retry; /* a chunk has a store_retry_ms to come */
     int64_t fence_until_ms;
     struct shard_proof proof; /* of the view; zero unless we are in sync */
-    uint64_t first_epoch;     /* of this process: its versions are not below it */
+    uint64_t first_epoch;     /* the first that this process saw; it makes no version below */
     bool wants_writes;        /* REPORT_WRITES is due in this epoch, */
     int64_t writes_report_ms; /* and is sent next at this time */
-    uint64_t source_job; /* the source's last resync of this target that began: others are over */
+    uint64_t source_job; /* the source's latest resync job; requests of older jobs are refused */
     uint64_t seq_floor;  /* versions up to it may exist at a peer though they failed here */
     struct member members[CHAIN_MEMBERS_MAX];
     struct list chunks;
@@ -189,23 +189,23 @@ struct tombstone {
     int64_t expires_ms;
 };
 
-/* The limit of what resyncs send. */
+/* The rate limit of resyncs, and their pauses for clients (pace.c). */
 struct pace {
     struct bucket bucket;
     bool hurry;             /* nothing gives way to clients */
-    struct list waiting;    /* struct chunk_copy.pace_node: their turns */
-    unsigned giving_way;    /* runs and seals under way of copies that clients go before */
-    int64_t rests_until_ms; /* none of these begins before */
+    struct list waiting;    /* struct chunk_copy.pace_node, in order of arrival */
+    unsigned giving_way;    /* runs and seals in flight of resyncs that give way to clients */
+    int64_t rests_until_ms; /* no such run begins before this time */
 };
 
 struct chain {
     uint32_t magic;
     struct chain_options options;
     int64_t now_ms, lease_expires_ms;
-    uint64_t seq_min;                  /* of a client's write: chunk_seq_at() the newest lease */
-    int64_t client_ms;                 /* when a client asked last */
-    int64_t tick_ms, awake_ms;         /* the last tick; since when they have come as they should */
-    struct store_watch watch;          /* over all shards */
+    uint64_t seq_min;          /* of a client's write: chunk_seq_at() the newest lease */
+    int64_t client_ms;         /* when a client asked last */
+    int64_t tick_ms, awake_ms; /* the last tick; the end of the last long gap between ticks */
+    struct store_watch watch;  /* over all shards */
     struct store_watch changes, syncs; /* parts of `watch` */
     uint64_t next_id;
     struct map shards, chunks, actions, tombstones;
@@ -225,6 +225,7 @@ struct chain {
 /* chain.c */
 uint64_t chain_next_id(struct chain *c);
 bool chain_has_lease(const struct chain *c);
+/* These four append to the current step's work list. An item is valid until the next is added. */
 struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const struct shard *s);
 struct chain_work *work_action(struct chain *c, enum chain_work_kind kind, const struct shard *s,
                                const struct chain_action *a);
@@ -234,17 +235,18 @@ void work_refresh(struct chain *c);
 struct chain_action *action_create(struct chain *c, enum action_kind kind, struct shard *s,
                                    struct chunk_state *chunk);
 
-/* own_store.c: is our own disk the one that everybody waits for? */
+/* own_store.c: detects that the local disk hangs */
 void own_store_begin(struct chain *c, const struct chain_action *a);
 void own_store_end(struct chain *c, const struct chain_action *a);
 void own_store_wake(struct chain *c); /* at each tick, before the shards' */
+/* True if nothing of `watch` has completed for successor_ms times `members`. */
 bool own_store_hangs(const struct chain *c, const struct store_watch *watch, unsigned members);
 void own_store_check(struct chain *c, struct shard *s);
 
 /* op.c */
 struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event);
 void op_set_shard(struct op *op, const struct wire_shardref *ref);
-/* One without bytes has a struct block_map in the place of their CRCs: what is to be reserved. */
+/* An op without bytes may carry a struct block_map in place of CRCs: the blocks to reserve. */
 static inline bool op_has_map_or_none(const struct op *op)
 {
     return op->crcs_size == 0 || op->crcs_size == sizeof(struct block_map);
@@ -259,12 +261,15 @@ void graveyard_empty(struct chain *c);
 struct chunk_state *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id);
 /* NULL when all chunks in memory are busy. */
 struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chunk_id *id);
+/* Puts the chunk on the list of evictable chunks if it is idle, and takes it off otherwise. */
 void chunk_idle_check(struct chain *c, struct chunk_state *k);
 bool chunk_is_idle(const struct chunk_state *k);
 void chunk_free(struct chain *c, struct chunk_state *k);
+/* The chunk's last CHAIN_OP_MEMORY operation ids, by which the head recognizes a retry. */
 const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, uint64_t op);
 void memory_add(struct chunk_state *k, const struct op *op);
 void memory_forget(struct chunk_state *k);
+/* A tombstone makes late operations on a deleted chunk fail. */
 void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id);
 bool tombstone_has(struct chain *c, const struct chunk_state *k);
 void tombstones_expire(struct chain *c);
@@ -276,11 +281,11 @@ struct shard *shard_find(struct chain *c, uint8_t copies, uint32_t number); /* a
 void shard_wake(struct chain *c, struct shard *s);
 bool shard_is_quiet(const struct shard *s); /* a tick would do nothing, unless the disk hangs */
 bool shard_is_insync(const struct shard *s);
-/* In sync for whoever writes; reads are refused and it says so to the leader. */
+/* A leaving member still takes part in writes. It refuses reads, and reports that to the leader. */
 bool shard_is_leaving(const struct shard *s);
 bool shard_is_last(const struct shard *s); /* the last in-sync member: source of resyncs */
 bool shard_is_syncing(const struct shard *s);
-bool shard_lacks_copies(const struct shard *s);    /* and does not merely move */
+bool shard_lacks_copies(const struct shard *s);    /* too few are in sync; false in a mere move */
 uint32_t shard_predecessor(const struct shard *s); /* 0: none */
 void shard_set_view(struct chain *c, const struct chain_shard_view *view);
 void shard_lose_place(struct chain *c, struct shard *s);
@@ -292,11 +297,12 @@ void shard_fence_lift(struct chain *c, struct shard *s);
 /* Whether a chunk is compared with the witnesses when it is loaded. */
 bool proof_asks(const struct shard *s);
 void proof_load(struct chain *c, struct chunk_state *k);
-/* Something waits to be acknowledged. True: it must go on waiting, for the next epoch. */
+/* Call it before an acknowledgement. True: a slot outside the in-sync set is still marked complete,
+ * so the acknowledgement must wait for the next epoch. Asks the leader to clear the mark. */
 bool proof_holds_acks(struct chain *c, struct shard *s);
 /* Whether a client's sync must give the chunk a new version. */
 bool proof_versions_sync(const struct chunk_state *k);
-/* Clients wait until the witnesses are compared. */
+/* True if client writes wait until the witnesses have been compared. */
 bool proof_is_urgent(const struct shard *s);
 /* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,
@@ -310,35 +316,43 @@ void entry_client(struct chain *c, const struct chain_event *event);
 void entry_chain_op(struct chain *c, const struct chain_event *event);
 void entry_read(struct chain *c, const struct chain_event *event);
 void entry_delete(struct chain *c, const struct chain_event *event);
-void entry_op(struct chain *c, struct op *take_op); /* again after it was held */
+void entry_op(struct chain *c, struct op *take_op); /* checks and queues it; also after a hold */
 
 /* order.c: one chunk's queue */
+/* Advances the chunk as far as possible: loads, accepts, stores, replies, and runs its copies. */
 void chunk_run(struct chain *c, struct chunk_state *k);
 void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status);
 void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status);
 void chunk_store_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
                           const struct chain_done *done);
-/* Something went wrong that only a new look at the store explains. */
+/* Reloads the chunk's state from the store after an unexpected error. Does nothing while a load or
+ * a change is pending. */
 void chunk_look(struct chain *c, struct chunk_state *k);
 void chunk_load_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 bool chunk_store_is_idle(const struct chunk_state *k);
 void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_op);
+/* Deletes the local copy after -ERR_STALE_HANDLE from a peer or from the store. */
 void chunk_bury(struct chain *c, struct chunk_state *k);
 
 /* accept.c */
+/* Orders, answers or refuses a request that has reached the front of the chunk's queue. */
 void op_accept(struct chain *c, struct chunk_state *k, struct op *take_op);
 
 /* send.c: successors */
+/* True if all awaited successors have acknowledged the op. */
 bool op_remote_is_done(const struct shard *s, const struct op *op);
 void op_forward(struct chain *c, struct chunk_state *k, struct op *op);
+/* Resend the ops of a chunk, or of a shard, that the member has not acknowledged. */
 void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member);
 void shard_resend(struct chain *c, struct shard *s, unsigned member);
 void forward_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
+/* Stops forwarding to the member for retry_ms, or until its link is up again. */
 void member_hold_off(struct chain *c, struct shard *s, unsigned member);
+/* Reports on the member to the leader. members_tick repeats that until the next epoch. */
 void member_report(struct chain *c, struct shard *s, unsigned member, enum shard_report_kind kind);
-/* Reports it out of sync. `cause` is for the log: the error of its store or its reply,
- * -ERR_TIMEOUT if our own disk hangs, -ERR_STALE if a finished resync is no longer right. */
+/* Reports the member out of sync. `cause` is for the log: the error of its store or its reply,
+ * -ERR_TIMEOUT if the local disk hangs, -ERR_STALE if a finished resync is no longer valid. */
 void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause);
 void members_tick(struct chain *c, struct shard *s);
 void members_link_up(struct chain *c, uint32_t target);
@@ -346,8 +360,10 @@ void members_link_up(struct chain *c, uint32_t target);
 /* read.c */
 void read_start(struct chain *c, struct shard *s, struct op *take_op);
 void read_place(struct chain *c, struct shard *s, struct chunk_state *k, struct op *take_op);
+/* Starts the parked reads whose earlier ops are stored now. */
 void reads_unpark(struct chain *c, struct chunk_state *k);
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
+/* Answers the finished reads whose version is acknowledged now. */
 void reads_settle(struct chain *c, struct chunk_state *k);
 void reads_fail(struct chain *c, struct chunk_state *k, int status);
 
@@ -356,7 +372,7 @@ enum resync_state {
     RESYNC_WAITING, /* for a free place among the jobs, or for retry_at_ms */
     RESYNC_LISTING, /* both inventories of the next batch are being fetched */
     RESYNC_COPYING,
-    RESYNC_SEALING, /* complete: acks waited for; the target flushes, what is out comes back */
+    RESYNC_SEALING, /* all is copied; waits for the target's flush and outstanding acks */
     RESYNC_REPORTED
 };
 
@@ -401,8 +417,11 @@ void resync_run(struct chain *c, struct resync *job);
 void resync_go_on(struct chain *c, struct shard *s); /* all jobs that can */
 void resync_begin_queued(struct chain *c);           /* as far as there are places */
 void resync_tick(struct chain *c, struct shard *s);
+/* Has the job examine the chunk again after `delay_ms`. A job that seals, or whose redo list is
+ * full, restarts instead. After REPORT_SYNCED the member is accused. */
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
+/* True if the job is done with this chunk, so that its ops must be forwarded to the member. */
 bool resync_covers(const struct resync *job, const struct chunk_id *id);
 bool resync_is_active(const struct resync *job);
 bool resync_gives_way(const struct chain *c, const struct resync *job); /* to clients, now */
@@ -429,41 +448,42 @@ struct chunk_copy {
     bool locked;
     int64_t locked_at_ms;
     struct list pace_node; /* in chain.pace.waiting */
-    bool granted;          /* it is its turn: one run, or the lock */
-    bool healed;           /* lost blocks of ours were looked for at the target */
+    bool granted;          /* pace.c allows it one run, or the lock */
+    bool healed;           /* the peers were asked for this chunk's lost blocks */
     bool own_known, peer_known;
     uint32_t *own_crcs, *peer_crcs;
     uint32_t own_count, peer_count;
-    uint32_t whole_blocks; /* not 0: the target has nothing of it, and it is so short that it goes
-                            * in one piece */
-    uint32_t truncated_block;  /* from here on, before both CRC lists were known */
-    uint32_t grown_count;      /* blocks that writes since then reached */
-    unsigned inflight, rounds; /* what is read here and sent, FINISH too */
+    uint32_t whole_blocks;    /* not 0: a new, short chunk of so many blocks, sent in one message */
+    uint32_t truncated_block; /* the lowest truncation before both CRC lists were known */
+    uint32_t grown_count;     /* the end, in blocks, of the writes during this copy */
+    unsigned inflight, rounds; /* runs and FINISH in flight; locks released as too early */
     unsigned giving_way;       /* of these, counted in chain.pace too */
-    uint32_t repaired_blocks;  /* of ours, for runs that failed */
+    uint32_t repaired_blocks;  /* blocks of the failed runs that were given to a repair */
     uint32_t dirty_count;
     uint64_t dirty[CHUNK_BLOCK_COUNT / 64];
-    uint64_t sending[CHUNK_BLOCK_COUNT / 64]; /* the same block twice could arrive in any order */
+    uint64_t sending[CHUNK_BLOCK_COUNT / 64]; /* in flight; two sends could swap their order */
 };
 
-/* `new_length`: of a chunk that the target did not have when it was asked; else 0. */
+/* Starts to copy a chunk. `new_length`: its length if the target's inventory lacked it, else 0.
+ * False: not possible now; the caller retries later. */
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id,
                 uint32_t new_length);
 void copy_run(struct chain *c, struct chunk_copy *copy);
 void copy_destroy(struct chain *c, struct chunk_copy *copy);
 void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms); /* to be redone */
+/* Marks the blocks that the op changes, so that the copy sends them. */
 void copy_mark(struct chunk_copy *copy, const struct op *op);
 void copy_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 void copies_run(struct chain *c, struct chunk_state *k);
 void copies_tick(struct chain *c, struct resync *job);
 
-/* pace.c: bytes a second, and what may go beside clients */
+/* pace.c: the rate limit of resyncs, and their pauses for clients */
 void pace_set(struct chain *c, uint64_t rate);
 /* True: the copy may send a run now, or take the lock. False: it is run again when it may. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy);
 void pace_take(struct chain *c, uint32_t bytes);
-void pace_rest(struct chain *c, int64_t begun_ms); /* what gave way has ended */
-void pace_serve(struct chain *c); /* at the end of a step: those whose turn has come */
+void pace_rest(struct chain *c, int64_t begun_ms); /* a run or seal that gave way has ended */
+void pace_serve(struct chain *c); /* at the end of a step: runs the copies that may go now */
 
 /* resync_target.c: the other end */
 void target_request(struct chain *c, const struct chain_event *event);

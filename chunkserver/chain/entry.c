@@ -1,4 +1,5 @@
-/* Requests: are they well formed, do they believe in our epoch, is it our part to serve them? */
+/* Admits requests to the core. Checks their form, their epoch and this target's role in the chain,
+ * and then queues them at their chunk (order.c). */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -117,7 +118,7 @@ void entry_delete(struct chain *c, const struct chain_event *event)
     struct shard *s = shard_find(c, event->u.delete.copies, event->u.delete.shard);
     struct chunk_state *k = chunk_find(c, event->u.delete.copies, &op->id);
     if (k && s && k->shard != s) {
-        op_refuse(c, op, 0); /* it lives in another shard: what is to go is not here */
+        op_refuse(c, op, 0); /* the chunk with this id is in another shard, and stays */
         return;
     }
     tombstone_add(c, event->u.delete.copies, &op->id);
@@ -130,7 +131,7 @@ void entry_delete(struct chain *c, const struct chain_event *event)
     chunk_run(c, k);
 }
 
-/* The table that the sender knows is newer than ours. */
+/* The sender's table is newer than this target's. Holds the request until that table arrives. */
 static void op_hold(struct chain *c, struct shard *s, struct op *op)
 {
     work_refresh(c);

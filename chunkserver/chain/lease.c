@@ -1,4 +1,4 @@
-/* Which grants of a lease count. */
+/* The target lease: a grant takes effect when its shard table has arrived. */
 #include "chunkserver/chain/lease.h"
 
 #include "common/base/banned.h"

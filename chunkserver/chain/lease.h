@@ -1,6 +1,6 @@
-/* The lease of a target. An answer to a heartbeat grants it as of a version of the shard table: who
- * has an older table may still believe itself in sync where it is so no more, so the grant counts
- * only when that table has been taken over (D2, D13). Pure; one thread at a time. */
+/* The target lease. A heartbeat reply grants it for one version of the shard table. The grant
+ * counts only once the target has that table. With an older table, it could serve old data of a
+ * shard in which it is no longer in sync (D2, D13). Pure; one thread at a time. */
 #ifndef CAIRN_CHUNKSERVER_CHAIN_LEASE_H
 #define CAIRN_CHUNKSERVER_CHAIN_LEASE_H
 
@@ -14,12 +14,13 @@ struct lease_offer {
 
 struct lease {
     int64_t expires_ms; /* by the holder's monotonic clock; what the core is told */
-    /* Waiting for the table: the oldest, which an ever newer table cannot starve, and the latest.
-     */
+    /* The oldest and the latest grant that wait for their table. With only the latest, a table that
+     * keeps changing would starve the lease. */
     struct lease_offer first, last;
 };
 
-/* Both true when expires_ms has grown. `table_version` is of the table held here. */
+/* Record a grant, or a new table. `table_version` is that of the table held here. Both return true
+ * if expires_ms has grown. */
 bool lease_offered(struct lease *l, struct lease_offer offer, uint64_t table_version);
 bool lease_table_taken(struct lease *l, uint64_t table_version);
 

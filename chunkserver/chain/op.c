@@ -1,4 +1,4 @@
-/* One request on its way: memory, answers, its form as a work item. */
+/* struct op, one request in the core: its memory, its reply, and its form as a work item. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 

@@ -8,11 +8,11 @@ bool chunk_store_is_idle(const struct chunk_state *k)
 {
     if (k->store_busy || k->exclusive)
         return false;
-    /* Stored in order: the last one tells for all. */
+    /* Ops are stored in order, so only the last one needs a check. */
     return list_empty(&k->pending) || CONTAINER_OF(k->pending.previous, struct op, node)->stored;
 }
 
-/* A local delete is nobody's request to this chain: a new epoch changes nothing about it. */
+/* Local deletes survive a new epoch and another delete: they do not depend on the chain. */
 void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status)
 {
     bool keep_deletes = status == -ERR_STALE || status == -ERR_STALE_HANDLE;
@@ -56,7 +56,7 @@ void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status)
     k->reload = true;
 }
 
-/* The file is dead: whatever is under way for the chunk ends, then the copy goes. */
+/* Fails the chunk's queued and pending operations, and queues the delete of the local copy. */
 void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_op)
 {
     chunk_fail_arrivals(c, k, -ERR_STALE_HANDLE);
@@ -66,8 +66,8 @@ void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_
     list_append(&k->arrivals, &take_op->node);
 }
 
-/* A peer knows that the chunk is dead, so it is: ids are never used again. Or its id is taken by a
- * chunk of another table (S29). The copy stays in the quarantine for a day. */
+/* A peer's word is enough, because ids are never reused. The same reply means that a chunk of
+ * another table has the id (S29). The copy stays in trash/ for a day. */
 void chunk_bury(struct chain *c, struct chunk_state *k)
 {
     struct chain_event none = {0};
@@ -78,7 +78,7 @@ void chunk_bury(struct chain *c, struct chunk_state *k)
     chunk_delete_local(c, k, op);
 }
 
-/* The next request is a whole copy of the chunk: whatever is here, nobody needs to know it. */
+/* True if the next request replaces the whole chunk, which then needs no load. */
 static bool is_replaced(const struct chunk_state *k)
 {
     if (k->load != CHUNK_UNKNOWN || list_empty(&k->arrivals))
@@ -137,9 +137,8 @@ void chunk_look(struct chain *c, struct chunk_state *k)
     list_append(&c->rerun, &k->rerun_node);
 }
 
-/* This replica is the authority and its copy was being written when it stopped, or is damaged: the
- * bytes that are there, or were found elsewhere, become a version of their own, which no other
- * replica has (D5). */
+/* The only in-sync member has a suspect or damaged copy. Has it repaired as far as possible. The
+ * result gets a new version, so that equal versions still mean equal content (D5). */
 static void resolve(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
@@ -172,8 +171,8 @@ static bool is_being_copied(const struct chunk_state *k, const struct resync *jo
     return false;
 }
 
-/* Who is being filled from here may have passed this chunk already. False: one of them was reported
- * complete, so it may be in sync by now; the next epoch tells. */
+/* Makes all resyncs examine this chunk again, since they may have passed it. False: a member was
+ * already reported SYNCED, and may be in sync by now. The next epoch decides. */
 static bool jobs_look_again(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
@@ -192,8 +191,8 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
     return true;
 }
 
-/* Nothing of the copy can be used. With others in sync this one is wrong; alone, it decides. One
- * that is not in sync gets a new copy. */
+/* The local copy is unusable. If other members are in sync, this target reports itself. The only
+ * in-sync member resolves the chunk. A member that is not in sync gets a new copy by resync. */
 static void loaded_damaged(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
@@ -219,7 +218,7 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
 {
     struct chunk_state *k = a->chunk;
     CHECK(k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING);
-    /* Also one that failed may have left a suspect in the store. */
+    /* Even a failed adoption may have left a suspect chunk in the store. */
     if (a->kind == ACTION_ADOPT && (done->status || done->suspect))
         c->options.has_suspects = true;
     if (done->status) {
@@ -364,8 +363,8 @@ void chunk_run(struct chain *c, struct chunk_state *k)
     chunk_idle_check(c, k);
 }
 
-/* Members in a resync that got an operation which failed here have too much: they are looked at
- * again. False: one of them was reported complete, so it may be in sync by now. */
+/* An operation has failed here, but syncing members may have stored it. Their resyncs must examine
+ * the chunk again. False: a member was already reported SYNCED, and may be in sync by now. */
 static bool mirrors_take_back(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
@@ -382,10 +381,9 @@ static bool mirrors_take_back(struct chain *c, struct chunk_state *k)
     return true;
 }
 
-/* The change could not be stored here. With others in sync this replica is the one that is wrong
- * (D1, D21): it says so, and keeps the operation until the next epoch decides, for a member behind
- * us may have shown it to a reader. Alone, the operation fails and leaves nothing, not even its
- * version. */
+/* The store has failed a change. If other members are in sync, this target reports itself (D1,
+ * D21). It keeps the operation until the next epoch decides, because a successor may have shown it
+ * to a reader. The only in-sync member fails the operation, and does not reuse its version. */
 static void store_failed(struct chain *c, struct chunk_state *k, int status)
 {
     struct shard *s = k->shard;
@@ -430,7 +428,7 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
     if (!op)
         return;
     op->storing = false;
-    if (done->status == -ERR_STALE_HANDLE) { /* S29: the chunk is at fault, not this member */
+    if (done->status == -ERR_STALE_HANDLE) { /* another table has the id; blame no member (S29) */
         chunk_bury(c, k);
         return;
     }
@@ -463,7 +461,7 @@ void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
             op->request = 0;
         }
     } else {
-        /* What is remembered here may not be in the history that the source goes on with. */
+        /* The remembered operation ids may not be in the source's history. */
         memory_forget(k);
         k->exists = op->kind != OP_DELETE_LOCAL && !op->absent;
         bool is_complete = op->kind != OP_DELETE_LOCAL && !version_is_zero(op->version);

@@ -1,19 +1,19 @@
-/* A disk that hangs. The others notice it where they wait for our acks; at the head, which answers
- * the clients, nobody does but ourselves. */
+/* Detects that the local disk hangs. A predecessor notices that from missing acks. But the head has
+ * no predecessor, so each member also watches its own store. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
 
 enum { ASLEEP_MS = 1000 };
 
-/* What a client's change waits for here. */
+/* True for the store actions that a client's change waits for. */
 static bool is_watched(const struct chain_action *a)
 {
     return a->kind == ACTION_STORE_OP || a->kind == ACTION_STORE_SYNC || a->kind == ACTION_LOAD;
 }
 
-/* Loads end in the cache of a disk that hangs, and so may writes. Neither shall hide that syncs do
- * not end. NULL: a load. */
+/* The separate watch for this kind of action; NULL for a load. Loads and writes can complete in the
+ * page cache while the disk hangs. They must not hide that syncs are stuck. */
 static struct store_watch *kind_of(struct chain *c, const struct chain_action *a)
 {
     return a->kind == ACTION_LOAD ? NULL : a->kind == ACTION_STORE_SYNC ? &c->syncs : &c->changes;
@@ -37,7 +37,7 @@ void own_store_end(struct chain *c, const struct chain_action *a)
     }
 }
 
-/* A process that was stopped for a while has yet to hear what ended meanwhile. */
+/* After the process was suspended, completions may still be queued. So the measurement restarts. */
 void own_store_wake(struct chain *c)
 {
     if (c->now_ms - c->tick_ms >= ASLEEP_MS)
@@ -45,8 +45,7 @@ void own_store_wake(struct chain *c)
     c->tick_ms = c->now_ms;
 }
 
-/* Measured as a successor is: that something ends counts, not how long it took, so a long queue is
- * no hang. */
+/* The time since the last completion. A long queue that moves is therefore no hang. */
 static int64_t silent_ms(const struct chain *c, const struct store_watch *watch)
 {
     int64_t since_ms = watch->moved_ms > c->awake_ms ? watch->moved_ms : c->awake_ms;
@@ -71,8 +70,9 @@ int64_t chain_store_stalled_ms(const struct chain *c)
     return part_ms > all_ms ? part_ms : all_ms;
 }
 
-/* Once nothing at all ends, no shard gets a turn at the disk any more: all are given up, not one
- * after the other when its first client has waited long enough. One that leaves has said so. */
+/* If the store completes nothing at all, this target reports itself in all shards. Otherwise a
+ * client of each shard would first wait for the full time. A leaving member has reported
+ * already. */
 void own_store_check(struct chain *c, struct shard *s)
 {
     if (s->insync_count < 2 || shard_is_leaving(s))

@@ -1,11 +1,12 @@
-/* What resyncs may send from here.
+/* Paces the resyncs that this target sends. There are two limits.
  *
- * Beside clients, copies that nobody needs go one run at a time, so that a disk has at most one
- * more thing to do when a request comes; and after each one they rest for as long as it took. What
- * a disk has taken is not all done: a flush waits for it. A seal, which flushes, counts as a run.
+ * Clients first: while clients are active, the resyncs of slots that merely move send one run of
+ * blocks at a time. So a request finds at most one more job at the disk. After each run they rest
+ * for as long as it took, because the disk still has to write it out. A seal flushes, and counts as
+ * a run.
  *
- * The leader may allow so many bytes a second. Each run of blocks goes as a whole. Copies that wait
- * take turns: a small chunk is not behind all of a large one. */
+ * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
+ * that a small chunk does not wait for all of a large one. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -18,8 +19,7 @@ void pace_set(struct chain *c, uint64_t rate)
     bucket_set(&c->pace.bucket, rate, c->now_ms);
 }
 
-/* There are tokens, and this one need not give way to clients, or no other such run is under way or
- * has just ended. */
+/* True if both limits allow this copy a run now. */
 static bool may_go(const struct chain *c, const struct chunk_copy *copy)
 {
     const struct pace *p = &c->pace;
@@ -40,7 +40,7 @@ bool pace_grants(struct chain *c, struct chunk_copy *copy)
     bool needs_turn = p->bucket.rate != 0 || resync_gives_way(c, copy->job);
     if (!needs_turn || (may_go(c, copy) && list_empty(&p->waiting)))
         return true;
-    if (list_empty(&copy->pace_node)) /* who waits already keeps his place */
+    if (list_empty(&copy->pace_node)) /* a waiting copy keeps its place */
         list_append(&p->waiting, &copy->pace_node);
     return false;
 }

@@ -1,7 +1,7 @@
 /* The authority after a cold start (docs/internals/authority.md). Its disk may be old or damaged,
  * so it takes the highest version of each chunk from its witnesses: when a client needs the chunk,
- * and in one walk with each of them. And what keeps a slot complete: nothing is acknowledged
- * without it before the leader has taken that mark away. */
+ * and in one walk with each of them. This file also keeps the mark "complete" true: the chain
+ * acknowledges nothing without such a slot until the leader has cleared the mark. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -17,8 +17,8 @@ bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_co
         return false; /* zero: it was being filled */
     if (!ours->exists || order > 0)
         return true;
-    /* The index may remember a version of ours. That of a suspect need not have been acknowledged.
-     */
+    /* A damaged copy's version comes from the index. If the copy is suspect, that version may never
+     * have been acknowledged. */
     if (ours->damaged)
         return order == 0 || ours->suspect;
     /* The header of a suspect may be newer than its blocks. */
@@ -87,7 +87,7 @@ void proof_walked(struct chain *c, struct resync *job)
     job->is_compared = true;
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].is_witness && !(s->members[i].job && s->members[i].job->is_compared))
-            return; /* H4 */
+            return; /* an early resync could miss the best copy (H4) */
     member_report(c, s, job->member, REPORT_COMPARED);
 }
 
@@ -98,16 +98,16 @@ bool proof_is_urgent(const struct shard *s)
     return s->wants_writes && proof_asks(s);
 }
 
-/* D37: a witness misses this sync. After a power cut it may have the same header or a later one
- * over older blocks, and would win. It has no version of this epoch. */
+/* A witness misses this sync. After a power cut it may have the same or a later header over older
+ * blocks, and its copy would win (D37). A version of this epoch beats all of the witness's. */
 bool proof_versions_sync(const struct chunk_state *k)
 {
     const struct shard *s = k->shard;
     return s->proof.present + s->proof.away > 0 && k->latest.epoch < s->epoch;
 }
 
-/* A witness that is no longer complete would not be asked after one more crash. So writes wait for
- * the walks. */
+/* Asks the leader to clear the "complete" marks, but only after all witnesses were compared. A
+ * witness without the mark would not be asked after another crash. */
 static void report_writes(struct chain *c, struct shard *s)
 {
     if (!s->wants_writes || c->now_ms < s->writes_report_ms || proof_asks(s))

@@ -118,7 +118,8 @@ void read_done(struct chain *c, const struct chain_action *a, const struct chain
         k = k ? k : chunk_get(c, a->shard, &a->chunk_id);
         if (k && k->shard == a->shard)
             chunk_look(c, k);
-        /* The client has nobody else to ask, but a member that is being filled may mend it. */
+        /* The client has no other copy to read. It must retry: a syncing member may have the
+         * data. */
         if (a->shard->insync_count == 1 && a->shard->member_count > 1)
             status = -ERR_UNAVAILABLE;
     }

@@ -46,8 +46,8 @@ static void redo_clear(struct resync *job)
         redo_drop(job, CONTAINER_OF(job->redo.next, struct redo, node));
 }
 
-/* It no longer counts among resync_jobs_max. Thousands may wait for a retry or for the leader, so
- * none of them keeps its lists. */
+/* Frees the job's place among resync_jobs_max, and its lists. Thousands of jobs may wait for a
+ * retry or for the leader, and their lists would take too much memory. */
 static void job_leave_place(struct chain *c, struct resync *job)
 {
     CHECK(c->job_count > 0);
@@ -189,7 +189,8 @@ void resync_touch_deleted(struct chain *c, struct chunk_state *k)
     }
 }
 
-/* What is under way when the listing starts may be missing in it. */
+/* A listing may miss changes that are under way when it starts. Their chunks go on the redo
+ * list. */
 static void redo_busy_chunks(struct chain *c, struct resync *job)
 {
     LIST_EACH(node, &job->shard->chunks)
@@ -260,7 +261,7 @@ void resync_begin_queued(struct chain *c)
     }
 }
 
-/* Both lists are complete up to the window. */
+/* Sets the window: the highest id up to which both lists are complete. */
 static void window_set(struct resync *job)
 {
     job->window_end = job->own_end && job->peer_end;
@@ -346,7 +347,7 @@ static void seal(struct chain *c, struct resync *job)
     struct member *m = &job->shard->members[job->member];
     m->is_awaited = true;
     m->progress_ms = c->now_ms;
-    /* What a copy brought over was not forwarded, but from now on its ack counts. */
+    /* Pending ops that a copy has carried over were never forwarded. Now they need an ack. */
     shard_resend(c, job->shard, job->member);
     (void)job_call(c, job, CHAIN_WORK_RESYNC_SEAL, STEP_SEAL);
     /* The target flushes each of its copies. */
@@ -373,7 +374,7 @@ static void batch_end(struct chain *c, struct resync *job)
     }
 }
 
-/* Copies for a slot that merely moves, all others being there, while clients ask. */
+/* A resync gives way if its slot merely moves, and a client has recently sent a request. */
 bool resync_gives_way(const struct chain *c, const struct resync *job)
 {
     return !c->pace.hurry && !shard_lacks_copies(job->shard) && c->client_ms > 0 &&

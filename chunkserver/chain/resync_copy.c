@@ -1,5 +1,6 @@
-/* One chunk to one syncing member: compare block CRCs, copy what differs while writes go on, then
- * the rest under the chunk's order, for a bounded time. */
+/* The source's side of a resync, for one chunk and one syncing member. Compares block CRCs, and
+ * copies the differing blocks while writes continue. Then locks the chunk for a bounded time, and
+ * copies the rest. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -85,7 +86,7 @@ void copy_destroy(struct chain *c, struct chunk_copy *copy)
     struct chunk_state *k = copy->chunk;
     unlock(copy);
     k->late_sends += copy->inflight;
-    c->pace.giving_way -= copy->giving_way; /* nobody waits for a server that does not answer */
+    c->pace.giving_way -= copy->giving_way; /* a silent target must not block other copies */
     list_remove(&copy->node);
     list_remove(&copy->pace_node);
     unsigned at = 0;
@@ -112,7 +113,8 @@ void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, uint32_t new_length)
 {
     uint32_t blocks = (new_length + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    /* Its writes wait meanwhile; and clients behind one run, where that gives way to them. */
+    /* Limits a chunk that goes in one message: its writes wait meanwhile. While the resync gives
+     * way, clients must not wait for more than one run. */
     uint32_t blocks_max =
         resync_gives_way(c, job) ? c->options.resync_run_blocks : c->options.resync_lock_blocks;
     struct chunk_state *k = chunk_get(c, job->shard, id);
@@ -154,7 +156,7 @@ static struct chain_action *last_action(struct chain *c, const struct chain_work
     return map_get(&c->actions, w->id);
 }
 
-/* Being read, repaired or sent; or no more. */
+/* Sets or clears the mark of blocks that are being read, repaired or sent. */
 static void set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length, bool is_sending)
 {
     for (uint32_t i = offset / BLOCK_SIZE; i < (offset + length) / BLOCK_SIZE; i++) {
@@ -182,7 +184,8 @@ static void run_emit(struct chain *c, struct chunk_copy *copy, enum chain_work_k
     copy->inflight++;
 }
 
-/* Dirty, and not on its way already: what was read before it was written to could arrive last. */
+/* The dirty blocks that are not in flight. If a block were in flight twice, its old bytes could
+ * arrive last. */
 static uint64_t due(const struct chunk_copy *copy, uint32_t word)
 {
     return copy->dirty[word] & ~copy->sending[word];
@@ -198,7 +201,7 @@ static bool has_due(const struct chunk_copy *copy, uint32_t *ret_first)
     return false;
 }
 
-/* At most resync_run_blocks from the first one on. */
+/* Sends one run: up to resync_run_blocks consecutive due blocks from `first` on. */
 static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
 {
     uint32_t end = first;
@@ -230,7 +233,8 @@ static void lock(struct chain *c, struct chunk_copy *copy)
     copy->chunk->locked++;
 }
 
-/* One message instead of three, and no look at CRCs: what most chunks of a new copy need. */
+/* Sends a new, short chunk in one message instead of three, without comparing CRCs. Most chunks of
+ * a new replica go this way. */
 static void send_whole(struct chain *c, struct chunk_copy *copy)
 {
     if (!copy->locked && !pace_grants(c, copy))
@@ -262,7 +266,8 @@ static void run_blocks(struct chain *c, struct chunk_copy *copy)
         unlock(copy);
         copy->rounds++;
     }
-    /* Only what can go asks for a token; who holds the order lets nobody wait. */
+    /* Ask for a grant only when a run is due. A locked copy needs none, because writes wait for
+     * it. */
     uint32_t first;
     while (copy->inflight < c->options.resync_runs_max && has_due(copy, &first) &&
            (copy->locked || pace_grants(c, copy)))
@@ -290,8 +295,9 @@ static void compare(struct chunk_copy *copy)
     copy->own_crcs = copy->peer_crcs = NULL;
 }
 
-/* The target may have what was lost here, as long as nothing is copied over it. It has told its
- * CRCs, so no earlier operation is under way there; both sides are compared again afterwards. */
+/* Tries to repair the local lost blocks from the target, before the resync overwrites its copy. The
+ * target has sent its CRCs, so no earlier operation is under way there. Both sides are compared
+ * again afterwards. */
 static void heal(struct chain *c, struct chunk_copy *copy)
 {
     free(copy->own_crcs);
@@ -310,7 +316,7 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
         return;
     switch (copy->state) {
     case COPY_LOADING:
-        if (copy->job->compares) { /* the load has done it */
+        if (copy->job->compares) { /* the load has compared it with the witnesses */
             copy_destroy(c, copy);
             break;
         }
@@ -393,7 +399,8 @@ static void copied(struct chain *c, struct chunk_copy *copy)
     resync_run(c, job);
 }
 
-/* It has grown since, or some of it is bad, here or there. */
+/* Falls back from one message to comparing CRCs: the chunk has grown, has reservations, or is bad
+ * on one side. */
 static void compare_instead(struct chunk_copy *copy)
 {
     copy->whole_blocks = 0;
@@ -410,15 +417,15 @@ static void on_error(struct chain *c, struct chunk_copy *copy, const struct chai
         compare_instead(copy);
         return;
     }
-    /* Bad blocks of ours; or, when each was looked at more than once, something at the target that
-     * no repair here helps. */
+    /* A local block is probably bad: repair it. The limit ends the loop if the fault is at the
+     * target, where no local repair helps. */
     bool repair = a->step == STEP_COPY && status == -ERR_CORRUPT && !copy->healed;
     if (repair && copy->repaired_blocks <= 2 * blocks_known(copy)) {
         copy->repaired_blocks += a->length / BLOCK_SIZE;
         run_emit(c, copy, CHAIN_WORK_STORE_REPAIR, STEP_REPAIR, a->offset, a->length);
         return;
     }
-    /* Nobody has it: the target gets all the rest, and the loss itself. */
+    /* No peer has the block. Send the run with its bad blocks marked as lost. */
     if (status == -ERR_CORRUPT &&
         (a->step == STEP_REPAIR || (a->step == STEP_COPY && copy->healed))) {
         c->counters.resync_losses++;
@@ -502,8 +509,8 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
     }
 }
 
-/* A lock that lasts too long is given up, whatever the target does with what it has: its copy is
- * compared again later. */
+/* Abandons a copy whose lock has delayed requests for too long. The chunk is compared again later,
+ * so it does not matter what the target has stored. */
 void copies_tick(struct chain *c, struct resync *job)
 {
     for (unsigned i = 0; i < job->copy_count; i++) {

@@ -1,9 +1,11 @@
-/* The other end of a resync: only the source of the present epoch may change what is here. */
+/* The receiving end of a resync. Only the source of the current epoch may change chunks here. Also
+ * serves the reads of a repairing member and of the authority. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
 
-enum { INVENTORY_MAX = 1024, INSYNC_LEAST = 2 /* with which a hanging disk is reported */ };
+/* INSYNC_LEAST: the fewest in-sync members with which a hung disk is reported. */
+enum { INVENTORY_MAX = 1024, INSYNC_LEAST = 2 };
 
 static int source_check(struct chain *c, const struct shard *s, const struct wire_shardref *ref,
                         uint32_t sender)
@@ -17,8 +19,8 @@ static int source_check(struct chain *c, const struct shard *s, const struct wir
     return 0;
 }
 
-/* Blocks of a resync that its source has given up, read or on their way at that time, may arrive
- * after the next one has begun. */
+/* Refuses requests of an abandoned resync. They may arrive after the next one has begun, and would
+ * overwrite newer blocks. */
 static int job_check(const struct shard *s, uint64_t job)
 {
     return job == s->source_job ? 0 : -ERR_STALE;
@@ -35,9 +37,9 @@ static struct chain_work *pass(struct chain *c, struct shard *s, uint64_t reques
     return w;
 }
 
-/* A change that an earlier source began, or one that was given up, is not stored yet: a listing
- * would show what is about to change. Before the first listing of a resync that is so for each
- * write: it was sent for an earlier one, and its chunk may have been deleted since. */
+/* True if a change of an earlier source or an abandoned resync is not stored yet. A listing would
+ * then show a state that is about to change. Before a resync's first listing, every write counts:
+ * it was sent for an earlier resync, and its chunk may have been deleted since. */
 static bool has_leftovers(const struct shard *s, bool is_first)
 {
     LIST_EACH(node, &s->chunks)
@@ -50,7 +52,7 @@ static bool has_leftovers(const struct shard *s, bool is_first)
     return false;
 }
 
-/* Without it, what is equal would be called in sync although nothing can be stored here. */
+/* Without this check, a target with equal chunks would become in sync while its disk hangs. */
 static bool store_answers(const struct chain *c)
 {
     return !own_store_hangs(c, &c->watch, INSYNC_LEAST);

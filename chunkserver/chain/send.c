@@ -1,4 +1,9 @@
-/* To the members behind us: forwarding, acks, sending again, reporting who cannot follow. */
+/* The sending side of a chain member. Forwards operations to its successors, records their acks,
+ * resends after errors, and reports a member that cannot follow to the leader.
+ *
+ * An in-sync member has one successor: the next in-sync member. The last one forwards to all
+ * syncing members instead, but only the ops of mirrored chunks, which their resync has covered. It
+ * waits for such a member's acks only once the resync seals (is_awaited). */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -18,6 +23,7 @@ bool op_remote_is_done(const struct shard *s, const struct op *op)
     return true;
 }
 
+/* Forwards the op to member `i`. A member that is held off gets it later, from hold_off_lift. */
 static void send_to(struct chain *c, struct chunk_state *k, struct op *op, unsigned i)
 {
     struct shard *s = k->shard;
@@ -95,9 +101,10 @@ static void report_emit(struct chain *c, struct shard *s, struct member *m,
     m->report_at_ms = c->now_ms + REPORT_REPEAT * (int64_t)c->options.retry_ms;
 }
 
-/* A member that was reported complete may be in sync by now, and it does have everything that was
- * acknowledged: that report is repeated whatever happens to it, so that the leader decides in
- * either order. In sync it can be accused again. */
+/* REPORT_SYNCED is never replaced. The leader may have accepted it already, and the member has all
+ * acknowledged writes. The leader may also ignore an accusation of a syncing member. So an
+ * accusation is sent once, and SYNCED is repeated: a new epoch comes either way. In that epoch the
+ * member can be accused again. */
 void member_report(struct chain *c, struct shard *s, unsigned member, enum shard_report_kind kind)
 {
     struct member *m = &s->members[member];
@@ -120,6 +127,7 @@ void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause)
     member_report(c, s, member, REPORT_OUT_OF_SYNC);
 }
 
+/* Records the member's ack. The ack of a sync covers only that sync. */
 static void on_ack(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct chunk_state *k = a->chunk;
@@ -139,7 +147,7 @@ static void on_ack(struct chain *c, const struct chain_action *a, const struct c
     {
         found = found || CONTAINER_OF(pending, struct op, node)->serial == a->serial;
     }
-    /* Applied in order there: one ack stands for all before it. */
+    /* The member applies changes in order, so this ack covers all earlier ones. */
     LIST_EACH(covered, &k->pending)
     {
         struct op *op = CONTAINER_OF(covered, struct op, node);
@@ -153,14 +161,15 @@ static void on_ack(struct chain *c, const struct chain_action *a, const struct c
     }
 }
 
+/* True for errors that a new connection, a new table or a pause may cure. */
 static bool is_link_trouble(int status)
 {
     return status == -ERR_CLOSED || status == -ERR_UNREACHABLE || status == -ERR_TIMEOUT ||
            status == -ERR_BUSY || status == -ERR_STALE;
 }
 
-/* The acks of a member that is not complete are not waited for: it loses its place in the resync,
- * never delays a client. */
+/* A forward has failed to a syncing member that is not yet reported SYNCED. The resync redoes the
+ * chunk, or restarts. No client waits for that. */
 static void on_syncing_error(struct chain *c, const struct chain_action *a, struct resync *job,
                              int status)
 {
@@ -178,12 +187,15 @@ static void on_syncing_error(struct chain *c, const struct chain_action *a, stru
         resync_redo(c, job, &a->chunk_id, status == -ERR_GAP ? 0 : 1000);
 }
 
-/* D39: a sync that finds no chunk is a gap, too. The write before it may have been refused. */
+/* A sync that finds no chunk is a gap, too: the member may have refused the write that creates it.
+ * Without a resend, a good member would be reported (D39). */
 static bool is_gap(int status)
 {
     return status == -ERR_GAP || status == -ERR_LOST_CHUNK;
 }
 
+/* The member lacks an earlier op. Resends the chunk's ops up to GAPS_MAX times in a row, and then
+ * reports the member. Ignores gaps from before the last resend. */
 static void on_gap(struct chain *c, const struct chain_action *a, int status)
 {
     struct chunk_state *k = a->chunk;
@@ -195,13 +207,14 @@ static void on_gap(struct chain *c, const struct chain_action *a, int status)
         chunk_resend(c, k, a->member);
 }
 
+/* A forward has failed to a member that is in sync, or reported SYNCED. */
 static void on_successor_error(struct chain *c, const struct chain_action *a, int status)
 {
     struct member *m = &a->shard->members[a->member];
     if (a->attempt != m->attempt || status == -ERR_CANCELLED)
         return;
-    /* ERR_LIMIT: our own queue to it is full, or it is short of something for a moment. Whether it
-     * gets any further is for progress_check to say. */
+    /* ERR_LIMIT: the send queue is full, or the member lacks a resource for a moment. If the
+     * trouble lasts, progress_check reports the member. */
     if (is_link_trouble(status) || status == -ERR_LIMIT) {
         if (status == -ERR_STALE)
             work_refresh(c);
@@ -237,6 +250,7 @@ void forward_done(struct chain *c, const struct chain_action *a, const struct ch
         resync_run(c, job);
 }
 
+/* True if this target needs the member's ack before it acknowledges an op. */
 static bool waits_for(const struct shard *s, unsigned member)
 {
     unsigned next = (unsigned)s->self + 1;
@@ -264,6 +278,9 @@ static bool has_unacked(const struct shard *s, unsigned member)
     return false;
 }
 
+/* Reports a member that has owed an ack for too long. The limit grows with the rest of the chain,
+ * so that the member nearest the fault reports first. Time does not count while the chain holds
+ * back its acks on purpose. */
 static void progress_check(struct chain *c, struct shard *s, unsigned member)
 {
     struct member *m = &s->members[member];
@@ -281,6 +298,7 @@ static void progress_check(struct chain *c, struct shard *s, unsigned member)
         m->progress_ms = c->now_ms;
 }
 
+/* Ends a hold-off and resends. Errors of earlier forwards are ignored from now on. */
 static void hold_off_lift(struct chain *c, struct shard *s, unsigned member)
 {
     struct member *m = &s->members[member];

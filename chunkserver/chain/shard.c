@@ -1,4 +1,5 @@
-/* Views: what we are in a shard's chain, and what a new epoch does to work under way. */
+/* Shards in the core: this target's role in each chain, and what a new epoch does to pending
+ * work. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -16,7 +17,7 @@ void shard_wake(struct chain *c, struct shard *s)
     if (!list_empty(&s->awake_node))
         return;
     list_append(&c->awake, &s->awake_node);
-    for (unsigned i = 0; i < s->member_count; i++) /* nobody was waited for */
+    for (unsigned i = 0; i < s->member_count; i++) /* a quiet shard waited for no ack */
         s->members[i].progress_ms = c->now_ms;
 }
 
@@ -109,9 +110,8 @@ static struct shard *shard_create(struct chain *c, const struct chain_shard_view
     return s;
 }
 
-/* This replica does not (or no longer) belong to those that have every acknowledged operation: what
- * is under way is given back, and nothing in memory is trusted (an operation remembered here may
- * not be part of the history that the shard goes on with). */
+/* Fails the shard's pending requests and distrusts its chunk states. The remembered operation ids
+ * go, too: they may not be in the history that the shard continues with. */
 void shard_lose_place(struct chain *c, struct shard *s)
 {
     resync_stop_jobs(c, s);
@@ -144,7 +144,7 @@ static void members_set(struct chain *c, struct shard *s, const struct chain_sha
     }
 }
 
-/* What stays under way goes down the new chain; acks of the old one count no more. */
+/* Sends the pending operations down the new chain. Acks of the old chain no longer count. */
 static void shard_continue(struct chain *c, struct shard *s)
 {
     LIST_EACH(node, &s->chunks)

@@ -24,7 +24,7 @@ void view_remember(const struct shard_table *table, uint8_t copies, uint32_t num
     ret_before->incarnation[COPIES_MAX] = incarnation_of(table, s->move.incoming);
 }
 
-/* It was in sync before, is so no more, and nobody knows that its process has stopped reading. */
+/* True if the target has left the in-sync set, and its process may still serve reads. */
 static bool may_still_read(const struct shard_table *table, const struct shard *now,
                            const struct view_before *before, uint32_t target, uint64_t incarnation)
 {
@@ -56,7 +56,8 @@ static bool is_witness(const struct shard *s, uint32_t target)
     return false;
 }
 
-/* One above the last epoch of its table, and below the first of the next (shard_table_unform). */
+/* The empty view of a shard whose table is gone. Its epoch is one above the shard's last, and below
+ * the first of a later table (shard_table_unform). */
 static bool view_of_nobody(const struct target *self, const struct view_before *before,
                            struct chain_shard_view *ret_view)
 {

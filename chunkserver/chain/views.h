@@ -18,10 +18,12 @@ struct view_before {
 void view_remember(const struct shard_table *table, uint8_t copies, uint32_t number,
                    struct view_before *ret_before);
 
-/* The view of `target` after the change, without members when the table was given up; false when
- * it neither is nor was one. fence_ms becomes `fence_ms` when a target that was in sync before is
- * so no more although the table shows its process as up: its lease may still run (D12). Otherwise
- * 0, also when it left by its own word. */
+/* Makes the view of `target` after a table change. It has no members if the table is gone. False if
+ * the target neither is nor was a member.
+ *
+ * The view gets `fence_ms` if another target has left the in-sync set while its process may be up.
+ * That target may serve reads until its lease ends (D12). A target that has reported REPORT_LEFT
+ * needs no fence. */
 bool view_make(const struct shard_table *table, uint32_t target, const struct view_before *before,
                uint32_t fence_ms, struct chain_shard_view *ret_view);
 

@@ -21,7 +21,7 @@ enum { RESERVE_PER_MILLE_DEFAULT = 50 };
 
 /* However small the disk: space for the index, the journal and one round of headers. */
 #define RESERVE_BYTES_MIN ((uint64_t)4 << 20)
-/* And inodes for a new index, and for the chunks that were accepted when the last one went. */
+/* Likewise inodes: for a new index, and for chunks that were accepted as the inodes ran out. */
 enum { RESERVE_INODES_MIN = 64 };
 /* Space is asked for once per this much at most, not once per write. */
 #define SPACE_CREDIT_BYTES_MAX ((int64_t)64 << 20)
@@ -243,9 +243,9 @@ static void instance_of(int root, const char *boot_id, uint8_t ret_instance[INST
     memcpy(ret_instance, digest, INSTANCE_SIZE);
 }
 
-/* A label that was put back from a backup, or copied with its disk, must not give out again the
- * number of a process that the cluster knows: what that one acknowledged is not here, and the
- * leader would take us for it, in sync (D2). The disk cannot know; but time has passed. */
+/* Takes the incarnation from the clock. With a mere counter, a restored or cloned disk could repeat
+ * a number that the cluster knows. The leader would then count it as in sync, although it lacks
+ * that process's writes (D2). */
 static uint64_t next_incarnation(uint64_t last)
 {
     struct timespec now;
@@ -254,7 +254,8 @@ static uint64_t next_incarnation(uint64_t last)
     return now_us > last ? now_us : last + 1;
 }
 
-/* Only what is durable: an older leader could otherwise take it back by a power cut. */
+/* Publishes the position. It must be durable, or after a power cut an older leader would be
+ * obeyed. */
 static void tell_position(struct store *s)
 {
     lock_mutex(&s->told_lock);
@@ -345,7 +346,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     s->reserve_per_mille =
         options->reserve_per_mille ? options->reserve_per_mille : RESERVE_PER_MILLE_DEFAULT;
     CHECK(pthread_mutex_init(&s->label_lock, NULL) == 0);
-    /* By default it would wait for as long as there is always somebody who reads. */
+    /* Prefer writers: by default a stream of readers would starve them. */
     s->names = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     CHECK(pthread_mutex_init(&s->told_lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->intents.lock, NULL) == 0);
@@ -416,7 +417,7 @@ int store_see_position(struct store *s, struct store_position position)
     struct store_position *seen = &s->label.position;
     bool is_higher =
         position.term > seen->term || (position.term == seen->term && position.index > seen->index);
-    int status = store_failed(s, NULL); /* of whoever wrote it before us, too */
+    int status = store_failed(s, NULL); /* also covers a failed earlier write of the label */
     if (status == 0 && is_higher) {
         seen->term = position.term;
         if (position.index > seen->index)
@@ -488,7 +489,7 @@ int store_list(struct store *s, uint8_t copies, uint32_t shard, struct store_cur
     return changes_list(s, cursor, copies, shard, ret_entries, capacity, ret_count);
 }
 
-/* Seldom asked for: the index is told of everything first. */
+/* These listings are rare, so they simply commit all changes to the index first. */
 static int list_everywhere(struct store *s, bool suspects, struct store_cursor *cursor,
                            struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {

@@ -102,26 +102,24 @@ struct store_info {
 int store_open(const char *path, const struct store_options *options, struct store **ret_store,
                struct store_info *ret_info, struct err_text *why);
 
-/* For the whole process. The index is read through a mapping, so a page that the disk does not give
- * arrives as SIGBUS, not as an error. Then, and when a page is not what was written there, the
- * index is removed, which the next start rebuilds from the files, and `end` is called, perhaps from
- * the signal handler. It must not return. */
+/* Installs a handler for the whole process. The index is memory-mapped, so an unreadable page
+ * raises SIGBUS. After that, or after a corrupt page, the store removes the index and calls `end`,
+ * perhaps from the signal handler. `end` must not return. The next start rebuilds the index. */
 void store_catch_faults(void (*end)(void));
 
 /* Flushes everything, marks the target clean, unlocks. NULL is allowed. The store is gone even when
  * this fails; the error says that the target is not clean. No call may be under way. */
 int store_close(struct store *s);
 
-/* Lets go as kill -9 would, without flushing or marking anything; but a target that has failed says
- * so in its label, if it can. */
+/* Frees the store as kill -9 would, without a flush. A failed target still tries to record its
+ * failure in the label. */
 void store_abandon(struct store *s);
 
 /* NON-BLOCKING. -ERR_TARGET_FAILED once failed, otherwise 0. `why` gets the first failure. */
 int store_failed(struct store *s, struct err_text *why);
 
-/* Whether the disk is still there, which nobody else may notice while nothing is written. -ERR_IO:
- * it gives nothing at present. When it did not the last time either (`again`), a write decides:
- * -ERR_TARGET_FAILED. */
+/* Checks that the disk still responds, by reading the label. -ERR_IO: it does not. `again`: the
+ * last probe failed, too. Then a write decides, and may give -ERR_TARGET_FAILED. */
 int store_probe(struct store *s, bool again);
 
 /* Highest term and highest index of the metadata service's log seen (hazard D4): the daemon refuses
@@ -167,8 +165,8 @@ enum store_write_flags {
     STORE_WRITE_SYNC = 1u << 1,         /* store_sync before returning */
     STORE_WRITE_CRCS_CHECKED = 1u << 2, /* the caller has compared crcs with the data already */
     STORE_WRITE_GENTLY =
-        1u << 3 /* others go before it: it is sent to the disk now, not durably, and
-                 * flushed by itself later, never by a flush of the whole disk */
+        /* background write: starts write-out now, and never causes a flush of the whole disk */
+    1u << 3
 };
 
 struct store_write {
@@ -221,8 +219,8 @@ int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint
 int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_version version,
                    uint32_t length, struct store_fault *ret_fault);
 
-/* For a copy that has got all blocks of its source: it takes that one's length, and what
- * store_lost_version says there. The caller writes the header with store_set_version. */
+/* Ends a resync copy that has all its blocks: sets the source's length and store_lost_version. The
+ * caller writes the header with store_set_version. */
 int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
                    struct chunk_version lost_version, struct store_fault *ret_fault);
 
@@ -241,9 +239,8 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
  * a suspect or with its old version; the inventory check finds it. */
 int store_delete(struct store *s, const struct chunk_id *id, bool quarantine);
 
-/* The same for a copy that is replaced by a loss: it may be all that is left, so it stays in trash/
- * until somebody removes it by hand. -ERR_NO_SPACE: no place for its name there; nothing was
- * changed. */
+/* Removes a copy that a loss replaces. It may be all that is left, so it stays in trash/ until the
+ * operator removes it. -ERR_NO_SPACE: trash/ cannot take its name; nothing was changed. */
 int store_put_away(struct store *s, const struct chunk_id *id);
 
 /* Moves up to `count_max` chunks of a shard that has left this target into trash/, until `stop`
@@ -340,11 +337,11 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
                    uint32_t capacity, uint32_t *ret_count);
 int store_clear_suspect(struct store *s, const struct chunk_id *id);
 
-/* NON-BLOCKING. No good block of this copy is older than its version. A suspect is known to be so
- * only if this start has made it one, after a kill: the kernel has kept all that was written. */
+/* NON-BLOCKING. True if no good block of this copy is older than its version. For a suspect that is
+ * known only if this start marked it after a kill: the kernel has then kept all writes. */
 bool store_version_holds(const struct store *s, const struct store_entry *entry);
 
-/* What the caller has looked at before it chose the blocks to put in. */
+/* The state of the chunk from which the caller chose the repair. */
 struct store_seen {
     struct chunk_version version;
     const uint32_t *crcs; /* one for each block, as store_crcs tells them */
@@ -353,8 +350,8 @@ struct store_seen {
 /* Puts good blocks fetched from a peer in place; data and crcs hold `count` blocks. A CRC of 0
  * makes the block a hole (its data is ignored); others are compared with the data first:
  * -ERR_CORRUPT. Version and length stay; blocks behind the length are refused with -ERR_INVALID.
- * -ERR_BUSY: the chunk is not as it was `seen` any more; nothing was changed. NULL = nobody else
- * can have changed it. */
+ * -ERR_BUSY: the chunk is not as it was `seen` any more; nothing was changed. `seen` may be NULL if
+ * no other change is possible. */
 int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                         uint32_t count, const void *data, const uint32_t *crcs,
                         const struct store_seen *seen);
@@ -390,16 +387,16 @@ struct store_blocks {
     uint8_t *states;
 };
 
-/* Tells what the copy is, after a look at its file, and fills in `blocks`. Their count ends with
- * the chunk; a damaged one has none. */
+/* Describes the copy from its file, and reads `blocks`. Cuts their count at the chunk's end; a
+ * damaged chunk has none. */
 int store_export(struct store *s, const struct chunk_id *id, struct store_blocks *blocks,
                  struct store_copy *ret_copy);
 
-/* Builds what store_export has given elsewhere. Nothing shows of it before store_import_end, which
- * puts it in the place of what is here, durably; that goes to trash/. A bad or torn block is taken
- * from the old copy if it has that CRC there; else a bad one is lost. -ERR_CORRUPT: a good one does
- * not match its CRC. The reserve of the disk may be used up. One thread at a time for an import;
- * nobody else may change the chunk meanwhile. Abort accepts NULL. */
+/* Builds a chunk from another target's store_export. It is invisible until store_import_end durably
+ * replaces the old copy, which goes to trash/. A bad or torn block is taken from the old copy if it
+ * has that CRC there; else a bad one is lost. -ERR_CORRUPT: a good one does not match its CRC. The
+ * reserve of the disk may be used up. One thread at a time for an import; no other call may change
+ * the chunk meanwhile. Abort accepts NULL. */
 struct store_import;
 int store_import_begin(struct store *s, const struct chunk_id *id, const struct store_copy *copy,
                        struct store_import **ret_import);
@@ -407,20 +404,22 @@ int store_import_put(struct store_import *im, const struct store_blocks *blocks)
 int store_import_end(struct store_import *take_import);
 void store_import_abort(struct store_import *take_import);
 
-/* ---- losses: what nobody has any more ---- */
+/* ---- losses: blocks that no target has any more ---- */
 
-/* Remembers that blocks are lost. Without `crcs`: those that fail their check here; with them: what
- * another member says of its own, so the chunk gets these CRCs for them and no bytes, and becomes
- * as long as they need; a block that is here under the same CRC stays. -ERR_REFUSED: there are good
- * bytes of another content here; nothing was changed. A lost block is -ERR_CORRUPT to read; it is
- * found again by a write over all of it, store_truncate, store_zero or store_repair_blocks.
- * `ret_new_count`: blocks that were not known to be lost; near ones may be taken for known. */
+/* Records blocks as lost. Without `crcs`: those of the range that fail their check here. With
+ * `crcs`: the losses of another member. The chunk then gets these CRCs without bytes, and grows if
+ * needed. A block that is here with the same CRC stays. -ERR_REFUSED: that would destroy good bytes
+ * of other content; nothing was changed.
+ *
+ * A lost block reads as -ERR_CORRUPT, until a write of the whole block, store_truncate, store_zero
+ * or store_repair_blocks replaces it. `ret_new_count`: the new losses. Losses are recorded in
+ * groups of 8 blocks, and each group counts once. */
 int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                       uint32_t count, const uint32_t *crcs, uint32_t *ret_new_count);
 
-/* Puts in place of a damaged chunk one of the same version and length in which all is lost; durable
- * on return. Where nothing is known of it, it is as long as can be. What there was is kept in
- * trash/ as by store_put_away. `ret_given_up`: it was damaged; if not, it stays. */
+/* Durably replaces a damaged chunk with one of the same version and length, in which all blocks are
+ * lost. An unknown length becomes CHUNK_SIZE. The old file is kept as by store_put_away.
+ * `ret_given_up` is false if the chunk was not damaged; it is then unchanged. */
 int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up);
 
 /* Whether a block that fails its check is known to be lost. */
@@ -430,21 +429,20 @@ int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block,
 int store_lost_version(struct store *s, const struct chunk_id *id,
                        struct chunk_version *ret_version);
 
-/* Gives these blocks their place on the disk, so that writes there need no free space any more,
- * until they are made holes or truncated; they go on reading as zeros. The chunk exists; its
- * version stays. NULL gives back the places that nothing was written to. -ERR_NO_SPACE: nothing was
- * taken; much is refused earlier than little, so that what may never be written does not fill the
- * disk for others. */
+/* Allocates disk space for these blocks of an existing chunk. Writes there then need no free space,
+ * until the blocks are punched or truncated. Content and version stay. NULL frees the reserved
+ * blocks that were never written. -ERR_NO_SPACE: nothing was reserved. A large request must leave
+ * more space free than a small one, so that reservations cannot fill the disk. */
 int store_reserve(struct store *s, const struct chunk_id *id, const struct block_map *wanted);
-/* False: no block is reserved, and `ret_map` stays as it is. It may be NULL. */
+/* Gets the chunk's reserved blocks. False: it has none. `ret_map` may be NULL. */
 bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map *ret_map);
 
 /* How many blocks of the chunk are written or reserved, those that are lost among them; 0 when
  * there is none that can be used. */
 uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id);
 
-/* All of it lies in blocks that have their place on the disk: a write there needs no free space,
- * and a full disk does not refuse it. */
+/* True if all blocks of the range are written or reserved. Even a full disk accepts a write
+ * there. */
 bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
 
 /* -ERR_LOST_CHUNK when a write there would have to be merged with lost bytes. */
@@ -454,7 +452,7 @@ int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offse
 
 struct store_space {
     uint64_t bytes_total, bytes_free; /* of the file system; free does not count the reserve */
-    uint64_t bytes_used;              /* by anybody */
+    uint64_t bytes_used;              /* by all users of the file system */
     uint64_t bytes_reserve;
     uint64_t inodes_total; /* 0: the file system has no limit */
     uint64_t inodes_free;  /* without their reserve, which is the same share as that of bytes */
@@ -462,7 +460,7 @@ struct store_space {
 };
 int store_space(struct store *s, struct store_space *ret_space);
 
-/* The chunk is here, or the disk has an inode for it beside the reserve, as of now. */
+/* True if the chunk exists, or the disk has a free inode beyond the reserve. */
 bool store_has_inode(struct store *s, const struct chunk_id *id);
 
 #define STORE_COUNTERS(C)                                            \
@@ -494,13 +492,13 @@ struct store_report {
     uint64_t bad_block_count;
 };
 
-/* Told each fault in words; `id` is NULL where no chunk is meant. */
+/* Gets the text of each fault. `id` is NULL if the fault concerns no chunk. */
 typedef void store_check_fault(void *context, const struct chunk_id *id, const char *text);
 
 /* Walks all invariants: every file has an index entry and the reverse, headers agree with names and
  * index, CRC tables are whole, nothing lies behind the length; with `blocks` every block is read
- * and checked. Run it while nobody writes: it compares without a lock over the whole. Changes
- * nothing. */
+ * and checked. Run it only without concurrent writes: it compares without a lock over the whole.
+ * Changes nothing. */
 int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void *context,
                 struct store_report *ret_report);
 

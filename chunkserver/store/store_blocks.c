@@ -40,7 +40,7 @@ int source_parts(const struct block_source *source, uint32_t first, uint32_t las
     return count;
 }
 
-/* What a write that is refused has put into holes takes no space on a full disk. */
+/* Frees the space that a failed write has taken in holes. */
 static void empty_holes(const struct chunk *c, uint32_t first, uint32_t last)
 {
     for (uint32_t block = first; block <= last; block++)
@@ -195,6 +195,6 @@ int store_intent_room(struct store *s)
     lock_mutex(&s->chores);
     int status = has_room(s) ? 0 : store_checkpoint(s);
     unlock_mutex(&s->chores);
-    /* On a full disk the index may not take them for a long time. */
+    /* On a full disk the index may refuse its pending changes for a long time. */
     return status == 0 && changes_count(s) >= CHANGES_MAX ? -ERR_LIMIT : status;
 }

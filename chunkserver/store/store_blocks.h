@@ -29,12 +29,11 @@ int edit_begin(struct store *s, const struct chunk_id *id, struct chunk **ret_ch
                struct store_fault *ret_fault);
 int edit_end(struct store *s, struct chunk *c, int status);
 
-/* A block that is to be zeros in part and cannot be read: true when it is known to be lost; then it
- * stays so. */
+/* For an unreadable block that is to be zeroed in part. True if it is known to be lost. It then
+ * stays lost, and no old copy can restore it any more. */
 bool lost_leave(struct chunk *c, uint32_t block);
 
-/* A write of [offset, end) leaves nothing of a lost block: what it does not cover lies behind the
- * chunk's end. */
+/* True if a write of [offset, end) replaces all bytes of a lost block, up to the chunk's end. */
 bool lost_is_covered(const struct chunk *c, uint32_t block, uint32_t offset, uint32_t end);
 
 /* Before a change, without any lock: keeps enough of the intent log free. */

@@ -1,5 +1,5 @@
-/* Chunks in memory: their locks, headers and open files, the least recently used let go first. What
- * is not flushed yet stays. */
+/* The cache of open chunks: their locks, headers and descriptors. Evicts the least recently used
+ * chunk first, and never one with unflushed writes. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdlib.h>
@@ -68,7 +68,7 @@ static void settle(struct store *s, struct chunk *c)
     list_remove(&c->node);
     if (c->references > 0 || c->write_count != c->synced_count)
         return;
-    if (c->entry_known && !c->entry_present) /* the first to go: nobody will ask for it */
+    if (c->entry_known && !c->entry_present) /* an absent chunk is evicted first */
         list_prepend(&s->cache.idle, &c->node);
     else
         list_append(&s->cache.idle, &c->node);
@@ -276,8 +276,8 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     if (status != 0)
         return status;
     status = load_header(s, &e, will_read, &c->fd, &c->header, c->page, &c->tail);
-    /* The index is written behind the header, and repaired before it is used again: a header that
-     * is older belongs to a file that somebody has put back (D2). */
+    /* The index is written after the header, and repaired before its next use. So an older header
+     * means that an old file was restored. It must not be served (D2). */
     if (status == 0 && chunk_version_compare(&c->header.version, &e.version) < 0) {
         chunk_forget_file(c);
         status = -ERR_CORRUPT;
@@ -290,7 +290,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
                                           : (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE);
     } else if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_VERSION) {
         c->state = status == -ERR_LOST_CHUNK ? CHUNK_LOST : CHUNK_DAMAGED;
-        /* What it was is remembered: another member may have the same. */
+        /* Keep the index's version and length: another member may have that version. */
         c->header = (struct chunk_header){.id = e.id,
                                           .version = e.version,
                                           .shard = e.shard,
@@ -304,7 +304,7 @@ static int load(struct store *s, struct chunk *c, bool will_read)
     }
     struct store_entry now = entry_of(c);
     lock_mutex(&s->cache.lock);
-    c->entry = e; /* until here the index spoke for it */
+    c->entry = e; /* the shard's totals have counted this entry so far */
     c->entry_known = c->entry_present = true;
     note_entry(s, c,
                now.flags != e.flags || now.length != e.length || now.blocks != e.blocks ||

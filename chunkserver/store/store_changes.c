@@ -1,7 +1,6 @@
-/* Changes that the index has not been told of: new entries, and those that are gone. They go there
- * with a checkpoint, thousands in one transaction: a page of a tree that changes all over costs its
- * 4 KiB once, not for each chunk. The intent log names the same chunks, so that a process that is
- * killed before leaves nothing unknown. */
+/* Pending changes of the index. A checkpoint commits them, thousands per transaction, so that a
+ * page of the tree is written once and not for each chunk. The intent log names the same chunks, so
+ * the next start can repair the index after a kill. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +9,7 @@
 #include "common/base/banned.h"
 
 enum {
-    /* A listing skips what the index does not know yet to be gone; more than this it is told. */
+    /* A listing merges a shard's pending changes. Beyond this many it commits them first. */
     LISTING_CHANGES_MAX = 512,
     /* LMDB holds all pages that a transaction changes in memory, two or three for each of these. */
     TRANSACTION_CHANGES_MAX = 4096,
@@ -124,7 +123,7 @@ static struct index_change *copy_all(struct store *s, uint32_t *ret_count)
     return all;
 }
 
-/* What has changed again meanwhile stays. */
+/* Drops the committed changes, except for chunks that have changed again meanwhile. */
 static void forget(struct store *s, const struct index_change *told, uint32_t count)
 {
     struct changes *m = &s->cache.changes;
@@ -162,7 +161,7 @@ uint32_t changes_count(struct store *s)
     return atomic_load(&s->cache.changes.count);
 }
 
-/* ---- listing a shard: the index's word, but for what has changed ---- */
+/* ---- listing a shard: the index, merged with the pending changes ---- */
 
 static uint32_t changes_of(struct store *s, uint8_t copies, uint32_t shard)
 {
@@ -173,7 +172,7 @@ static uint32_t changes_of(struct store *s, uint8_t copies, uint32_t shard)
     return count;
 }
 
-/* What is there of a shard and has changed, behind `after` if that is not NULL, in order. */
+/* Copies the shard's changed chunks that exist, sorted, above `after` unless that is NULL. */
 static struct index_change *copy_shard(struct store *s, uint8_t copies, uint32_t shard,
                                        const struct chunk_id *after, uint32_t *ret_count)
 {
@@ -250,7 +249,7 @@ int changes_list(struct store *s, struct store_cursor *cursor, uint8_t copies, u
         return status;
     lock_mutex(&s->index.lock);
     status = list_unchanged(s, *cursor, copies, shard, ret_entries, capacity, &count);
-    /* Afterwards: what changes between the two must be in one of them. */
+    /* Read the changes second, or a chunk that changes meanwhile could be in neither list. */
     struct index_change *changed =
         copy_shard(s, copies, shard, cursor->started ? &cursor->last : NULL, &changed_count);
     unlock_mutex(&s->index.lock);

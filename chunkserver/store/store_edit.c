@@ -77,7 +77,7 @@ static int check_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t 
 }
 
 /* Makes [from, to) zeros and writes CRCs and header, then gives the space back: the CRCs decide, so
- * a stop in between leaves holes with bytes under them that nobody sees. */
+ * a stop in between leaves holes with bytes under them that no read returns. */
 static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
                  struct store_fault *ret_fault)
 {
@@ -152,7 +152,8 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     int status = edit_begin(s, id, &c, ret_fault);
     if (status != 0)
         return status;
-    /* D34: a truncate within a lost block would take its CRC, by which it can be found again. */
+    /* A truncate within a lost block would drop its CRC, which proves a returning copy right
+     * (D34). */
     bool is_lost = length < CHUNK_SIZE && header_is_lost(&c->header, length / BLOCK_SIZE);
     struct chunk_version none = {0};
     c->header.lost_version = lost_version;
@@ -172,7 +173,7 @@ int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version 
         return status;
     struct chunk_version before = c->header.version;
     uint32_t to = offset + size, end = block_end(c->header.length);
-    if (to >= c->header.length) /* behind it are zeros already, but places may be given back */
+    if (to >= c->header.length) /* zeros already, but reservations may be freed */
         to = c->reserved && to > end ? to : end;
     c->header.version = version;
     status = clear(s, c, offset < to ? offset : to, to, ret_fault);
@@ -223,7 +224,8 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
     return edit_end(s, c, chunk_write_header(s, c, all));
 }
 
-/* D8: the header has reached the disk, and the appended blocks from here to the end have not. */
+/* True if an append's header has reached the disk, but its blocks from here on have not. They must
+ * not be accepted as zeros (D8). */
 static bool is_unwritten_end(const struct chunk *c, uint32_t block)
 {
     uint32_t end = block_end(c->header.length);
@@ -304,8 +306,8 @@ static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t
     return status;
 }
 
-/* A resync does not wait for a repair: what was fetched for the content of before must not cover
- * the new one (D2). */
+/* A resync may change the chunk during a repair. Blocks fetched for the old content must not
+ * overwrite the new (D2). */
 static bool is_as_seen(const struct chunk *c, uint32_t first, uint32_t count,
                        const struct store_seen *seen)
 {

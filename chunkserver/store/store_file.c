@@ -125,7 +125,7 @@ static int open_new(struct store *s, const char *name, int *ret_fd)
             return status;
         error = names_open(s, name, flags, ret_fd);
     }
-    /* A file that the index does not know, whoever put it there, is not this chunk (D14). */
+    /* A file that the index does not know is not this chunk, and must not come back (D14). */
     if (error == EEXIST && store_quarantine(s, name) == 0)
         error = names_open(s, name, flags, ret_fd);
     if (error == EEXIST || store_lacks_descriptor(error))
@@ -220,7 +220,7 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
         c->header.generation = c->intent_generation;
         header_pack(&c->header, c->page);
         status = write_joined(s, c, p);
-        /* A full disk cannot be: every block has its place. If it is, memory and disk differ. */
+        /* An overwrite needs no space. If it fails anyway, memory and disk differ. */
         return status != 0 && !fresh ? store_fail(s, "overwrite of a chunk", ENOSPC) : status;
     }
     status = source_write(s, c, source);
@@ -247,7 +247,7 @@ static int put_away_stray(struct store *s, struct chunk *c, const struct store_w
     if (status == 0) {
         chunk_forget_file(c);
         c->state = CHUNK_ABSENT;
-        c->intent_generation = 0; /* the next one names the right place */
+        c->intent_generation = 0; /* the next intent must name the new shard */
     }
     return status;
 }
@@ -279,7 +279,7 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     return status;
 }
 
-/* Begins what the flush will end. Errors are final, as there. */
+/* Starts write-out without waiting. An error fails the target, as that of a flush does. */
 static int begin_flush(struct store *s, struct chunk *c)
 {
     lock_mutex(&s->cache.lock);

@@ -107,7 +107,7 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
     return 0;
 }
 
-/* H7: the copy that is replaced may have these very bytes. */
+/* Takes a block that is bad at the source from the old local copy, if the CRC matches (H7). */
 static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, uint8_t *into)
 {
     struct store_read read;

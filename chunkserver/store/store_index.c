@@ -28,25 +28,25 @@ enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10 };
 
 /* ---- pages that cannot be read, or are not what was written ---- */
 
-static _Thread_local const struct store *user; /* whose index this thread looks into */
+static _Thread_local const struct store *user; /* the store whose index this thread uses */
 static void (*fault_end)(void);
 
-/* Several threads may meet it at the same time. */
+/* Removes the index and ends the process. Several threads may fault at once. */
 static void on_fault(int signal_number)
 {
     static atomic_flag is_ending = ATOMIC_FLAG_INIT;
     static _Thread_local bool is_here;
     (void)signal_number;
-    if (!user || is_here) { /* not ours, or of what follows: it comes again, and ends us */
+    if (!user || is_here) { /* unrelated or nested: let the repeated signal kill the process */
         (void)signal(SIGBUS, SIG_DFL);
         return;
     }
     is_here = true;
     while (atomic_flag_test_and_set(&is_ending)) {
-        (void)pause(); /* the first one ends us all */
+        (void)pause(); /* the first thread ends the process */
     }
     if (unlinkat(user->root, INDEX_FILE, 0) != 0 && errno != ENOENT)
-        (void)sleep(FAULT_PAUSE_S); /* the next process will meet it, too */
+        (void)sleep(FAULT_PAUSE_S); /* the next process will fault, too: slow the loop */
     fault_end();
 }
 
@@ -56,7 +56,7 @@ void store_catch_faults(void (*end)(void))
     memset(&action, 0, sizeof action);
     fault_end = end;
     action.sa_handler = on_fault;
-    action.sa_flags = SA_NODEFER; /* one within another must not wait for ever */
+    action.sa_flags = SA_NODEFER; /* a nested fault must not be blocked */
     CHECK(sigaction(SIGBUS, &action, NULL) == 0);
 }
 
@@ -72,8 +72,8 @@ static void on_assertion(MDB_env *env, const char *text)
     on_bad_page();
 }
 
-/* Of an error of LMDB. A bad page says nothing of the chunks: it ends the process, as one that
- * cannot be read. */
+/* Converts an LMDB error. A corrupt page says nothing about the chunks, so it ends the process as
+ * an unreadable page does. */
 static int status_of(int error)
 {
     if (error == MDB_CORRUPTED || error == MDB_PAGE_NOTFOUND || error == MDB_PAGE_FULL ||
@@ -89,14 +89,15 @@ static int begin(const struct store *s, unsigned flags, MDB_txn **ret_txn)
 {
     user = s;
     int error = mdb_txn_begin(s->index.env, NULL, flags, ret_txn);
-    if (error == MDB_MAP_RESIZED) /* by nobody: the head of the file is damaged */
+    if (error == MDB_MAP_RESIZED) /* nothing resizes the map: the file's head is damaged */
         on_bad_page();
     return error;
 }
 
 /* ---- tables ---- */
 
-/* In a file that was there they are not made: zeros in its list of tables would make them empty. */
+/* Only a new file gets MDB_CREATE. In an old one, a damaged list of tables would give empty
+ * tables. */
 static int open_tables(struct store *s, unsigned flags)
 {
     struct store_index *x = &s->index;
@@ -154,7 +155,7 @@ int index_open(struct store *s)
         x->env = NULL;
         return -ERR_CORRUPT;
     }
-    int fd; /* or it would be open in the process after a fault for ever */
+    int fd; /* close on exec, or each restart after a fault would leak it */
     if (mdb_env_get_fd(x->env, &fd) == 0)
         (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
     x->bytes_allocated = 0;
@@ -219,8 +220,8 @@ static bool has_tables(const struct store_index *x, MDB_txn *txn)
     return mdb_get(txn, x->tables, &name, &value) == 0;
 }
 
-/* Whether a search that has not found a key is to be believed. Damaged keys have led it to a wrong
- * place only if one of the two there is damaged, or on the wrong side. */
+/* True if a search for `wanted` can be trusted. Damaged keys have misled it only if one of the two
+ * keys around its result is damaged, or on the wrong side. */
 static bool is_search_right(const struct store_index *x, MDB_txn *txn, MDB_dbi table,
                             const MDB_val *wanted)
 {
@@ -315,7 +316,7 @@ static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry
                                                       : 0;
 }
 
-/* It leaves the page cache at once, gently: a flush of the whole disk would have to wait for it. */
+/* Starts write-out of the index now, so that a later syncfs need not wait for it. */
 static void begin_write_out(const struct store_index *x)
 {
     int fd;
@@ -449,9 +450,9 @@ int index_each(struct store *s, index_visit *visit)
     return status_of(walk(s, s->index.chunks, visit_chunk, &each));
 }
 
-/* ---- whether it is to be believed ---- */
+/* ---- verifying the index ---- */
 
-/* Sums over the places of the chunks. */
+/* Checksums over the chunks' shard keys, to compare the three tables. */
 struct sums {
     uint64_t all, suspects;
 };
@@ -490,7 +491,7 @@ bool index_is_whole(struct store *s)
 {
     const struct store_index *x = &s->index;
     struct sums told = {0, 0}, found = {0, 0};
-    int fd; /* through the mapping a disk would be asked for one page after the other */
+    int fd; /* prefetch: the mapping would read the disk one page at a time */
     if (mdb_env_get_fd(x->env, &fd) == 0)
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_WILLNEED);
     return walk(s, x->chunks, sum_chunk, &told) == 0 &&

@@ -127,7 +127,7 @@ void intent_next_generation(struct intent_log *log, uint64_t generation)
     unlock_mutex(&log->lock);
 }
 
-/* Group commit: who finds nobody flushing flushes for all that have written so far. */
+/* Group commit: if no flush is running, this thread flushes all entries written so far. */
 static int wait_durable(struct store *s, uint64_t entry)
 {
     struct intent_log *log = &s->intents;

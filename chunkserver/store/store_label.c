@@ -1,5 +1,5 @@
-/* The label of a target: who it is, how it was left. Two slots written in turn, so that one of them
- * is whole whenever the power goes. */
+/* The label of a target: its identity, and how it was last closed. Two slots written in turn, so
+ * that one of them is whole whenever the power goes. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -22,15 +22,15 @@ enum {
     SLOT_CRC_AT = SLOT_SIZE - 4,
     SCRUB_AT = 128,
     FLAG_CLEAN = 1,
-    FLAG_INDEX_GOOD = 4,      /* 2 had no CRCs; a program that knows only 2 rebuilds it, too */
+    FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
     FAILURE_AT = SLOT_COUNT * SLOT_SPACING,
     FAILURE_SIZE = 20,
     LABEL_SIZE = FAILURE_AT + SLOT_SPACING,
 };
 
-/* Always whole pages: the kernel reads the rest of a page before it changes a part of it, and from
- * a bad sector it cannot; written, the disk puts another one in its place. */
+/* Writes a whole page. For a partial write the kernel reads the page first, which fails on a bad
+ * sector. A whole write lets the disk remap it. */
 static int write_page(int fd, const void *data, size_t size, uint64_t at)
 {
     uint8_t page[SLOT_SPACING] = {0};
@@ -255,7 +255,7 @@ int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t 
 {
     int error = io_read(fd, into, size, offset, ret_size);
     if (error == EIO && store_disk_answers(s)) {
-        error = io_read(fd, into, size, offset, ret_size); /* it may have come back just now */
+        error = io_read(fd, into, size, offset, ret_size); /* the disk may have just returned */
         if (error == EIO)
             return -ERR_CORRUPT;
     }

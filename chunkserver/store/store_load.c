@@ -66,7 +66,8 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
         (void)close(fd);
         return status;
     }
-    /* A CRC that is lost by itself belongs to a block that may have been written since. */
+    /* A newly lost CRC may belong to a block written after lost_version, which then proves
+     * nothing. */
     if (header_check_crcs(&h, page, tail) > 0)
         h.lost_version = (struct chunk_version){0};
     *ret_fd = fd;

@@ -15,7 +15,7 @@
 
 enum { CRC_BATCH = 64 };
 
-/* Without counting: what is known to be lost is no news. */
+/* Checks a block without counting a CRC error: a known loss is not a new one. */
 static bool is_good(const struct chunk *c, uint32_t block)
 {
     uint8_t data[BLOCK_SIZE];
@@ -79,7 +79,7 @@ int store_merge_check(struct store *s, const struct chunk_id *id, uint32_t offse
 
 /* ---- blocks ---- */
 
-/* The bytes here would go, though they are good ones of another content. */
+/* True if the block holds good bytes with another CRC, which the loss would destroy. */
 static bool would_destroy(const struct chunk *c, uint32_t block, uint32_t crc)
 {
     uint32_t own = chunk_crc(c, block);
@@ -221,7 +221,7 @@ static int make_lost(struct store *s, struct chunk *c)
         status = store_open_draft(s, name, made, &c->fd);
     if (status != 0)
         return status;
-    /* Of unknown length: as long as can be, or what lies behind its end would read as zeros. */
+    /* An unknown length becomes the maximum, or lost bytes beyond the end would read as zeros. */
     c->header = (struct chunk_header){.id = c->id,
                                       .version = was.version,
                                       .shard = was.shard,

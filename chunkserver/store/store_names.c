@@ -1,14 +1,13 @@
-/* Chunk files by their names.
+/* Opens, renames and removes chunk files, and works around bad inodes.
  *
- * When the inode of a file is bad (a sector of the disk, or its checksum), it can be neither opened
- * nor renamed nor removed, only a check of the file system can do that; and its name is taken. Then
- * all others of its directory move into a new one of the same name, and the old one, with the bad
- * name in it, goes to trash/ as bad.SECONDS.DIRECTORY.CHUNK. While they move the old one is called
- * DIRECTORY~; a start goes on with that. Other bad inodes of that directory leave a file that says
- * nothing but that there was a chunk.
+ * A file with a bad inode cannot be opened, renamed or removed until fsck runs, and it blocks its
+ * name. To free the name, the store renames the directory to DIRECTORY~, and moves all other files
+ * into a new DIRECTORY. The old one goes to trash/ as bad.SECONDS.DIRECTORY.CHUNK. The next start
+ * resumes an interrupted move. Other bad inodes of the directory leave a one-byte *mark*, which
+ * shows that there was a chunk.
  *
- * A block of trash/ itself may be bad: then it takes no names, or not all. That is as if it had no
- * free space, and no reason to move anything. */
+ * trash/ itself may have a bad block, and refuse names. That counts as lack of space, and causes no
+ * move. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +24,7 @@ enum {
     DIR_SIZE = 6,
     MARK_SIZE = 1,
     ASIDE_NAME_SIZE = DIR_SIZE + 2,
-    MOVE_FILES = 64,      /* free ones that a move wants: the directory, and marks */
+    MOVE_FILES = 64,      /* free inodes that a move needs, for the directory and marks */
     MOVE_BYTES = 2 << 20, /* beside the directory's own size */
 };
 
@@ -49,8 +48,8 @@ bool names_is_bad_file(struct store *s, int error)
     return error == EISDIR || error == ELOOP || names_is_bad_inode(s, error);
 }
 
-/* Without its name a scan would take the chunk for one that was never there (D8). One byte is no
- * header, and so a damaged chunk; none would be one that was never born. */
+/* Without a mark, a scan would forget that the chunk existed (D8). A one-byte file counts as a
+ * damaged chunk. An empty one would count as an unfinished creation. */
 static int leave_mark(int to, const char *name)
 {
     struct stat st;
@@ -66,7 +65,8 @@ static int leave_mark(int to, const char *name)
     return error;
 }
 
-/* Until a look finds nothing that can be moved. `wanted`: the name that shall be free then. */
+/* Moves chunk files until a pass moves none. Closes `from`. `wanted` gets no mark: it must be
+ * free. */
 static int move_all(int from, int to, const char *wanted)
 {
     DIR *dir = fdopendir(from);
@@ -97,7 +97,7 @@ static int move_all(int from, int to, const char *wanted)
     return error;
 }
 
-/* Where trash/ does not take it, it stays beside it. */
+/* Moves the old directory into trash/. If that fails, it stays in the root under its new name. */
 static int put_aside(struct store *s, const char *aside, const char *gone)
 {
     if (renameat(s->root, aside, s->trash, gone) == 0 ||
@@ -106,7 +106,8 @@ static int put_aside(struct store *s, const char *aside, const char *gone)
     return errno;
 }
 
-/* From DIRECTORY~ on. `name`: of the chunk that it is about, for people. */
+/* Completes a move after the rename to DIRECTORY~. `name` only labels the old directory in
+ * trash/. */
 static int finish_move(struct store *s, const char *aside, const char *name, const char *wanted)
 {
     char dir[DIR_SIZE + 1], gone[TRASH_NAME_SIZE];
@@ -149,8 +150,8 @@ static bool is_moved(struct store *s, const char *name)
     return st.st_size == MARK_SIZE;
 }
 
-/* After `error` of a call for the name: 0 when the name is free now, or `marked` as damaged; else
- * the error. */
+/* A call on `name` has failed with `error`. If its inode is bad, frees the name; or with `marked`,
+ * leaves a mark there. Returns 0 then, and an errno otherwise. */
 static int free_name(struct store *s, const char *name, bool marked, int error)
 {
     char dir[DIR_SIZE + 1], aside[ASIDE_NAME_SIZE];
@@ -173,7 +174,7 @@ static int free_name(struct store *s, const char *name, bool marked, int error)
     return error;
 }
 
-/* "2-03ff~", not somebody's "backup~". */
+/* Matches "2-03ff~", but not an operator's "backup~". */
 static bool is_aside(const char *name)
 {
     static const char digits[] = "0123456789abcdef";
@@ -261,7 +262,7 @@ int names_from_trash(struct store *s, const char *kept, const char *name)
     if (error != 0)
         return error;
     error = rename_once(s, s->trash, kept, s->root, name);
-    return names_is_bad_inode(s, error) ? ENOSPC : error; /* not that of the name any more */
+    return names_is_bad_inode(s, error) ? ENOSPC : error; /* now only trash/ can be bad */
 }
 
 int names_remove(struct store *s, const char *name)

@@ -1,9 +1,8 @@
-/* What the files of this room share; nobody else includes it.
+/* The state behind store.h, and the internal functions of this room.
  *
- * Locks, in the order in which they are taken: chores > (flushing | chunk.flushing) > chunk.lock >
- * (label.lock | intent.lock |
- * index.lock) > cache.lock, told_lock. These two are never held over a system call that may wait.
- */
+ * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > (label.lock | intent.lock |
+ * index.lock) > cache.lock, told_lock. The last two are never held over a system call that may
+ * wait. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 
@@ -28,7 +27,7 @@ enum {
     TRASH_NAME_SIZE = FILE_NAME_SIZE + 32,
 };
 
-/* ---- label: who this target is, and how it was left ---- */
+/* ---- label: the target's identity, and how it was last closed ---- */
 
 enum { INSTANCE_SIZE = 16 };
 
@@ -46,19 +45,19 @@ struct label {
     uint8_t instance[INSTANCE_SIZE]; /* of machine boot and mount that wrote it */
     bool clean;                      /* closed in order */
     bool index_good;                 /* the index may be used when clean, or in the same instance */
-    bool logs_overwrites;            /* the last process did; one of release 0.3.0 does not */
+    bool logs_overwrites; /* the last process logged overwrites; release 0.3.0 does not */
 };
 
 int label_create(int root, struct label *l, int *ret_fd);
 int label_open(int root, int *ret_fd, struct err_text *why); /* and locks it */
 int label_read(int fd, struct label *ret_label, struct err_text *why);
 int label_write(int fd, struct label *l); /* durable on return; raises the sequence */
-/* The process of this incarnation has been told that a flush failed, and nobody else ever is. In
- * the page cache at once, for the next process, if it does not live to have it `flushed`. */
+/* Records that a flush has failed in this incarnation: the kernel will not report it to the next
+ * process. Without `flushed` the note only reaches the page cache, which survives a kill. */
 void label_note_failure(int fd, uint64_t incarnation, bool flushed);
 bool label_tells_failure(int fd, uint64_t incarnation);
-/* Past the page cache, which would answer for a disk that is gone. If it does, what cannot be read
- * is bad, not away. */
+/* True if the label can be read past the page cache. Another read error then means a bad sector,
+ * not a missing disk. */
 bool store_disk_answers(struct store *s);
 /* io_read of a chunk's file. -ERR_CORRUPT: that place cannot be read. -ERR_IO: the disk gives
  * nothing at all, not even its label, or there is no memory: nothing is known of what is there. */
@@ -81,7 +80,8 @@ static inline struct block_range range_around(struct block_range a, struct block
                                 a.last > b.last ? a.last : b.last};
 }
 
-/* The chunk changes in this generation; or, as an *overwrite*, blocks of it that have bytes do. */
+/* An entry of the log: the chunk changes in this generation. An *overwrite* entry also names blocks
+ * whose existing bytes change. */
 struct intent {
     struct chunk_id id;
     uint64_t generation;
@@ -130,8 +130,8 @@ struct chunk {
     uint32_t magic;
     struct chunk_id id;
 
-    /* The kernel tells one of those that wait for a flush that it has failed: so nobody else may
-     * wait meanwhile, and who comes next finds the target failed. */
+    /* One flush at a time. The kernel reports a failure to only one of several concurrent flushes,
+     * and the others would claim success. With the lock, the next one finds the target failed. */
     pthread_mutex_t flushing;
     pthread_rwlock_t lock; /* guards this group */
     enum chunk_state state;
@@ -141,7 +141,7 @@ struct chunk {
     uint64_t intent_generation;     /* covered by the intent log in this generation */
     uint64_t overwrite_generation;  /* likewise for overwrites, */
     struct block_range overwritten; /* of these blocks */
-    struct block_map *reserved;     /* they have their place, written or not; NULL = none */
+    struct block_map *reserved;     /* blocks with allocated space, written or not; NULL = none */
     uint32_t placed_blocks;         /* for which chunk_has_place holds; chunk_set_crcs keeps it */
     uint8_t page[HEADER_SIZE];
 
@@ -152,10 +152,10 @@ struct chunk {
     struct store_entry entry;
     uint64_t write_count, synced_count, created_count, name_synced_count;
     uint64_t dirty_since_ms;
-    bool written_gently; /* what is dirty */
+    bool written_gently; /* it has an unflushed STORE_WRITE_GENTLY */
 };
 
-/* What the index shall be told of a chunk. */
+/* A pending update of one chunk's index entry. */
 struct index_change {
     struct store_entry entry;
     bool present;
@@ -183,8 +183,8 @@ struct store_index {
     uint64_t bytes_allocated;
 };
 
-/* What is there of each shard: the cache's word where it has one, else the index's. Changed under
- * cache.lock, read without. */
+/* The totals of one shard: those of the index, corrected by the cache. Changed under cache.lock,
+ * read without. */
 struct shard_size {
     atomic_uint_fast64_t chunks, bytes, lost;
 };
@@ -326,18 +326,18 @@ static inline bool chunk_has_place(const struct chunk *c, uint32_t block)
     return chunk_crc(c, block) != 0 || (c->reserved && block_map_has(c->reserved, block));
 }
 
-/* store_lost.c: before a header is written, what was lost of the changed blocks and is not now */
+/* store_lost.c. Before a header is written: clears the loss marks of changed blocks that are good
+ * again. */
 void lost_settle(struct chunk *c, struct block_range changed);
 
 /* A file in trash/ that will become the chunk file `name`; `ret_made` is its name there. */
 int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME_SIZE],
                      int *ret_fd);
-/* Flushes the draft and renames it: at no time is there nothing, which after a power cut would look
- * as if the chunk had never been. What was there stays in trash/, with `prefix`. */
+/* Flushes the draft and renames it over the chunk file. The name never vanishes: after a power cut
+ * the chunk would seem never to have existed. The old file stays in trash/, with `prefix`. */
 int store_take_name(struct store *s, int fd, const char *made, const char *name,
                     const char *prefix);
-/* Ends what chunk_acquire began. With `status` 0 the chunk is such a draft now: its name is
- * flushed. */
+/* Unlocks and unrefs the chunk. With `status` 0 a draft has replaced its file: flushes the name. */
 int chunk_end_renamed(struct store *s, struct chunk *c, int status);
 
 /* store_index.c */
@@ -358,7 +358,7 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
 typedef void index_visit(struct store *s, const struct store_entry *entry);
 int index_each(struct store *s, index_visit *visit);
 
-/* store_changes.c; these two under cache.lock. What is found is valid as long. */
+/* store_changes.c. These two need cache.lock; a result is valid while it is held. */
 void changes_note(struct changes *m, const struct store_entry *e, bool present);
 const struct index_change *changes_find(const struct changes *m, const struct chunk_id *id);
 void changes_init(struct changes *m);
@@ -384,20 +384,19 @@ int flush_all(struct store *s);
 int chunk_flush(struct store *s, struct chunk *c);
 int store_checkpoint(struct store *s);
 
-/* store_names.c: these return errno; 0 also when what is to go is not there. Where the inode of a
- * file is bad, a name that is wanted is made free, and one that is to go counts as gone. ENOSPC:
- * trash/ has no place for a name, or is bad. */
+/* store_names.c. These return 0 or an errno. Removing a missing file succeeds. If a file's inode is
+ * bad, they free its name. ENOSPC: trash/ is full or damaged. */
 int names_open(struct store *s, const char *name, int flags, int *ret_fd);
 int names_remove(struct store *s, const char *name);
 int names_to_trash(struct store *s, const char *name, const char *kept);
 int names_from_trash(struct store *s, const char *kept, const char *name);
-/* Whether the error of a call for a name says that; not that the disk is away. */
+/* True if this errno means a bad inode, and not a missing disk. */
 bool names_is_bad_inode(struct store *s, int error);
 /* Of names_open: the same, or the inode has turned into a directory or a symbolic link. */
 bool names_is_bad_file(struct store *s, int error);
-/* Whether the error of a call for the name and one in trash/ says that it is trash/ that is bad. */
+/* True if this errno, from a rename or link between `name` and trash/, means that trash/ is bad. */
 bool names_is_bad_trash(struct store *s, const char *name, int error);
-/* At a start: goes on with what a process was in the middle of. */
+/* At a start: completes the directory moves that the last process left unfinished. */
 int names_resume(struct store *s);
 
 /* store_recover.c; `why` says which directory cannot be read, where that is the reason */

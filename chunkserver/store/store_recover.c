@@ -1,7 +1,7 @@
-/* What an open has to put right: after a killed process the index, for the chunks named in the
- * intent log; after a power cut the whole index, from the headers of all files. Either way the
- * chunks that may hold a torn write are marked suspect in their headers before the log is reused.
- */
+/* Recovery in store_open. After a kill it repairs the index for the chunks that the intent log
+ * names. After a power cut it rebuilds the whole index from the headers of all files. Either way
+ * the chunks that may hold a torn write are marked suspect in their headers before the log is
+ * reused. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <errno.h>
@@ -69,8 +69,7 @@ static DIR *open_dir(const struct store *s, const char *name)
     return dir;
 }
 
-/* What comes behind a name that cannot be read must not pass for chunks that were never there (D8).
- */
+/* A readdir error fails the walk. Otherwise the remaining chunks would be forgotten (D8). */
 static int walk_dir(struct store *s, const char *name, struct store_entry *e, store_visit *visit,
                     void *context, struct err_text *why)
 {
@@ -124,8 +123,8 @@ static bool is_named(const struct recovery *r, const struct chunk_id *id)
     return map_get_bytes(&r->named, slice_of(id, sizeof *id)) != NULL;
 }
 
-/* Must be done while it is still known which generations were not clean. Written in any case, like
- * the mark below: what is found settled may be so in memory only. */
+/* Seals the unwritten sectors of new CRC pages, while the label still says which generations are
+ * unclean. Always writes: a page that looks sealed may be so only in the page cache. */
 static int settle_tail(struct recovery *r, int fd, const struct chunk_header *h)
 {
     for (unsigned page = 0; page < TAIL_PAGE_COUNT; page++) {
@@ -157,8 +156,8 @@ static bool is_misplaced(int fd, const struct store_entry *e)
            (h.shard != e->shard || h.copies != e->copies);
 }
 
-/* To count them as store_cache.c does would cost a second read, of the CRCs at the file's end. The
- * first use of the chunk puts a difference right. */
+/* Estimates the file's blocks from fstat. An exact count would cost a second read, of the CRCs at
+ * the file's end. The chunk's first use corrects it. */
 static uint16_t blocks_on_disk(int fd)
 {
     enum { MOST = 2 + CHUNK_BLOCK_COUNT + TAIL_PAGE_COUNT };
@@ -213,7 +212,7 @@ void store_recover_release(struct store *s)
     map_release(&s->suspicions);
 }
 
-/* The header of one file: what the index shall say of it, and the mark when it is suspect. */
+/* Fills in a file's index entry from its header, and marks the header if the chunk is suspect. */
 static int judge(struct recovery *r, int fd, struct store_entry *e)
 {
     uint8_t page[HEADER_SIZE];
@@ -247,16 +246,16 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
         return 0;
     if (!(h.flags & HEADER_SUSPECT))
         note_suspicion(r, &h);
-    /* Also one that is marked: an earlier start may have ended before its mark was on the disk, and
-     * the kernel does not write again what it failed to write. */
+    /* Rewrite even a marked header. An earlier start may have ended before its mark reached the
+     * disk, and the kernel does not retry a failed write. */
     h.flags |= HEADER_SUSPECT;
     header_pack(&h, page);
     int error = io_write(fd, page, SECTOR_SIZE, 0);
     return error == 0 ? 0 : err_from_errno(error);
 }
 
-/* A creation that never got as far as its header: nobody was told of it. Without a name in the
- * intent log a header of zeros is damage. */
+/* True for a file whose creation stopped before its header was written. A header of zeros counts as
+ * that only if the intent log names the chunk; otherwise it is damage. */
 static bool is_unborn(const struct recovery *r, int fd, const struct chunk_id *id)
 {
     static const uint8_t zeros[HEADER_SIZE];
@@ -344,9 +343,9 @@ static int rebuild_index(struct recovery *r, struct err_text *why)
     return status == 0 ? store_walk(s, visit_file, r, why) : status;
 }
 
-/* After a failed flush the kernel calls the pages clean and goes on answering with them, while the
- * disk holds what was there before; and it has told the error already, to the process that ended of
- * it. So what is in doubt is judged by the disk. */
+/* Drops the suspects' pages from the page cache, so that their check reads the disk. After a failed
+ * flush the kernel marks the pages clean and still serves them, while the disk has old bytes. Only
+ * the last process got the error. */
 static int drop_cached_suspects(struct recovery *r)
 {
     struct store_cursor cursor = {.started = false};
@@ -384,15 +383,16 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
     map_init(&r->named, random_u64());
     map_init(&r->overwritten, random_u64());
     int status = log_whole ? read_log(r, &intents, &count) : 0;
-    if (status == -ERR_IO && store_disk_answers(s)) { /* it can be rebuilt, the chunks cannot */
+    if (status == -ERR_IO && store_disk_answers(s)) { /* a bad sector: make a new intent log */
         log_whole = false;
         status = intent_create(s->root) == 0 ? 0 : -ERR_IO;
     }
     r->all_suspect = !log_whole;
-    /* Without its file the index would begin as an empty one, and everything would be lost; what it
-     * does not know would be lost, too (D8). */
+    /* A missing index would open as an empty one, and all chunks would be forgotten. So would those
+     * that an untrusted index lacks (D8). */
     bool usable = index_trusted && log_whole && index_exists(s);
-    /* Until the start has ended: LMDB may crash on a damaged page, and would at each start. */
+    /* Distrust the index until this start ends. Otherwise a damaged page that crashes LMDB would do
+     * so at every start. */
     if (status == 0)
         status = distrust_index(s);
     usable = status == 0 && usable && index_open(s) == 0 && index_is_whole(s);

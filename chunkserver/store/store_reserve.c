@@ -1,4 +1,5 @@
-/* Places on the disk for what may be written later, and the map of them behind the CRC table. */
+/* Reservations: disk space for blocks that may be written later. Their map lies behind the chunk
+ * file's CRC table. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +20,7 @@ struct stored_map {
     uint8_t crc[4];
 };
 
-/* A map that is torn or cannot be read is none: it promises space, and holds no data. */
+/* A torn or unreadable map counts as empty. That loses only reservations, no data. */
 void reserved_load(struct chunk *c)
 {
     struct stored_map stored;
@@ -90,8 +91,8 @@ static void punch_all(const struct chunk *c, const struct block_map *map)
         blocks_punch(c, first, end - 1);
 }
 
-/* What may never be written must not fill the disk for others: as much again as the reserve stays
- * free. A small reservation, which is written soon, most likely, needs less. */
+/* Reservations must not fill the disk, so twice the reserve must stay free. A small one is probably
+ * written soon, and needs less. */
 static int check_room(struct store *s, uint64_t bytes)
 {
     struct store_space space;
@@ -102,9 +103,8 @@ static int check_room(struct store *s, uint64_t bytes)
     return space.bytes_free >= bytes + left ? 0 : -ERR_NO_SPACE;
 }
 
-/* With the file's size, which says nothing about the chunk: ext4 makes no holes behind it, so what
- * lies there could not be given back. A file system without fallocate has had its free space
- * checked: it promises no more itself. */
+/* Extends the file's size, which is not the chunk's length. ext4 punches no holes beyond the size,
+ * so space there could not be freed. Without fallocate, check_room is the only guarantee. */
 static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
 {
     off_t from = (off_t)(DATA_AT + (uint64_t)first * BLOCK_SIZE);

@@ -1,6 +1,6 @@
 /* CHAIN_WORK_STORE_ADOPT: the authority asks its witnesses for their copy of one chunk, and fetches
- * the best one if it is better than its own (docs/internals/authority.md). And the sample of such
- * findings that heartbeats take to the leader. */
+ * the best one if it is better than its own (docs/internals/authority.md). This file also keeps the
+ * sample of missing chunks that heartbeats report to the leader. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -64,7 +64,7 @@ void lacking_told(struct chunkserver *cs, uint64_t end)
 
 /* ---- at a witness ---- */
 
-/* A copy that lies in another shard is none. */
+/* A copy in another shard counts as absent. */
 int adopt_export(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -134,8 +134,7 @@ static int put_piece(struct adoption *a)
         return status;
     status = store_import_end(a->import);
     a->import = NULL;
-    if (status == 0 &&
-        !block_map_is_empty(&a->reserved)) /* without free space a copy is worth more than that */
+    if (status == 0 && !block_map_is_empty(&a->reserved)) /* best effort: the copy matters more */
         (void)store_reserve(store, &a->id, &a->reserved);
     if (status == 0)
         status = look(a, &now);
@@ -155,7 +154,8 @@ static void put_run(struct work *work)
     work->status = put_piece(CONTAINER_OF(work, struct adoption, work));
 }
 
-/* H3: it was deleted since, or the witnesses have lost it. An error is better than old bytes. */
+/* Drops a copy that no witness vouches for: the chunk was deleted, or the witnesses have lost it.
+ * An error is better than old bytes (H3). */
 static void drop_run(struct work *work)
 {
     struct adoption *a = CONTAINER_OF(work, struct adoption, work);

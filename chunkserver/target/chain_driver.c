@@ -123,7 +123,7 @@ static void step(struct chunkserver *cs, struct chain_event *event)
         loop_timer_start_ms(&d->rest, (uint64_t)rests_ms);
 }
 
-/* Tells the core what ended while the work was carried out: a read from memory does at once. */
+/* Gives the core the actions that have ended meanwhile. A read from memory ends at once. */
 static void drain(struct chunkserver *cs)
 {
     struct driver *d = &cs->driver;

@@ -1,4 +1,4 @@
-/* One chunkserver: its parts are made, it serves, it drains, it ends. */
+/* The life cycle of one target: creates its parts, ticks them, stops and closes them. */
 #include "chunkserver/target/chunkserver.h"
 
 #include <dirent.h>
@@ -31,8 +31,9 @@ int64_t clock_now_ms(void)
 
 /* ---- the directory ---- */
 
-/* Missing: made. Empty: becomes a target. Anything else has to be one already (D16, D17). With
- * keep_out neither is done: what should be a target is most likely not mounted. */
+/* Creates a missing directory. An empty one becomes a target; any other must be one already. With
+ * keep_out a missing or empty directory is an error: its disk is probably not mounted (D16,
+ * D17). */
 static int dir_prepare(const char *path, bool keep_out, bool *ret_init, struct err_text *why)
 {
     if (!keep_out && mkdir(path, 0755) != 0 && errno != EEXIST)
@@ -71,7 +72,7 @@ static void boot_id_read(char ret_text[BOOT_ID_SIZE])
     ret_text[strcspn(ret_text, "\n")] = '\0';
 }
 
-/* The store says what is wrong; here is added what to do about it. */
+/* Adds advice for the operator to the store's error text. */
 static int store_refused(const struct chunkserver_config *config, int status, struct err_text *why)
 {
     const char *advice = "check the disk";
@@ -106,7 +107,7 @@ static int dir_open(const struct chunkserver_config *config, struct store **ret_
     return status == 0 ? 0 : store_refused(config, status, why);
 }
 
-/* Any thread: nobody else knows of `cs` yet. */
+/* Any thread: no other code uses `cs` yet. */
 static int store_start(struct chunkserver *cs, struct err_text *why)
 {
     static const char *const starts[] = {"new", "clean", "killed", "scanned"};
@@ -290,7 +291,7 @@ static int network_start(struct chunkserver *cs, struct err_text *why)
     return 0;
 }
 
-/* Everything that can call back does so in here and in the workers' end, into nothing. */
+/* Pending callbacks run in here, or when the workers end. They see `closing`, and only clean up. */
 static void release_network(struct chunkserver *cs)
 {
     cs->closing = true;
@@ -431,7 +432,7 @@ struct chunkserver *chunkserver_begin(struct loop *loop, const struct chunkserve
 static void close_run(struct work *work)
 {
     struct chunkserver *cs = of_passage(work);
-    /* What is not flushed on a disk that has failed stays so. */
+    /* A failed store is abandoned, not flushed. */
     int failed = cs->store ? store_failed(cs->store, NULL) : 0;
     int status = store_end(cs, failed != 0);
     work->status = failed != 0 ? failed : status;
@@ -450,7 +451,7 @@ static bool is_idle(const struct chunkserver *cs)
     return work_pool_pending(cs->pool) == 0 && work_pool_pending(cs->behind) == 0;
 }
 
-/* First what is under way, then the store, then the workers; none of it is waited for. */
+/* Polls until the workers are idle, closes the store on one, and then frees all. Never blocks. */
 static void on_closing(void *arg)
 {
     struct chunkserver *cs = arg;

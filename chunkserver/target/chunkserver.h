@@ -1,5 +1,5 @@
-/* The chunkserver as an object: one target (store), its part in the chains, its life with the
- * metadata leader. daemon.c makes one for each disk of a process, tests make several on one loop.
+/* One served target: its store, its part in the chains, and its heartbeats to the leader. daemon.c
+ * makes one for each disk of a process, tests make several on one loop.
  *
  * Thread: everything on the loop's thread. Slow disk work runs on workers of its own pool. */
 #ifndef CAIRN_CHUNKSERVER_TARGET_CHUNKSERVER_H
@@ -15,7 +15,7 @@
 
 enum { CHUNKSERVER_METASERVERS_MAX = 16 };
 
-#define CHUNKSERVER_GRACE_ENDLESS UINT32_MAX /* not even removed when space is short */
+#define CHUNKSERVER_GRACE_ENDLESS UINT32_MAX /* keep strays even when space is short */
 
 /* Strings are copied. */
 struct chunkserver_config {
@@ -23,7 +23,7 @@ struct chunkserver_config {
     const char *host; /* failure domain: zone/rack/host */
     const char *data; /* directory of the store; made when absent or empty */
     const char *listen;
-    const char *address; /* that others are told; NULL = the one it listens on */
+    const char *address; /* advertised to others; NULL = the listen address */
     struct uuid cluster;
     struct tls *tls; /* of its key; borrowed for the chunkserver's life */
     enum net_encrypt encrypt;
@@ -35,11 +35,11 @@ struct chunkserver_config {
     bool keep_out;              /* a directory without a label is not made a target */
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
-    uint32_t stray_grace_ms;    /* what has left is kept so long; 0 = 60 s */
-    uint32_t hang_ms;      /* a disk that ends nothing for so long is as good as gone; 0 = 60 s */
+    uint32_t stray_grace_ms;    /* strays are kept at least this long; 0 = 60 s */
+    uint32_t hang_ms;      /* heartbeats stop when the disk is silent for this long; 0 = 60 s */
     uint32_t probe_ms;     /* the disk is asked for its label once in this time; 0 = 30 s */
     uint32_t inventory_ms; /* all chunks are offered to the leader once in this time; 0 = 1 h */
-    uint32_t doubt_ms;     /* dead is what is called so twice, so far apart; 0 = 10 min */
+    uint32_t doubt_ms;     /* least time between a chunk's two "dead" verdicts; 0 = 10 min */
     bool takes_any_shard;  /* for tests: a chunk need not be in the shard that the ring gives it */
 };
 
@@ -72,9 +72,10 @@ struct chunkserver *chunkserver_begin(struct loop *loop, const struct chunkserve
  * most 1 s), then calls `ended`. */
 void chunkserver_stop(struct chunkserver *cs);
 
-/* After `opened`, in whatever state, but not from inside `opened` or `ended`: no goodbye; lets go
- * of the network at once, then closes the store on a worker and calls `closed` with its result; the
- * chunkserver is gone then. While the disk hangs that does not come. */
+/* Closes without blocking, and without a goodbye to the leader. Call it any time after `opened`,
+ * but not from inside `opened` or `ended`. Releases the network at once, and closes the store on a
+ * worker. Then frees the chunkserver and calls `closed` with the store's result. While the disk
+ * hangs, `closed` is not called. */
 typedef void chunkserver_closed_fn(void *arg, int status);
 void chunkserver_close(struct chunkserver *cs, chunkserver_closed_fn *closed);
 
@@ -87,7 +88,7 @@ void chunkserver_abandon(struct chunkserver *cs);
 const char *chunkserver_address(const struct chunkserver *cs);
 uint32_t chunkserver_target(const struct chunkserver *cs); /* 0 until registered */
 bool chunkserver_has_lease(const struct chunkserver *cs);
-/* The metaservers as it has learnt them: see rpc_leader_listed. NULL, too, while it is not open. */
+/* A metaserver address that the target has learnt (rpc_leader_listed). Also NULL while not open. */
 const char *chunkserver_metaserver(const struct chunkserver *cs, unsigned index);
 struct store *chunkserver_store(struct chunkserver *cs);
 const struct uuid *chunkserver_uuid(const struct chunkserver *cs); /* of the target */

@@ -1,11 +1,12 @@
-/* Chunks that the leader wants in the table of another number of copies
- * (docs/internals/replicas.md). This target has one of them in sync: it reads its own copy through
- * the core, and writes it as a client would to the head of the new chain, under the new generation;
- * then it is synced on every copy.
+/* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
+ * task copies one chunk, which is in sync here, into the table of the new number of replicas. The
+ * target reads its copy through the core, piece by piece. It writes each piece to the head of the
+ * new chain as a client would, under the new generation. Then it syncs the new chunk.
  *
- * The leader's answers name all that is to be done here, until it was told the end. A task is begun
- * once in the life of this process: a file may have been switched to the new chunks, and written,
- * when an old answer arrives. So one that was given up, or whose end was lost, has failed. */
+ * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
+ * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
+ * second copy would overwrite newer writes. So a task that was dropped and is listed again fails
+ * with -ERR_CANCELLED. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +17,7 @@
 #include "common/base/banned.h"
 
 enum {
-    RUNNING_MAX = 8, /* at a time: a piece of memory each */
+    RUNNING_MAX = 8, /* tasks at a time; each holds one piece in memory */
     PIECE_SIZE = 1 << 20,
     RETRY_MS = 200,
     PATIENCE_MS = 30000,     /* a dead head is replaced within a lease or two */
@@ -24,33 +25,34 @@ enum {
     TELL_EVERY_MS = 50,
 };
 
+/* READ and WRITE alternate until all is copied. LENGTH extends a chunk that ends in a hole. */
 enum step { COPY_WAITS, COPY_READ, COPY_WRITE, COPY_LENGTH, COPY_SYNC, COPY_ENDED };
 
-/* A chunk that this target copies, as the leader asked. */
+/* One task: a chunk that the leader has asked this target to copy. */
 struct taken_task {
     struct list node;
     struct chunkserver *cs;
     struct rec_copy_task ask;
     enum step step;
     bool is_busy;    /* a read, a work or a call is under way */
-    bool is_unasked; /* nobody wants it any more: freed when it is not busy */
+    bool is_unasked; /* the leader no longer lists it; freed when not busy */
     int status;
-    uint64_t bytes;            /* that were written */
-    uint64_t due_ms;           /* not before */
-    uint64_t deadline_ms;      /* of this step, once it has failed */
-    uint32_t at;               /* what lies before it is copied */
-    bool exists;               /* at the new chain, */
-    uint64_t epoch;            /* since this one of its shard */
-    uint32_t hole_end;         /* the chunk ends there, in a hole, and the new one not yet; or 0 */
+    uint64_t bytes;            /* written to the new chunk */
+    uint64_t due_ms;           /* the time of the next retry */
+    uint64_t deadline_ms;      /* when the retries of this step end; 0 = it has not failed */
+    uint32_t at;               /* the offset of the current piece; all before it is copied */
+    bool exists;               /* the new chain has acknowledged a write */
+    uint64_t epoch;            /* of the new shard, at that first write */
+    uint32_t hole_end;         /* the length to set if the chunk ends in a hole; else 0 */
     uint64_t sent_epoch;       /* of the write under way */
-    uint64_t op;               /* of the write under way: the same when it is sent again */
-    struct block_map reserved; /* these have their place here, written or not; */
-    bool has_reserved;         /* the new chain was asked for them */
-    /* the piece in hand */
+    uint64_t op;               /* the operation id of the current change; a retry keeps it */
+    struct block_map reserved; /* the reserved blocks of the old chunk */
+    bool has_reserved;         /* the new chain was asked to reserve them, too */
+    /* the current piece */
     uint32_t size;
     struct buf *data;
     uint32_t *crcs;            /* as stored; then those of the new chunk. 0 for a hole */
-    uint32_t run_at, run_size; /* bytes of it between two holes, which one write takes */
+    uint32_t run_at, run_size; /* the current write: bytes of the piece between two holes */
     uint32_t bad_block, paid;
     bool is_last;
     struct work work;
@@ -72,7 +74,8 @@ static void copy_free(struct taken_task *c)
     free(c);
 }
 
-/* From anywhere: the rest is done by the next tick, which comes at once. */
+/* Ends the task with `status`. Safe inside a step of the core: the next tick, which comes at once,
+ * reports the result and starts other tasks. */
 static void end(struct taken_task *c, int status)
 {
     struct copy_tasks *all = &c->cs->copy_tasks;
@@ -89,7 +92,7 @@ static void end(struct taken_task *c, int status)
     loop_timer_start_ms(&c->cs->tick, 1);
 }
 
-/* The action under way has come back. False: the copy is gone. */
+/* Each callback calls this first. False: the task has been freed, or the target is closing. */
 static bool is_back(struct taken_task *c)
 {
     c->is_busy = false;
@@ -99,6 +102,7 @@ static bool is_back(struct taken_task *c)
     return false;
 }
 
+/* Schedules a retry of the current step, or ends the task if the step has failed for too long. */
 static void again(struct taken_task *c, int status)
 {
     uint64_t now = loop_now_ms();
@@ -120,6 +124,7 @@ static void go_on(struct taken_task *c);
 
 /* ---- reading ---- */
 
+/* The chunk's shard in the table of `copies`. `ret_head` is 0 if no member is in sync. */
 static struct wire_shardref shard_of(const struct taken_task *c, uint8_t copies, uint32_t *ret_head)
 {
     const struct shard_table *t = &c->cs->table;
@@ -136,7 +141,8 @@ static struct chunk_id new_id(const struct taken_task *c)
     return id;
 }
 
-/* On a worker: the stored CRCs hold for the bytes, and the new chunk gets its own. */
+/* On a worker: verifies the piece against its stored CRCs, and replaces them with those of the new
+ * chunk. A block's CRC depends on the chunk's id. Also reads the chunk's reserved blocks. */
 static void check_run(struct work *work)
 {
     struct taken_task *c = CONTAINER_OF(work, struct taken_task, work);
@@ -172,7 +178,8 @@ static void piece_done(struct taken_task *c)
     go_on(c);
 }
 
-/* Holes stay holes: only the blocks that have a CRC are written. */
+/* Writes the next run of data blocks, or ends the piece. Skips holes (CRC 0), so they stay
+ * holes. */
 static void next_run(struct taken_task *c)
 {
     uint32_t at = c->run_at + c->run_size;
@@ -209,7 +216,7 @@ static void check_done(struct work *work)
     }
 }
 
-/* Another member may have it, or has it better: the leader's next try may ask that one. */
+/* True if a retry here is useless. The leader may give the task to another member. */
 static bool is_final_read(int status)
 {
     return err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK ||
@@ -228,8 +235,8 @@ static void on_read(void *arg, int status, const struct store_action *result)
             again(c, status);
         return;
     }
-    /* D8: the new chunk is exactly as long. A shorter one has lost bytes, a longer one hides that.
-     */
+    /* The new chunk must be exactly as long as the old one. If that has lost its end, a longer copy
+     * would turn the loss into zeros (D8). */
     uint32_t length = result->read.length < c->ask.length ? result->read.length : c->ask.length;
     uint32_t left = length > c->at ? length - c->at : 0, got = result->read.size;
     c->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
@@ -264,7 +271,7 @@ static void read_piece(struct taken_task *c)
     struct chain_event e = {
         .kind = CHAIN_EVENT_READ, .request = (uint64_t)(uintptr_t)p, .u.read = &m};
     c->is_busy = true;
-    c->paid = size; /* what is not written is given back */
+    c->paid = size; /* piece_done refunds the bytes that were not written */
     bucket_take(&c->cs->copy_tasks.bucket, size);
     driver_event(c->cs, &e);
 }
@@ -276,6 +283,7 @@ static uint64_t session_of(const struct chunkserver *cs)
     return ALLOWLIST_SERVERS | cs->target;
 }
 
+/* Handles the head's reply to a write, a truncate or the sync. */
 static void on_written(void *arg, struct rpc_reply *reply)
 {
     struct taken_task *c = arg;
@@ -358,9 +366,9 @@ static void change_chunk(struct taken_task *c, enum chunk_change_kind kind, uint
     send(c, head, MSG_chunk_change, NULL);
 }
 
-/* A write without bytes. A chunk of zeros, or one behind the end of the file, exists all the same:
- * its slot does (D8). And what was reserved in the old one is so in the new one, if there is free
- * space. */
+/* Prepares a write without bytes. It creates the new chunk if there was no data to copy: the
+ * metadata names the chunk, so a missing one would count as lost (D8). It also reserves the old
+ * chunk's reserved blocks, if there is space. */
 static void make_bare(struct taken_task *c)
 {
     c->size = c->run_at = c->run_size = 0;
@@ -370,20 +378,20 @@ static void make_bare(struct taken_task *c)
 
 /* ---- steps ---- */
 
-/* Nothing of it is on the disks before the sync. Members that came back as new processes have
- * raised the epoch, and may have lost what was written before (a power cut): the sync would not
- * tell. */
+/* True if the new shard's epoch has changed since the first write. Its members may have lost the
+ * unsynced writes in a power cut, and the final sync would still succeed. */
 static bool may_be_lost(const struct taken_task *c)
 {
     uint32_t head;
     return c->exists && shard_of(c, c->ask.new_copies, &head).epoch != c->epoch;
 }
 
-/* Not from inside a step of the core. */
+/* Starts the task's next action. Must not be called from inside a step of the core. */
 static void go_on(struct taken_task *c)
 {
     const struct copy_tasks *all = &c->cs->copy_tasks;
-    /* No write is under way in these steps: none of before comes behind those that follow. */
+    /* Start over only in these steps. No write is in flight then that could land after the new
+     * ones. */
     if ((c->step == COPY_READ || c->step == COPY_SYNC) && may_be_lost(c)) {
         c->at = 0;
         c->exists = c->has_reserved = false;

@@ -1,11 +1,11 @@
-/* Chunks that no file has: all chunks that this target holds in sync are offered to the leader, a
- * thousand at a time. A round takes an hour, or longer if the leader says so. What it calls dead
- * twice, some time apart, goes into the quarantine through the core, like a chunk of a delete
- * batch. The other members of its shard follow at once.
+/* Finds and deletes dead chunks, which belong to no file. The target sends the ids of its in-sync
+ * chunks to the leader, in batches. A round takes an hour, or longer if the leader says so. A chunk
+ * that the leader calls dead twice, some time apart, goes to trash/ through the core. The other
+ * members of its shard are told to delete it, too.
  *
- * An answer counts only while we have a lease, and only of a leader that is not behind (D4); and
- * only chunks of shards count that are whole now, so that no resync brings back what goes. What was
- * called dead is remembered in memory: after a restart it takes two more answers. */
+ * A verdict counts only while the target has a lease, and only from a leader that is not behind
+ * this disk: restored metadata would call newer files dead (D4). The shard must be whole, so that
+ * no resync brings the chunk back. First verdicts ("doubts") are kept only in memory. */
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
@@ -24,7 +24,7 @@ enum {
 struct doubt {
     struct chunk_id id;
     uint64_t since_ms;
-    uint32_t round; /* in which it was said last */
+    uint32_t round; /* of the latest verdict */
 };
 
 static uint64_t every_ms(const struct chunkserver *cs)
@@ -33,7 +33,7 @@ static uint64_t every_ms(const struct chunkserver *cs)
     return cs->dead_chunks.round_ms > own_ms ? cs->dead_chunks.round_ms : own_ms;
 }
 
-/* In sync here, and all of its copies are. */
+/* True if this target is in sync in the shard, and the shard is whole. */
 static bool is_settled(const struct chunkserver *cs, uint8_t copies, uint32_t shard)
 {
     const struct shard *s = shard_table_shard(&cs->table, copies, shard);
@@ -62,14 +62,15 @@ static void delete_chunk(struct chunkserver *cs, const struct rec_chunk_ref *row
     driver_event(cs, &e);
 }
 
-/* A member that has not heard it finds the chunk in its own round. */
+/* Errors do not matter: the member then finds the chunk in its own round. */
 static void on_told(void *arg, struct rpc_reply *reply)
 {
     (void)arg, (void)reply;
 }
 
-/* S37: the rounds of two members are up to an hour apart. A client's write to a chunk that only one
- * of them has looks like a lost copy, and would take a member out of the shard. */
+/* Has the other members delete the chunk now (S37). The rounds of two members are up to an hour
+ * apart. A client's write to a chunk that only one of them has looks like a lost copy, and would
+ * take a member out of the shard. */
 static void tell_members(struct chunkserver *cs, const struct rec_chunk_ref *row,
                          const struct msg_inventory_check_r *verdict)
 {
@@ -108,7 +109,7 @@ void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_reques
     rpc_reply(take_request, MSG_done_r, bytes_slice(&cs->body), NULL, 0);
 }
 
-/* True when it was the second time, long enough after the first. */
+/* Records a "dead" verdict. True if the chunk's first one came long enough ago. */
 static bool doubt_again(struct chunkserver *cs, const struct rec_chunk_ref *row)
 {
     struct dead_chunks *v = &cs->dead_chunks;
@@ -129,8 +130,7 @@ static bool doubt_again(struct chunkserver *cs, const struct rec_chunk_ref *row)
     return true;
 }
 
-/* The dead are a part of what was asked, in the same order; whatever else is in there is not
- * believed. */
+/* The reply must list a subset of the request, in the same order. Other rows are not believed. */
 static void take_answer(struct chunkserver *cs, const struct msg_inventory_check_r *r)
 {
     struct dead_chunks *v = &cs->dead_chunks;
@@ -145,7 +145,7 @@ static void take_answer(struct chunkserver *cs, const struct msg_inventory_check
         if (is_dead)
             more = rec_chunk_ref_next(&at, &dead);
         if (!is_dead && d)
-            doubt_drop(v, d); /* it has come to life, or another leader knows better */
+            doubt_drop(v, d); /* the leader no longer calls it dead */
         if (!is_dead || !is_settled(cs, row->copies, row->shard))
             continue;
         said++;
@@ -204,7 +204,7 @@ static void list_run(struct work *work)
     work->status = store_list_all(cs->store, &v->cursor, v->rows, BATCH_MAX, &v->row_count);
 }
 
-/* Who was called dead once and is not there any more has nobody to speak of. */
+/* Ends a round. Drops the doubts that this round has not confirmed. */
 static void round_end(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;
@@ -241,7 +241,7 @@ static void list_done(struct work *work)
         ask(cs);
 }
 
-/* The batches of a round are as far apart as makes the round last its time. */
+/* Spreads the batches evenly over the round. */
 void dead_chunks_tick(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;
@@ -258,7 +258,7 @@ void dead_chunks_tick(struct chunkserver *cs)
     v->listing = work_submit(cs->pool, &v->work) == 0;
 }
 
-/* Servers that start together do not ask together. */
+/* The random delay keeps servers that start together from asking together. */
 void dead_chunks_start(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;

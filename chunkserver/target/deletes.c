@@ -34,8 +34,8 @@ static void deletes_done(void *arg, int status, const struct store_action *resul
         batch_end(cs);
 }
 
-/* A shard the core has no view of: not ours, so there is nothing to delete and nothing that a
- * resync could miss. With a table older than the leader's that is not known yet. */
+/* True if this target is no member of the chunk's shard, so that it can skip the delete. Only a
+ * table as new as the leader's can tell. */
 static bool is_elsewhere(const struct chunkserver *cs, const struct msg_heartbeat_r *m,
                          const struct rec_chunk_ref *row)
 {

@@ -1,4 +1,4 @@
-/* Life with the metadata leader: registration, heartbeats, the lease, goodbye. */
+/* The target's exchange with the leader: registration, heartbeats, the target lease, goodbye. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@ struct beat {
     struct chunkserver *cs;
     int64_t sent_ms;
     uint64_t lacking_end, rot_found;
-    bool failed, has_strangers; /* who wait for what it brings */
+    bool failed, has_strangers; /* the second: requests wait for the reply's allowlist */
 };
 
 /* ---- the metaservers we obey (D4) ---- */
@@ -46,7 +46,8 @@ static void see_done(struct work *work)
     h->level = h->level_wanted;
 }
 
-/* False: an older service than one this disk has seen; nothing it says counts. */
+/* Starts to make a newer term or level durable. False: the term is older than one that this disk
+ * has seen, and the caller must ignore the reply. */
 static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uint16_t level)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -69,8 +70,8 @@ static bool term_take(struct chunkserver *cs, uint64_t term, uint64_t index, uin
 
 /* ---- registration ---- */
 
-/* What others are told. A server that listens on all addresses may get another one with each start
- * of its machine: it is the one from which the metaservers are reached. */
+/* The address to advertise; NULL if there is no route. With a wildcard listen address it is the
+ * local address that reaches the metaservers, which may change with each boot. */
 static const char *own_address(struct chunkserver *cs)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -234,7 +235,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
         label_hear(cs, m);
     h->term_told = m->index_term;
     h->index_told = m->index;
-    allowlist_take(&cs->allowlist, m); /* before the lease: see allowlist.h */
+    allowlist_take(&cs->allowlist, m); /* before the lease, or ended sessions could write */
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         h->registered = false;
@@ -263,8 +264,8 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
         loop_timer_start_ms(&h->timer, m->beat_ms);
 }
 
-/* D4: the metadata was put back to an older state. Our table, and all that the core knows by it, is
- * of a state that never was; a new process of this target asks for everything again. */
+/* The metadata was restored to an older state (D4). The table and the core's state belong to a
+ * history that is gone. The target stops, and the daemon reopens it. */
 static void begin_anew(struct chunkserver *cs)
 {
     log_warn("metaserver.other_history",
@@ -362,7 +363,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
 }
 
 /* D22: a disk that hangs returns no error. Its copies are rebuilt elsewhere only when the target
- * counts as dead, so we are silent until the disk answers. */
+ * counts as dead, so heartbeats stop until the disk answers. */
 static bool is_silent(struct chunkserver *cs)
 {
     struct heartbeat *h = &cs->heartbeat;
@@ -453,7 +454,7 @@ void heartbeat_goodbye(struct chunkserver *cs)
         chunkserver_end(cs, CHUNKSERVER_STOPPED);
         return;
     }
-    /* First ours, then the leader's: it may give our place away at once. */
+    /* Drop the lease first: after the goodbye the leader may reassign the slots at once. */
     h->lease = (struct lease){0};
     lease_tell(cs);
     struct msg_target_goodbye m = {.target = cs->target, .incarnation = cs->info.incarnation};

@@ -1,5 +1,5 @@
-/* What has to be done now and then: flushing, measuring space, emptying the trash, giving
- * memory back, totals. */
+/* A target's periodic work: flushes, measures free space, probes the disk, purges trash/, frees
+ * pooled memory, and logs totals. */
 #include <time.h>
 
 #include "chunkserver/target/private.h"
@@ -28,7 +28,7 @@ bool housekeeping_is_crowded(const struct chunkserver *cs)
            space->inodes_free < space->inodes_total / 10;
 }
 
-/* More than one call's worth is gone on with at the next round. */
+/* Purges old files from trash/. If there are too many for one call, the next round continues. */
 static int purge(struct chunkserver *cs)
 {
     uint64_t kept_s = cs->housekeeping.crowded ? TRASH_KEPT_CROWDED_S : TRASH_KEPT_S;
@@ -117,8 +117,8 @@ static void probe_done(struct work *work)
     store_status_note(cs, work->status);
 }
 
-/* Without writes nobody else would notice that a disk is gone, or hangs (heartbeat.c), and its
- * copies would count. */
+/* Reads the label now and then. Otherwise an idle disk that is gone or hangs would go unnoticed
+ * (heartbeat.c), and its copies would still count. */
 static void probe(struct chunkserver *cs, uint64_t now_ms)
 {
     struct housekeeping *k = &cs->housekeeping;
@@ -129,8 +129,8 @@ static void probe(struct chunkserver *cs, uint64_t now_ms)
     k->probe_running = work_submit(cs->pool, &k->probe_work) == 0;
 }
 
-/* A request that waits in a long queue says nothing about the disk; but when nothing ends, the
- * probe does not get its turn either. */
+/* A probe counts from its start on a worker, because a long queue is no hang. But if all workers
+ * hang it never starts, so the pool's silence counts, too. */
 uint64_t housekeeping_silent_ms(const struct chunkserver *cs)
 {
     uint64_t asked_ms = atomic_load(&cs->housekeeping.asked_ms), now_ms = loop_now_ms();

@@ -1,8 +1,9 @@
-/* Chunks with lost blocks, and who may have these besides the members: the holders of strays.
+/* Tries to recover lost blocks, and remembers the holders: the targets with strays of a shard,
+ * which repair.c asks besides the members.
  *
- * A *walk* has each such chunk of one shard repaired, and lists those that stay lost. There is one
- * when a holder offers its strays, and one when the shard has changed and is whole again: a member
- * that has returned may have brought the blocks to the source of its resync alone. */
+ * A *walk* repairs each chunk of one shard that has lost blocks, and lists those that stay lost. It
+ * starts when a holder offers its strays. It also starts when a shard is whole again after a
+ * change: a returning member may have given the blocks only to the source of its resync. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,7 +21,7 @@ enum {
 struct loss_walk {
     struct list node; /* losses.walks */
     struct chunkserver *cs;
-    struct pending *pending; /* the offer; NULL: nobody waits for it */
+    struct pending *pending; /* the offer to answer; NULL: none */
     uint8_t copies;
     uint32_t shard;
     bool repairs;
@@ -125,7 +126,7 @@ static void on_repaired(void *arg, int status, uint32_t repaired, uint32_t lost)
     go_on(w);
 }
 
-/* The core sees the chunk first, as in the scrub. */
+/* The core has loaded the chunk first, for the reasons given at mend in scrub.c. */
 static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct loss_walk *w = arg;
@@ -190,7 +191,7 @@ static void walk_start(struct chunkserver *cs, uint8_t copies, uint32_t shard, b
     go_on(w);
 }
 
-/* ---- what starts one ---- */
+/* ---- what starts a walk ---- */
 
 static const struct shard *shard_in_sync(const struct chunkserver *cs, uint8_t copies,
                                          uint32_t shard)
@@ -213,7 +214,7 @@ void losses_on_offer(struct chunkserver *cs, struct rpc_request *take_request)
     holder_note(cs, &m);
     if (store_shard_size(cs->store, m.copies, m.shard).lost == 0)
         answer(cs, take_request, &(struct msg_resync_inventory_r){.end = 1});
-    else if (!holder || holder->state != TARGET_UP) /* by an old table: no repair would ask it */
+    else if (!holder || holder->state != TARGET_UP) /* the table is old; repairs would skip it */
         rpc_reply_error(take_request, -ERR_UNAVAILABLE, NULL, NULL);
     else if (cs->losses.walk_count >= WALKS_MAX)
         rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);

@@ -91,8 +91,8 @@ static void peer_destroy(struct peer *peer)
     free(peer);
 }
 
-/* After a break of the connection all that was admitted, from clients and from other servers, may
- * have to go to one peer at once, and it is held here anyway until then. One part more is for
+/* The limit of a peer's send queue, in bytes. After a reconnect all admitted requests, of clients
+ * and of servers, may go to one peer at once. They are in memory anyway. One more share is for
  * resyncs. */
 static uint64_t queue_max(const struct chunkserver *cs)
 {
@@ -134,7 +134,7 @@ void peers_table_changed(struct chunkserver *cs)
         const struct target *t = shard_table_target(&cs->table, peer->target);
         if (!t || strcmp(t->address, peer->address) != 0)
             peer_destroy(peer);
-        else if (t->state != TARGET_UP) /* it owes answers that nobody waits for any more */
+        else if (t->state != TARGET_UP) /* ends its calls, which may have no time limit */
             rpc_peer_reset(peer->rpc, "it is down in the table");
     }
 }
@@ -273,7 +273,7 @@ static void forward(struct chunkserver *cs, const struct chain_work *w)
     call_send(cs, w, MSG_chain_op, w->payload, w->payload_size);
 }
 
-/* What the store knows of a chunk whose copy is finished, and the core does not. */
+/* The fields of resync_finish that only the store knows. A worker reads them. */
 struct finish {
     struct work work;
     struct chunkserver *cs;

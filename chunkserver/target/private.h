@@ -1,4 +1,4 @@
-/* The state behind chunkserver.h and what its files offer each other. */
+/* The state behind chunkserver.h, and this room's internal functions. "The core" is chain.h. */
 #ifndef CAIRN_CHUNKSERVER_TARGET_PRIVATE_H
 #define CAIRN_CHUNKSERVER_TARGET_PRIVATE_H
 
@@ -82,8 +82,8 @@ struct call {
 
 /* ---- requests ---- */
 
-/* The end of a request that this server has made to its own core. From inside a step of the core:
- * no event may be given to it here. `result` is borrowed, and NULL but after a read. */
+/* Callback of a request that this target has made to its own core. It runs inside a step of the
+ * core, so it must not send an event. `result` is borrowed; NULL except after a read. */
 typedef void pending_fn(void *arg, int status, const struct store_action *result);
 
 /* One request until its REPLY. Its address is the core's `request`. */
@@ -100,10 +100,9 @@ struct pending {
     uint32_t data_blocks; /* of the chunk, for the answer */
     bool reserved;        /* likewise */
     bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
-    bool counts_inodes;   /* a write while the disk has few of them left */
-    bool lacks_room;      /* a write while the disk is full, unless all of it has its place there */
-    bool may_hide_loss;   /* a write behind the end of a copy that may be shorter than its writer
-                             knows */
+    bool counts_inodes;   /* a write while the disk has few free inodes */
+    bool lacks_room;      /* a write that needs space or an inode on a full disk */
+    bool may_hide_loss;   /* a write that could turn a lost end of the chunk into a hole */
     struct work check;
 };
 
@@ -117,7 +116,7 @@ struct driver {
     struct map checked; /* buf address -> itself: payloads whose CRCs are known to be right */
     struct loop_timer rest;
     bool running;
-    uint64_t rate; /* this and the next as the core was told */
+    uint64_t rate; /* with `hurry`: as last given to the core */
     bool hurry;
 };
 
@@ -135,10 +134,10 @@ struct heartbeat {
     uint64_t term;  /* highest that is durable in the store */
     uint64_t term_wanted, index_wanted;
     uint16_t level, level_wanted;   /* durable in the label; on its way there */
-    uint64_t term_told, index_told; /* the newest entry that an answer named */
+    uint64_t term_told, index_told; /* the log position in the last heartbeat reply */
     uint64_t first_version;         /* of the table, at the first lease since it registered */
-    bool is_disk_right;             /* a table that new has no went-back mark of this target */
-    uint64_t beat_ms;               /* when the last one was sent */
+    bool is_disk_right; /* a table since first_version has no went-back mark for this target */
+    uint64_t beat_ms;   /* when the last heartbeat was sent */
     bool seeing;
     struct work see_work, number_work;
     bool failing;
@@ -153,13 +152,13 @@ struct deletes {
     uint32_t outstanding, failed_count;
 };
 
-/* What the leader wants copied into the table of another number of copies (copy_tasks.c). */
+/* The chunks that this target copies for a change of replicas (copy_tasks.c). */
 struct copy_tasks {
     struct list tasks; /* struct taken_task, in the order of their numbers */
-    uint64_t last;     /* number that was taken: none up to it is begun again */
+    uint64_t last;     /* highest task number taken; no task up to it is started again */
     uint64_t next_op;
     unsigned running;
-    bool has_news; /* for the leader */
+    bool has_news; /* a task has ended, so an early heartbeat is due */
     uint64_t told_ms;
     struct bucket bucket;
 };
@@ -184,7 +183,7 @@ struct kept_table {
     struct work work;
     struct bytes encoded;
     uint64_t version;         /* that this process has made durable; 0 = none */
-    uint64_t version_writing; /* 0 = the worker is not at it */
+    uint64_t version_writing; /* 0 = no write is under way */
     uint64_t due_ms;
 };
 
@@ -194,10 +193,10 @@ enum { LACKING_MAX = 256 };
 struct lacking {
     struct rec_chunk_lacking rows[LACKING_MAX];
     uint32_t count;
-    uint64_t first; /* how many were told before rows[0] */
+    uint64_t first; /* the number of rows that the leader has acknowledged */
 };
 
-/* Blocks and headers that went bad on this disk, and how many of them the leader has heard of. */
+/* Counts blocks and headers that went bad on this disk: found, and acknowledged by the leader. */
 struct rot {
     uint64_t found, told;
 };
@@ -217,7 +216,7 @@ struct stray_shard {
     enum stray_worth worth;
     struct offer *offer; /* under way */
     uint64_t offer_epoch, offer_due_ms;
-    uint64_t spare_ms; /* when all members of offer_epoch needed nothing of it; 0 = they did not */
+    uint64_t spare_ms; /* when all members of offer_epoch last needed none of it, or 0 */
     uint32_t rounds, pause_ms;
 };
 
@@ -241,7 +240,7 @@ struct stray {
     struct store_position position;
 };
 
-/* Who has offered strays of a shard, the last one first; 0 = nobody. More are forgotten. */
+/* The last HOLDERS_MAX targets that have offered strays of a shard, latest first; 0 = unused. */
 enum { HOLDERS_MAX = 8 };
 struct holders {
     uint32_t targets[HOLDERS_MAX];
@@ -265,7 +264,7 @@ struct dead_chunks {
     uint32_t round;
     struct store_cursor cursor;
     struct store_entry *rows;
-    struct rec_chunk_ref *asked; /* of these, in this order */
+    struct rec_chunk_ref *asked; /* the rows sent to the leader, in order */
     uint32_t row_count, asked_count;
     struct map doubts; /* chunk id -> struct doubt: said to be dead once */
 };
@@ -275,15 +274,15 @@ struct housekeeping {
     bool sync_running, space_running;
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;
     bool purge, crowded; /* what the sync work is to do besides */
-    bool purge_more;     /* what it found */
+    bool purge_more;     /* the purge has hit its limit, and must continue */
     struct store_space space, space_new;
     uint64_t resync_bytes_logged;
     struct work probe_work;
     uint64_t probe_due_ms;
-    atomic_uint_fast64_t asked_ms;     /* since when the disk has been asked; 0 = it is not */
-    bool probe_running, is_unanswered; /* the second: by the last one */
-    bool is_aside;                     /* nothing else tells how quick the disk is */
-    /* Work of clients on the disk (B5): all of it, and as the last heartbeat told it. */
+    atomic_uint_fast64_t asked_ms;     /* start of the running probe; 0 = none runs */
+    bool probe_running, is_unanswered; /* the second: the last probe got -ERR_IO */
+    bool is_aside;                     /* put aside as slow: only probes measure the disk then */
+    /* Disk latency of client work (B5): the totals, and their values at the last heartbeat. */
     metric work_counts[LATENCY_BUCKETS], work_us;
     struct wire_latency work_told;
 };
@@ -330,7 +329,7 @@ struct chunkserver {
     int data_fd;
     struct rpc_identity identity;
     struct work_pool *pool;
-    struct work_pool *behind; /* copies for others: clients' works never queue behind them */
+    struct work_pool *behind; /* background work, apart so that clients never queue behind it */
     struct rpc_server *server;
     struct rpc_leader *leader;
     struct shard_table table;
@@ -338,7 +337,7 @@ struct chunkserver {
     struct list pendings;
     struct allowlist allowlist;
     uint64_t damaged_write_ms;     /* when one was logged last */
-    struct rpc_request *strangers; /* linked by their `user` */
+    struct rpc_request *strangers; /* wait for a newer allowlist; linked by `user` */
     uint64_t space_bytes_pending;
     uint32_t target;
     struct bytes body; /* scratch for encoding on the loop */
@@ -387,14 +386,14 @@ void pending_look(struct chunkserver *cs, const struct chunk_id *id,
 
 /* ---- strangers.c ---- */
 
-/* May it be served? False: it was refused, or waits for a newer allowlist. */
+/* True if the request may be served. False: it was refused, or waits for a newer allowlist. */
 bool strangers_admit(struct chunkserver *cs, struct rpc_request *q);
-/* There is an answer, or will be none: those who waited are served or refused. */
+/* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has run out. */
 void strangers_look_again(struct chunkserver *cs);
 void strangers_drop(struct chunkserver *cs); /* without an answer */
 /* As rpc_server_options.knows: the client has a session. `arg` is the chunkserver. */
 bool strangers_know(void *arg, const struct uuid *client);
-/* Any thread. The ring puts this chunk into another shard. */
+/* True if the ring puts this chunk into another shard. Any thread. */
 bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
                             const struct chunk_id *id, uint32_t shard);
 
@@ -406,18 +405,18 @@ void driver_release(struct chunkserver *cs);
 void driver_event(struct chunkserver *cs, struct chain_event *event);
 /* Bytes a second that resyncs may send from here, 0 = no limit; `hurry`: none waits for clients. */
 void driver_set_pace(struct chunkserver *cs, uint64_t rate, bool hurry);
-/* The action has ended; told to the core now, or behind the step that is being carried out. */
+/* Reports the end of an action to the core: now, or after the current step. */
 void driver_done(struct chunkserver *cs, struct driver_action *take_action);
 
 /* ---- store_actions.c ---- */
 
 bool store_action_is_ours(enum chain_work_kind kind);
-/* Carries out on a worker; a read that can be answered from memory at once. */
+/* Runs a store action on a worker, or at once if memory can answer it. */
 void store_action_start(struct chunkserver *cs, const struct chain_work *item);
 /* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */
 int write_crcs_check(const struct chunk_id *id, uint32_t offset, struct slice data,
                      const uint32_t *crcs, uint32_t crc_count);
-/* The status of a disk call passes through here: a failed target ends the daemon. */
+/* Call it with the status of a store call. -ERR_TARGET_FAILED ends this target. */
 void store_status_note(struct chunkserver *cs, int status);
 uint64_t chunk_strand(const struct chunk_id *id);
 
@@ -427,20 +426,20 @@ uint64_t chunk_strand(const struct chunk_id *id);
 void peers_start(struct chunkserver *cs, const struct chain_work *item);
 /* Sends resync_write for blocks that a worker has read. */
 void peers_send_blocks(struct store_action *take_action);
-/* Sends what is in cs->body, for others than the core. False: no such target now. */
+/* Sends the request in cs->body, with a time limit of REPAIR_MS. False: unknown target. */
 bool peers_call(struct chunkserver *cs, uint32_t target, uint16_t code,
                 const struct net_slice *payload, rpc_reply_fn *fn, void *arg);
 /* Asks `target` for verified blocks; fn as rpc_reply_fn. False: no such target now. */
 bool peers_repair_read(struct chunkserver *cs, uint32_t target, const struct chunk_id *id,
                        const struct wire_shardref *shard, uint32_t offset, uint32_t length,
                        rpc_reply_fn *fn, void *arg);
-/* Without a time limit: the member repairs before it answers. False: it is not up. */
+/* Offers strays. No time limit: the member repairs before it replies. False: it is not up. */
 bool peers_offer(struct chunkserver *cs, uint32_t target, const struct msg_stray_offer *m,
                  rpc_reply_fn *fn, void *arg);
-/* Addresses may have changed. */
+/* Closes the connections to targets that are gone, down, or at a new address. */
 void peers_table_changed(struct chunkserver *cs);
 void peers_release(struct chunkserver *cs);
-/* That server has connected, and does not come from where it is: does it have to go round? */
+/* A target has connected. If `from` is not its host, it may be relayed: tests the route back. */
 void peers_doubt(struct chunkserver *cs, uint32_t target, const char *from);
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 
@@ -451,7 +450,7 @@ void heartbeat_now(struct chunkserver *cs);
 void heartbeat_soon(struct chunkserver *cs); /* now, but not twice within some ms */
 void heartbeat_tick(struct chunkserver *cs);
 void heartbeat_table_taken(struct chunkserver *cs); /* a lease may have waited for it */
-void heartbeat_fail(struct chunkserver *cs);        /* the store has failed: tell, then end */
+void heartbeat_fail(struct chunkserver *cs); /* reports a failed store, then ends the target */
 void heartbeat_goodbye(struct chunkserver *cs);
 void heartbeat_stop(struct chunkserver *cs);
 
@@ -462,9 +461,9 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 /* ---- copy_tasks.c ---- */
 
 enum { COPY_TASKS_TOLD_MAX = 256 }; /* tasks that are taken from one answer */
-/* The leader's answer names all that is to be copied here. */
+/* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
 void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
-/* What has ended, for a heartbeat; returns how many. */
+/* Lists the results of ended tasks for a heartbeat. Returns their number. */
 uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX]);
 void copy_tasks_tick(struct chunkserver *cs);
 void copy_tasks_release(struct chunkserver *cs);
@@ -480,9 +479,9 @@ struct held {
 };
 bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard);
 struct held stray_held(const struct chunkserver *cs);
-/* The leader has answered a heartbeat; his term is durable here. */
+/* Records a heartbeat reply. The leader's term must be durable here. */
 void stray_heard(struct chunkserver *cs, const struct msg_heartbeat_r *m);
-/* Of the term that is durable here, and not behind what this disk has seen (D4). */
+/* True if `heard` has the durable term, and is not behind what this disk has seen (D4). */
 bool stray_position_is_good(const struct chunkserver *cs, struct store_position heard);
 void stray_tick(struct chunkserver *cs);
 /* True: a shard in this answer is being removed here. The removal is stopped, and the table fetched
@@ -512,11 +511,11 @@ void table_stop(struct chunkserver *cs);
 void reports_start(struct chunkserver *cs);
 void reports_stop(struct chunkserver *cs);
 void report_send(struct chunkserver *cs, const struct rec_shard_report *report);
-/* Takes over an answer and tells the core. Exposed for tests. */
+/* Applies a shard table reply, and gives the new views to the core. Exposed for tests. */
 int table_take(struct chunkserver *cs, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */
 void table_log(struct chunkserver *cs);
-/* No copy of the shard is being made, looked for or given up: all are in sync and up. */
+/* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
 bool table_shard_is_whole(const struct chunkserver *cs, const struct shard *s, unsigned copies);
 
 /* ---- kept_table.c ---- */
@@ -529,7 +528,7 @@ void kept_table_on_survey(struct chunkserver *cs, struct rpc_request *take_reque
 
 void dead_chunks_start(struct chunkserver *cs);
 void dead_chunks_tick(struct chunkserver *cs);
-/* Serves chunk_dead, under the conditions of a verdict that this target has asked for. */
+/* Serves chunk_dead from another member, with the same checks as for the leader's verdict. */
 void dead_chunks_on_told(struct chunkserver *cs, struct rpc_request *take_request);
 void dead_chunks_release(struct chunkserver *cs);
 
@@ -540,23 +539,23 @@ void adopt_start(struct chunkserver *cs, const struct chain_work *item);
 /* CHAIN_WORK_STORE_EXPORT, on a worker. */
 int adopt_export(struct store_action *a);
 void lacking_note(struct chunkserver *cs, uint32_t target, const struct chunk_id *id);
-/* The same for an unusable copy on this disk, unless an unclean stop explains it. */
+/* lacking_note for an unusable copy on this disk, unless an unclean stop explains it. */
 void lacking_note_own(struct chunkserver *cs, const struct chain_work *w, bool is_suspect);
-/* The leader has the rows before `end`, which is first + count of the time of a heartbeat. */
+/* Drops the rows that the leader has received. `end` is first + count as of that heartbeat. */
 void lacking_told(struct chunkserver *cs, uint64_t end);
 
 /* ---- repair.c ---- */
 
-/* RESOLVE and RANGE: actions of the core. */
+/* CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. */
 void repair_start(struct chunkserver *cs, const struct chain_work *item);
-/* A reader met a bad block of ours. */
+/* Serves chunk_suspect: a client has read a bad block here. Replies after the repair. */
 void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request);
-/* So did we, when we read it ourselves. */
+/* Repairs a bad block that this target has found. Does nothing if too many repairs are running. */
 void repair_block(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block);
 
 /* Repairs all bad blocks of a range; both numbers are multiples of BLOCK_SIZE. -ERR_CORRUPT with
- * `lost` > 0: no copy has so many, and the others are good now. */
+ * `lost` > 0: so many blocks are lost, and the others are good now. */
 typedef void repair_fn(void *arg, int status, uint32_t repaired, uint32_t lost);
 void repair_range(struct chunkserver *cs, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t offset, uint32_t size,
@@ -567,14 +566,14 @@ void repair_range(struct chunkserver *cs, const struct chunk_id *id,
 void scrub_start(struct chunkserver *cs); /* cs->scrub is freed after the workers have ended */
 void scrub_tick(struct chunkserver *cs);
 void scrub_set_every(struct chunkserver *cs, uint64_t every_ms);
-/* Adds its own to the figures of a heartbeat, and learns from them how much the disk holds. */
+/* Adds the scrub's progress to a heartbeat's figures, and reads the stored bytes from them. */
 void scrub_tell(struct chunkserver *cs, struct wire_figures *figures);
 /* Carries out the message `scrub`, and appends its answer. */
 int scrub_answer(struct chunkserver *cs, struct slice body, struct bytes *out);
 
 /* ---- survey.c ---- */
 
-/* False: it is no request of a tool, and still the caller's. */
+/* Serves a request of an operator's tool. False: it is none, and the caller still owns it. */
 bool survey_dispatch(struct chunkserver *cs, struct rpc_request *q);
 /* Answers a repair_read from a stray, which the core does not know. */
 void survey_read_stray(struct pending *take_pending, const struct msg_repair_read *m);
@@ -583,7 +582,7 @@ void survey_read_stray(struct pending *take_pending, const struct msg_repair_rea
 
 int housekeeping_start(struct chunkserver *cs);
 void housekeeping_tick(struct chunkserver *cs);
-/* Something has ended on the disk that began then. Any thread. */
+/* Records the latency of a disk operation that began at `since_us`. Any thread. */
 void housekeeping_worked(struct chunkserver *cs, uint64_t since_us);
 /* Fills in disk_latency and disk_ms. */
 void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m);

@@ -1,7 +1,10 @@
-/* Bad blocks of ours: found by a check, fetched from another member or from a stray, put in place.
- * Where nobody has them, they are lost, and remembered as that; but torn ones of the authority
- * after an unclean stop are taken as they are. A chunk of which nothing can be used is one whose
- * blocks are all bad. */
+/* Repairs bad blocks of this target's chunks. A repair scans a range until a block fails its check.
+ * It asks the peers for that block in turn: the shard's other members, then the holders of strays.
+ * It stores the first copy that is provably right, and continues the scan.
+ *
+ * A block that no peer has is recorded as lost. The exception is a block torn by an unclean stop,
+ * which a resolve accepts as it is. A resolve treats a damaged chunk (no file or header) as one in
+ * which all blocks are bad. See docs/internals/data-path.md, "Losses". */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,36 +16,38 @@
 
 enum {
     SCAN_SIZE = 1 << 20,
-    SUSPECTS_MAX = 64, /* repairs of single blocks under way */
+    SUSPECTS_MAX = 64, /* REPAIR_SUSPECT repairs at a time; no single block starts beyond */
     CRC_LOST = -1,     /* what store_crcs gives for a CRC that is itself lost */
 };
 
+/* RESOLVE and RANGE are the core's CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. SUSPECT is
+ * any other repair: a client, the scrub or another part of this target has found bad blocks. */
 enum repair_kind { REPAIR_RESOLVE, REPAIR_RANGE, REPAIR_SUSPECT };
 
 struct repair {
     struct driver_action action; /* RESOLVE, RANGE */
-    struct rpc_request *rpc;     /* SUSPECT; NULL: nobody waits for it */
+    struct rpc_request *rpc;     /* SUSPECT: the client's request, or NULL */
     struct chunkserver *cs;
-    repair_fn *done; /* SUSPECT, of the scrub */
+    repair_fn *done; /* SUSPECT: the callback of repair_range, or NULL */
     void *arg;
     enum repair_kind kind;
     struct chunk_id id;
     struct wire_shardref shard;
-    struct chunk_version version; /* RESOLVE: what the chunk becomes */
+    struct chunk_version version; /* RESOLVE: the chunk's new version */
     uint32_t targets[CHAIN_VIEW_MAX + 1 + HOLDERS_MAX];
     unsigned target_count, target_next;
-    uint32_t at, end; /* bytes that are still to be looked at */
+    uint32_t at, end; /* the byte range that is still to be scanned */
     bool found;       /* `block` is bad */
     uint32_t block;
-    struct buf *data; /* of the peer */
+    struct buf *data; /* the block from the last peer asked; NULL = it sent none */
     uint32_t crc;
     struct chunk_version peer_version;
     bool is_stray; /* the peer is no member */
     uint32_t repaired, accepted, lost;
-    bool unheard;       /* a member that may have the block gave no answer */
-    bool has_witnesses; /* they have just answered, and are waited for */
+    bool unheard;       /* a peer that may have the block gave no usable reply */
+    bool has_witnesses; /* witnesses are present: a silent peer must be waited for */
     bool known;         /* `block` was lost before */
-    bool is_new;        /* something was lost that was not */
+    bool is_new;        /* this repair has recorded a new loss */
     struct work work;
 };
 
@@ -54,7 +59,7 @@ static void repair_free(struct driver_action *take_action)
     free(r);
 }
 
-/* Somebody who has it may come, or it has changed meanwhile: it is asked for again. */
+/* True if a later attempt may succeed: a peer was silent, or the chunk was busy or has changed. */
 static bool is_put_off(int status)
 {
     return status == -ERR_UNREACHABLE || status == -ERR_UNAVAILABLE || status == -ERR_BUSY;
@@ -63,7 +68,7 @@ static bool is_put_off(int status)
 static void repair_log(const struct repair *r, int status)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
-    bool is_absent = r->kind == REPAIR_SUSPECT && status == -ERR_LOST_CHUNK; /* a client's word */
+    bool is_absent = r->kind == REPAIR_SUSPECT && status == -ERR_LOST_CHUNK; /* a false report */
     chunk_id_format(&r->id, chunk);
     if (r->is_new && r->lost > 0) {
         metric_add(&r->cs->metrics.blocks_unrepaired, r->lost);
@@ -97,6 +102,7 @@ static void answer(struct repair *r, int status)
     }
 }
 
+/* Gives the result to the core, the client or the callback. `r` must not be used afterwards. */
 static void repair_end(struct repair *r, int status)
 {
     struct chunkserver *cs = r->cs;
@@ -116,7 +122,7 @@ static void repair_end(struct repair *r, int status)
     repair_free(&r->action);
 }
 
-/* ---- on a worker, in the chunk's strand: no change of the chunk comes between ---- */
+/* ---- on a worker, in the chunk's strand: no client's change runs meanwhile ---- */
 
 static int finish_resolve(struct repair *r)
 {
@@ -126,7 +132,8 @@ static int finish_resolve(struct repair *r)
     return status == 0 ? store_clear_suspect(r->cs->store, &r->id) : status;
 }
 
-/* Known to be lost, with nobody left to ask, it is passed by at once: a chunk has many of them. */
+/* Stops the scan at a bad block. But skips one that is known to be lost if no peer is left to ask:
+ * a chunk can have thousands of these. */
 static int bad_block(struct repair *r, uint32_t block)
 {
     int status = store_lost_block(r->cs->store, &r->id, block, &r->known);
@@ -151,7 +158,7 @@ static int scan_blocks(struct repair *r, uint32_t end)
     int status = 0;
     r->found = false;
     while (status == 0 && !r->found && r->at < end) {
-        /* One bad block is seldom alone. */
+        /* Bad blocks come in groups, so read singly after the first. */
         uint32_t size = r->lost + r->repaired > 0 ? BLOCK_SIZE
                         : end - r->at < SCAN_SIZE ? end - r->at
                                                   : SCAN_SIZE;
@@ -166,15 +173,17 @@ static int scan_blocks(struct repair *r, uint32_t end)
     return status;
 }
 
+/* Finds the next bad block and sets r->found, or completes the repair at the end of the range. A
+ * resolve first replaces a damaged chunk with one in which all blocks are lost. */
 static int scan(struct repair *r)
 {
     struct store_entry e;
     int status = store_stat(r->cs->store, &r->id, &e);
-    if (status == 0 && e.copies != r->shard.copies) /* S29: its members are others */
+    if (status == 0 && e.copies != r->shard.copies) /* another table's chunk (S29) */
         return -ERR_LOST_CHUNK;
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && r->kind == REPAIR_RESOLVE) {
         status = store_give_up(r->cs->store, &r->id, &r->is_new);
-        /* Without a version no block of another copy can be proved right, so nobody is asked. */
+        /* Without a version no peer's block can be proved right, so ask no peer. */
         if (status == 0 && r->is_new && e.version.epoch == 0)
             r->target_count = 0;
         if (status == 0)
@@ -189,10 +198,11 @@ static int scan(struct repair *r)
     if (status == 0 && !r->found && r->kind == REPAIR_RESOLVE)
         status = finish_resolve(r);
     else if (status == 0 && !r->found && r->repaired > 0)
-        status = store_sync(r->cs->store, &r->id); /* the copy that gave them may go now */
+        status = store_sync(r->cs->store, &r->id); /* their source may be deleted next */
     return status;
 }
 
+/* What the local store knows of the bad block and its chunk. */
 struct own {
     uint32_t crc;
     struct chunk_version version;
@@ -220,11 +230,13 @@ static bool has_what_was_lost(const struct repair *r, const struct own *own)
            chunk_version_compare(&r->peer_version, &own->lost_version) == 0;
 }
 
-/* The peer's bytes are ours when the CRC we kept says so. Without it they are when they belong to
- * the same version, or to the one in which a lost block was lost: another may hold what has been
- * written over since (D2). And for the authority after an unclean stop, whose own block is torn
- * between two contents, when the peer is not behind. But a stray that is ahead has writes that the
- * shard never acknowledged. */
+/* True if the peer's block may replace the bad one. Any of these proves it:
+ *   - it matches the CRC that is stored here;
+ *   - that CRC is lost, and the peer has this chunk's version, or the version in which the block
+ *     was lost. Another version may hold bytes that were overwritten since (D2);
+ *   - in a resolve, the block is not lost, and the peer is a member that is not behind. The local
+ *     block may be torn between two contents. A stray does not count: it may have writes that the
+ *     shard never acknowledged. */
 static bool peer_is_right(const struct repair *r, const struct own *own)
 {
     if (!r->data)
@@ -232,7 +244,7 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
     if (own->crc == r->crc)
         return true;
     if (r->peer_version.epoch == 0)
-        return false; /* it is being filled: its blocks are of more than one version */
+        return false; /* mid-resync: the peer's blocks are of mixed versions */
     int order = chunk_version_compare(&r->peer_version, &own->version);
     if (own->crc == (uint32_t)CRC_LOST && order == 0)
         return true;
@@ -241,8 +253,12 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
     return r->kind == REPAIR_RESOLVE && order >= 0 && !r->is_stray;
 }
 
-/* All were asked. The authority cannot wait for ever for who gave no answer; but a block stays lost
- * only as long as nobody comes who has it. */
+/* No peer has supplied the block. A resolve accepts it if it may be torn. Otherwise it is recorded
+ * as lost.
+ *
+ * If a peer was silent, the repair fails instead, to be tried again. A resolve does so only while
+ * witnesses are present, because the only in-sync member cannot wait for ever. A peer that returns
+ * can still restore a lost block. */
 static int nobody_has_it(struct repair *r)
 {
     uint32_t new_count = 0;
@@ -268,6 +284,8 @@ static int take_over(struct repair *r, const struct own *own)
     return store_repair_blocks(r->cs->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
 }
 
+/* Stores the peer's block if it is right. Rereads the local block first, since a write may have
+ * replaced it. -ERR_CORRUPT: ask the next peer. */
 static int put(struct repair *r)
 {
     uint8_t page[BLOCK_SIZE];
@@ -310,7 +328,7 @@ static void put_run(struct work *work)
     work->status = put(CONTAINER_OF(work, struct repair, work));
 }
 
-/* The one that was asked last is not asked for other blocks. */
+/* Removes the last peer asked from this repair's list. */
 static void drop_target(struct repair *r)
 {
     r->target_count--;
@@ -336,8 +354,8 @@ static void put_done(struct work *work)
     }
 }
 
-/* Who has no such chunk, or gave no answer, is not asked for the other blocks. One whose disk gives
- * nothing (-ERR_IO) may have them all. */
+/* Handles a peer's error. Only a peer with -ERR_CORRUPT is asked for further blocks. A peer that is
+ * silent, or whose disk is (-ERR_IO), may still have the block: it counts as unheard. */
 static void pass_by(struct repair *r, const struct rpc_reply *reply)
 {
     bool answered =
@@ -348,7 +366,7 @@ static void pass_by(struct repair *r, const struct rpc_reply *reply)
         drop_target(r);
 }
 
-/* What lies behind the end of its copy is a hole. */
+/* Takes the block from a peer's reply. A block beyond the end of the peer's copy is a hole. */
 static void take_block(struct repair *r, struct rpc_reply *reply)
 {
     struct msg_chunk_read_r m;
@@ -379,7 +397,7 @@ static void on_blocks(void *arg, struct rpc_reply *reply)
     submit(r, put_run, put_done);
 }
 
-/* Asks the next target that may have the block; without one, decides with what is there. */
+/* Asks the next peer for the block. If none is left, `put` decides without one. */
 static void ask(struct repair *r)
 {
     while (r->target_next < r->target_count) {
@@ -420,6 +438,7 @@ static void targets_add(struct repair *r, uint32_t target)
         r->targets[r->target_count++] = target;
 }
 
+/* Creates a repair with its list of peers. Skips holders that are down: they offer again later. */
 static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kind,
                                     const struct chunk_id *id, const struct wire_shardref *shard)
 {
@@ -433,10 +452,10 @@ static struct repair *repair_create(struct chunkserver *cs, enum repair_kind kin
     const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
     r->has_witnesses = s && shard_proof(s).present > 0;
     struct chain_view chain = shard_table_chain(&cs->table, shard->copies, shard->shard);
-    for (unsigned i = 0; i < chain.member_count; i++) /* also who is being filled may have it */
+    for (unsigned i = 0; i < chain.member_count; i++) /* syncing members may have the block, too */
         targets_add(r, chain.member[i]);
     struct holders holders = losses_holders(cs, shard->copies, shard->shard);
-    for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* D31; one that is down offers again later */
+    for (unsigned i = 0; i < HOLDERS_MAX; i++) { /* a stray may be the last good copy (D31) */
         const struct target *holder = shard_table_target(&cs->table, holders.targets[i]);
         if (holder && holder->state == TARGET_UP)
             targets_add(r, holder->id);
@@ -470,7 +489,7 @@ static void suspect(struct chunkserver *cs, const struct chunk_id *id,
     submit(r, scan_run, scan_done);
 }
 
-/* A copy that is being filled gets its blocks from the source, and from nobody else. */
+/* A syncing member must not repair: it takes blocks only from the source of its resync. */
 static bool is_in_sync(const struct chunkserver *cs, const struct wire_shardref *shard)
 {
     const struct shard *s = shard_table_shard(&cs->table, shard->copies, shard->shard);
@@ -485,7 +504,7 @@ void repair_suspect(struct chunkserver *cs, struct rpc_request *take_request)
         status = -ERR_INVALID;
     if (status == 0 && !is_in_sync(cs, &m.shard))
         status = -ERR_NOT_SYNCED;
-    if (status == 0 && cs->repair_count >= SUSPECTS_MAX / 2) /* the rest is for our own findings */
+    if (status == 0 && cs->repair_count >= SUSPECTS_MAX / 2) /* the rest is for local findings */
         status = -ERR_BUSY;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);

@@ -1,5 +1,6 @@
-/* Reports about shards, on their way to the leader. Each message costs a log entry, and a new table
- * for everybody. So one goes at a time, with all that have come meanwhile. */
+/* Batches the core's shard reports for the leader. Each message costs a log entry, and a new table
+ * for all servers and clients. So only one is in flight, and the next takes all that came
+ * meanwhile. */
 #include "chunkserver/target/private.h"
 #include "common/base/banned.h"
 

@@ -11,7 +11,7 @@
 enum {
     PIECE_SIZE = 1 << 20, /* a writer of the chunk waits for one such read at most */
     ROWS_MAX = 256,
-    SAVE_EVERY_MS = 60000, /* a restart repeats so much */
+    SAVE_EVERY_MS = 60000, /* a restart repeats at most this much work */
     RETRY_MS = 100,
     PATIENCE_MS = 60000, /* then the round goes on without the chunk */
     LATE_SPEED = 4,      /* times the usual pace, while the round is late */
@@ -24,7 +24,7 @@ struct walk {
     struct store_entry rows[ROWS_MAX];
     uint32_t row_count, row_next;
     uint32_t at;      /* bytes of rows[row_next] that are done */
-    uint64_t counted; /* its part of place.bytes */
+    uint64_t counted; /* that chunk's part of place.bytes */
     uint64_t budget, spent, now_s;
     bool saves, has_peeked, is_at_end;
     bool is_faulty; /* the step's error is about rows[row_next] */
@@ -45,7 +45,7 @@ struct scrub {
     double credit_bytes;
     uint64_t credit_ms, due_ms, save_ms;
     uint64_t give_up_ms; /* for the present fault; 0 = there is none */
-    uint64_t hopeless;   /* the shard in which the patience ran out last, or 0 */
+    uint64_t hopeless;   /* the last shard that exceeded PATIENCE_MS, or 0; it gets no retries */
 };
 
 static uint64_t wall_s(void)
@@ -105,8 +105,8 @@ static int list_more(struct store *store, struct walk *w)
     return status;
 }
 
-/* A resync replaces all copies of its shard that the store knows to be unusable. One is seldom
- * alone, so the store looks at the next ones before that resync begins. */
+/* Checks the headers of the next chunks, because damaged chunks come in groups. The coming resync
+ * then replaces them all: it only sees damage that the store knows of. */
 static void peek_at_headers(struct store *store, struct walk *w)
 {
     struct store_read read;
@@ -123,7 +123,7 @@ static int read_piece(struct store *store, struct walk *w)
     struct store_read read;
     w->fault = (struct store_fault){0};
     if (w->at == 0)
-        store_forget(store, e); /* memory would answer for a disk that has rotted */
+        store_forget(store, e); /* the cache would hide rot on the disk */
     int status = store_read(store, &e->id, w->at, PIECE_SIZE, STORE_READ_VERIFY, w->data, w->crcs,
                             &read, &w->fault);
     if (status == -ERR_LOST_CHUNK && !w->fault.header) { /* deleted since the listing */
@@ -137,7 +137,7 @@ static int read_piece(struct store *store, struct walk *w)
         return status;
     next_piece(w, read.length);
     if (w->at == 0)
-        store_forget(store, e); /* the memory is for what clients read */
+        store_forget(store, e); /* leave the cache to the clients */
     return 0;
 }
 
@@ -190,7 +190,7 @@ static void try_later(struct scrub *s, int status)
     s->hopeless = shard;
     s->give_up_ms = 0;
     s->found.chunks_left++;
-    s->cs->rot.found += !s->walk.fault.suspect; /* whatever the error, health must tell */
+    s->cs->rot.found += !s->walk.fault.suspect; /* health must show it, whatever the error */
     next_chunk(&s->walk);
 }
 
@@ -299,7 +299,7 @@ static void earn_credit(struct scrub *s, uint64_t now_ms)
     double most = (double)step_bytes(s) + per_ms * 1000;
     s->credit_bytes += per_ms * (double)(now_ms - s->credit_ms);
     s->credit_bytes = s->credit_bytes < most ? s->credit_bytes : most;
-    s->credit_bytes = s->credit_bytes > -held ? s->credit_bytes : -held; /* it was drained */
+    s->credit_bytes = s->credit_bytes > -held ? s->credit_bytes : -held; /* after a drain */
     s->credit_ms = now_ms;
 }
 

@@ -1,4 +1,5 @@
-/* Requests from the network: decoded, checked and given to the core as events; its replies. */
+/* The target's RPC server: decodes and checks requests, gives them to the core as events, and sends
+ * the core's replies. */
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
@@ -311,8 +312,9 @@ static int pending_check(struct pending *p)
     return status;
 }
 
-/* A write that covers a lost block in part cannot be done anywhere. Refused here, it does not make
- * one member after the other leave the chain because it cannot store it. */
+/* True if this target is the head, and the shard has lost blocks. No member can store a write that
+ * covers part of a lost block. So the head must refuse it, or the members would leave the chain one
+ * after the other. */
 static bool may_meet_loss(const struct pending *p)
 {
     struct msg_chunk_write m;
@@ -334,7 +336,7 @@ static void note_damaged(struct chunkserver *cs, const struct rpc_request *q)
     log_warn("write.damaged", "from=%s", q->remote->address);
 }
 
-/* The client's bytes are good, or are refused before the core hears of them. */
+/* Ends the checks of a client's write: refuses it with `status`, or gives it to the core. */
 static void checked(struct pending *p, int status)
 {
     struct chunkserver *cs = p->cs;
@@ -358,7 +360,7 @@ static void on_length(void *arg, int status, const struct store_action *result)
     struct pending *p = arg;
     struct msg_chunk_write m;
     if (p->cs->closing)
-        return; /* it is dropped with all others */
+        return; /* the closing target drops all pending requests */
     CHECK(decode_chunk_write(p->rpc->body, &m) == 0);
     if (status == 0 && hides_loss(&m, result->read.length))
         status = -ERR_LOST_CHUNK;
@@ -374,8 +376,8 @@ static void on_length(void *arg, int status, const struct store_action *result)
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
-/* The store alone proves nothing: this copy may not be the one that counts. A read through the core
- * says how long the chunk is. */
+/* Reads the chunk's length through the core. The store's length proves nothing: the local copy may
+ * be out of sync, or a witness may have a better one. */
 static void ask_length(struct pending *p)
 {
     struct msg_chunk_write m;
@@ -401,7 +403,7 @@ static void check_done(struct work *work)
 
 static void write_start(struct pending *p, const struct msg_chunk_write *m)
 {
-    enum { INODES_FEW = 16384 }; /* more than go between two measurements of housekeeping.c */
+    enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
     const struct store_space *space = &p->cs->housekeeping.space;
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->cs->store, &m->id, STORE_READ_NOWAIT));
@@ -459,7 +461,7 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         rpc_reply_error(q, status, NULL, NULL);
         return;
     }
-    if (e.kind == CHAIN_EVENT_READ) /* the CRCs alone of a whole chunk are less than the most */
+    if (e.kind == CHAIN_EVENT_READ) /* a read of CRCs alone may name a longer range */
         rpc_request_expect(q, m.read.length < READ_SIZE_MAX ? m.read.length : READ_SIZE_MAX);
     struct pending *p = pending_create(cs, q);
     if (e.kind == CHAIN_EVENT_WRITE)

@@ -101,15 +101,15 @@ static int run_read(struct store_action *a, unsigned flags)
     return status;
 }
 
-/* For a client, or verified for a member that mends its copy: where all is bad here, that one need
- * not ask for the other blocks. */
+/* Reads for a client, or with verification for a repairing member. That member gets -ERR_LOST_CHUNK
+ * for a damaged chunk, so that it asks for no further blocks. */
 static int run_serve(struct store_action *a)
 {
     int status = run_read(a, a->item.verify ? STORE_READ_VERIFY : 0);
     return a->item.verify && a->fault.header ? -ERR_LOST_CHUNK : status;
 }
 
-/* What is bad here and nobody else has travels as zeros under its old CRC. */
+/* A lost block is sent as zeros with its old CRC. */
 static void clear_bad_blocks(struct store_action *a)
 {
     for (uint32_t i = 0; i < a->read.size / BLOCK_SIZE; i++) {
@@ -132,7 +132,7 @@ static int trim(struct store_action *a)
     if (a->read.length > w->length)
         return -ERR_LIMIT;
     if (store_reserved(a->cs->store, &w->chunk, NULL))
-        return -ERR_LIMIT; /* told when it is finished */
+        return -ERR_LIMIT; /* only resync_finish carries reservations */
     if (chunk_version_compare(&a->read.version, &w->version) != 0)
         return -ERR_BUSY;
     w->chunk_length = a->read.length;
@@ -140,7 +140,7 @@ static int trim(struct store_action *a)
     return 0;
 }
 
-/* The blocks of a copy: what lies behind the chunk's end are holes. */
+/* Reads blocks for a resync. Those beyond the chunk's end are sent as holes. */
 static int run_copy_read(struct store_action *a)
 {
     int status = run_read(a, a->item.lost ? 0 : STORE_READ_VERIFY);
@@ -170,7 +170,8 @@ static int run_list(struct store_action *a)
     while (status == 0 && filled < max && count > 0) {
         status = store_list(a->cs->store, w->copies, w->shard, &cursor, rows + filled, max - filled,
                             &count);
-        /* S28: a resync passes over what a client has misplaced in an earlier release. */
+        /* A resync skips chunks that a client put into the wrong shard under an earlier release
+         * (S28). */
         for (uint32_t i = filled, end = filled + count; status == 0 && i < end; i++)
             if (!strangers_is_misplaced(a->cs, a->shard_count, &rows[i].id, w->shard))
                 rows[filled++] = rows[i];
@@ -189,8 +190,8 @@ static int run_list(struct store_action *a)
     return status;
 }
 
-/* An unclean stop may have left the CRCs of a change without its bytes: were they compared alone, a
- * torn copy would be called equal. Each read ends at the first bad block, and goes on behind it. */
+/* Gives a suspect's bad blocks CHAIN_CRC_BAD. An unclean stop may leave new CRCs over old bytes,
+ * and such a torn copy would compare equal. Each read stops at the first bad block. */
 static int mark_bad_blocks(struct store_action *a, uint32_t count)
 {
     enum { AT_A_TIME = 64 };
@@ -217,7 +218,7 @@ static int run_crcs(struct store_action *a)
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
-        /* The source asks: nothing of a chunk without header can be used, it is copied again. */
+        /* The resync source asks. Drop the damaged copy, so that the source sends it again. */
         a->was_damaged = true;
         a->was_suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
         status = store_delete(a->cs->store, &w->chunk, true);
@@ -251,8 +252,8 @@ static int run_crcs(struct store_action *a)
 
 static int run_delete(struct store_action *a)
 {
-    /* What a resync or an inventory removes is kept for a while (D4); what the metadata dropped is
-     * not. */
+    /* Deletes of a resync or an inventory go to trash/, since they may rest on old metadata (D4).
+     * Other deletes are final. */
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == 0)
@@ -295,14 +296,15 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
                                    &new_count);
     if (status != -ERR_REFUSED)
         return status;
-    /* What is here is of another version, so it must not be read as this one (D2); but it may be
-     * all that is left. The source starts again, with nothing here. */
+    /* The local blocks are of another version, and must not be read as this one (D2). But they may
+     * be all that is left, so keep them in trash/. The source then starts again. */
     status = store_put_away(store, &w->chunk);
     a->put_away = status == 0;
     return status == 0 ? -ERR_BUSY : status;
 }
 
-/* Flushed here, several at a time, and not all at the end: then a shard's seal has little to do. */
+/* Sets length and version of a resynced chunk. Flushes it now, so that the seal has little to
+ * do. */
 static int finish_copy(struct store_action *a, uint32_t length)
 {
     const struct chain_work *w = &a->item;
@@ -327,9 +329,8 @@ static int finish_copy(struct store_action *a, uint32_t length)
     return status;
 }
 
-/* A new chunk without holes: data, CRCs and version in one go, which the seal of the shard flushes.
- * Its last block is seldom a whole one, and of others the store makes the CRC itself: compared here
- * (D23). */
+/* Stores a new chunk without holes in one write; the seal flushes it. Checks the CRCs first: the
+ * store computes its own for a partial last block, and would hide damage there (D23). */
 static int write_whole(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -456,7 +457,7 @@ static bool changes_chunk(enum chain_work_kind kind)
            kind == CHAIN_WORK_STORE_ZERO || kind == CHAIN_WORK_STORE_DELETE;
 }
 
-/* The copy leaves its chain for it. A full or failed disk has messages of its own. */
+/* True for a failed change or sync that needs a log line. A full or failed disk has its own. */
 static bool is_odd_failure(enum chain_work_kind kind, int status)
 {
     return (changes_chunk(kind) || kind == CHAIN_WORK_STORE_SYNC) && status != 0 &&
@@ -484,9 +485,9 @@ static void log_fault(struct chunkserver *cs, const struct store_action *a, int 
                  a->item.shard, err_name(status));
 }
 
-/* A change that covers a bad block in part comes again: then the block is repaired, or known to be
- * lost. With others in sync this copy has reported itself, and is filled from them; they may have
- * the change already, and then their block is not the one that is missing here. */
+/* A change has failed because it covers part of a bad block. The only in-sync member starts a
+ * repair, so that the retry meets a good or a lost block. Any other member reports itself and is
+ * resynced: its peers may have the change already, and so no longer have the missing block. */
 static void repair_in_the_way(struct chunkserver *cs, const struct store_action *a, int status)
 {
     const struct chain_work *w = &a->item;
@@ -588,7 +589,7 @@ void store_action_start(struct chunkserver *cs, const struct chain_work *item)
             return;
         }
     }
-    /* A look into memory, most likely: a worker would take ten times as long for it. */
+    /* The index entry is probably in memory. A worker would take ten times as long. */
     if (item->kind == CHAIN_WORK_STORE_LOAD && item->listed)
         finished(a, run_load(a));
     else if (submit(cs, a) != 0)

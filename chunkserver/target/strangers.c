@@ -1,6 +1,6 @@
-/* Who may ask: requests of clients are compared with the allowlist. What comes by a session that
- * is newer than the list waits for the next one, which is asked for at once (S12). The shard
- * that a request names must be the chunk's (S28). */
+/* Admits client requests by the allowlist. A *stranger* is a request whose session is newer than
+ * the list. It waits for the next list, which an early heartbeat fetches (S12). A request must also
+ * name its chunk's true shard: a misplaced chunk could force a member out of its chain (S28). */
 #include "chunkserver/target/private.h"
 #include "common/ring/ring.h"
 #include "common/base/banned.h"
@@ -72,7 +72,7 @@ bool strangers_admit(struct chunkserver *cs, struct rpc_request *q)
 {
     int status = q->remote->identity.role == ROLE_CLIENT ? check(cs, q) : 0;
     if (status == -ERR_BUSY && chunkserver_has_lease(cs)) {
-        rpc_request_expect(q, READ_SIZE_MAX); /* those that wait are served all at once */
+        rpc_request_expect(q, READ_SIZE_MAX); /* count its reply now: all waiters run at once */
         q->user = cs->strangers;
         cs->strangers = q;
         heartbeat_soon(cs);

@@ -1,5 +1,5 @@
-/* Shards that this target is no member of any more: how much it still holds of them, and their
- * removal into the quarantine, a batch at a time on a worker.
+/* Strays: the chunks of shards that this target has left. Counts them, and moves them to trash/, a
+ * batch at a time on a worker.
  *
  * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
  * behind"):
@@ -28,7 +28,7 @@ enum {
     ASKED_AHEAD_MAX = 16, /* shards, so that no batch waits for their answer */
 };
 
-/* Only what the table says is known: a shard that was never formed there may be one of ours. */
+/* A shard that the table has not formed yet is no stray: it may still belong to this target. */
 bool stray_is(const struct chunkserver *cs, unsigned copies, uint32_t shard)
 {
     const struct shard *s = shard_table_shard(&cs->table, copies, shard);
@@ -82,7 +82,8 @@ bool stray_position_is_good(const struct chunkserver *cs, struct store_position 
     return heard.term == cs->heartbeat.term && heard.term >= seen.term && heard.index >= seen.index;
 }
 
-/* What we know of the cluster is what its leader knows, and he is no older than any before (D4). */
+/* True if the table is as new as the leader's, and the leader is not behind this disk. Restored
+ * metadata must not cause deletes (D4). */
 static bool table_is_current(const struct chunkserver *cs)
 {
     const struct stray *l = &cs->stray;
@@ -116,7 +117,7 @@ static struct chunkserver *server_of(struct stray *l)
     return CONTAINER_OF(l, struct chunkserver, stray);
 }
 
-/* The position first: a leader behind the one whose word this follows shall never be obeyed. */
+/* Makes the leader's log position durable first, so that this disk never obeys an older leader. */
 static void batch_run(struct work *work)
 {
     struct stray *l = CONTAINER_OF(work, struct stray, work);
@@ -186,7 +187,7 @@ bool stray_holds_table(struct chunkserver *cs, const struct msg_shard_table_r *m
 
 /* ---- what is to be done ---- */
 
-/* Notes what has left, and forgets what is back or gone. */
+/* Records new stray shards, and forgets those that are empty or belong to this target again. */
 static void look(struct chunkserver *cs)
 {
     struct stray *l = &cs->stray;

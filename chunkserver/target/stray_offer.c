@@ -12,7 +12,8 @@ enum {
     OFFERS_MAX = 16, /* under way; others wait */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 8000,
-    /* A member that has lost a header may get the blocks only from another, once that has them. */
+    /* Two rounds: a member without a header may need the blocks from another member, which gets
+     * them in the first. */
     REPAIR_ROUNDS = 2,
 };
 
@@ -52,7 +53,8 @@ static void offer_end(struct offer *o, int status)
         start_due(cs);
 }
 
-/* A copy with losses of the same version has nothing more to give: the member has just taken it. */
+/* False if the stray has the same version and losses of its own: the member has taken all it
+ * has. */
 static bool may_have_more(const struct store_entry *own, const struct rec_chunk_inventory *lost)
 {
     struct chunk_version version = {lost->version_epoch, lost->version_seq};

@@ -1,5 +1,5 @@
-/* What the tools of an operator ask a target: its chunks, the state of one copy, its scrub. And
- * what a member asks of a stray. */
+/* Serves an operator's tools: lists chunks, checks one copy, controls the scrub. Also serves a
+ * repairing member's reads from a stray. */
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"
@@ -135,7 +135,7 @@ static void on_looked(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
     if (p->cs->closing)
-        return; /* it is dropped with all others */
+        return; /* the closing target drops all pending requests */
     if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT) {
         pending_reply(p, status, (struct chunk_version){0}, NULL);
         return;
@@ -163,7 +163,8 @@ static int check_start(struct chunkserver *cs, struct rpc_request *q)
 
 /* ---- blocks of a stray ---- */
 
-/* A version that may be newer than the blocks is not told: then only the CRCs can prove these. */
+/* Sends version 0 if the header may be newer than the blocks. Then only their CRCs can prove
+ * them. */
 static void stray_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);

@@ -1,4 +1,5 @@
-/* The shard table: fetched when someone knows a newer one, taken over, told to the core. */
+/* The target's copy of the shard table. Fetches a newer one from the metaservers, applies it, and
+ * gives the changed views to the core. */
 #include <stdlib.h>
 
 #include "chunkserver/target/private.h"

@@ -1,10 +1,11 @@
-/* A token bucket. */
+/* The token bucket of bucket.h. Tokens are thousandths of a byte, so that a millisecond adds
+ * exactly `rate` of them. */
 #include "common/base/bucket.h"
 
 #include "common/base/banned.h"
 
 enum { REFILL_MS_MAX = 10000 };
-#define RATE_MAX ((uint64_t)1 << 40) /* no limit; and no product below overflows */
+#define RATE_MAX ((uint64_t)1 << 40) /* higher rates mean no limit, so no product overflows */
 
 static int64_t capacity(const struct bucket *b)
 {

@@ -1,5 +1,7 @@
-/* A limit of bytes a second: a token bucket. What goes is paid for afterwards and as a whole, so
- * the bucket may go below zero, and a slow rate needs no large one. Pure; the owner's thread. */
+/* A token bucket, which limits a transfer to a rate in bytes a second. Pure; one thread at a time.
+ *
+ * The caller refills the bucket, asks bucket_allows, and then charges a whole piece of any size
+ * with bucket_take. The tokens may go below zero. So a bucket need not be as large as a piece. */
 #ifndef CAIRN_BASE_BUCKET_H
 #define CAIRN_BASE_BUCKET_H
 
@@ -7,19 +9,21 @@
 #include <stdint.h>
 
 struct bucket {
-    uint64_t burst; /* the owner's: it holds what goes in a quarter of a second, or so many bytes */
+    uint64_t burst; /* set by the owner, in bytes: the bucket holds max(burst, rate / 4) */
     uint64_t rate;  /* bytes a second; 0 = no limit */
-    int64_t tokens; /* thousandths of a byte */
+    int64_t tokens; /* thousandths of a byte; negative = debt */
     int64_t refilled_ms;
 };
 
-/* One that had no limit begins full. What was owed under the old rate is forgotten but for one
- * second's of the new one. */
+/* Sets the rate, and refills. A bucket that had no limit starts full. A debt is cut to one second
+ * at the new rate, so that a lower rate does not stall the transfer. */
 void bucket_set(struct bucket *b, uint64_t rate, int64_t now_ms);
+/* Adds the tokens for the time since the last refill, at most 10 s. `now_ms` is monotonic. */
 void bucket_refill(struct bucket *b, int64_t now_ms);
-/* As of the last refill: something may go, however much it is. */
+/* True if the caller may send a piece of any size: tokens are left, or there is no limit. Does not
+ * refill. */
 bool bucket_allows(const struct bucket *b);
-/* Below zero: it did not go after all. */
+/* Charges `bytes`. A negative number refunds a piece that was not sent. */
 void bucket_take(struct bucket *b, int64_t bytes);
 
 #endif

@@ -22,9 +22,9 @@ struct buf *buf_create(size_t capacity);
 struct buf *buf_ref(struct buf *b);
 void buf_unref(struct buf *b); /* NULL is allowed */
 
-/* Gives memory back to the system: pooled blocks that nobody has needed for BUF_TRIM_EVERY_MS, and
- * the free pages of malloc. It does so once in that time, however often it is called, and may then
- * take milliseconds. `now_ms` is monotonic. Returns the bytes of those blocks. */
+/* Gives memory back to the system: pooled blocks that were unused for BUF_TRIM_EVERY_MS, and the
+ * free pages of malloc. It does so once in that time, however often it is called, and may then take
+ * milliseconds. `now_ms` is monotonic. Returns the bytes of those blocks. */
 enum { BUF_TRIM_EVERY_MS = 10000 };
 size_t buf_trim(uint64_t now_ms);
 

@@ -13,7 +13,7 @@ __attribute__((noreturn, format(printf, 3, 4))) void check_failed(const char *fi
             check_failed(__FILE__, __LINE__, "%s", #condition); \
     } while (0)
 
-/* The object is what it claims to be: its first-class `magic` field holds `magic_value`. */
+/* Catches a wrong or freed pointer: the object's `magic` field must hold `magic_value`. */
 #define CHECK_OBJ(object, magic_value)           \
     do {                                         \
         CHECK((object) != NULL);                 \

@@ -1,5 +1,5 @@
-/* Checksums behind two functions: CRC-32 (the polynomial of zlib and gzip; ISA-L where present)
- * and SHA-1. Any thread. */
+/* CRC-32 (the polynomial of zlib and gzip; by ISA-L where present), SHA-1, uuids and the system's
+ * random numbers. Any thread. */
 #ifndef CAIRN_BASE_CHECKSUM_H
 #define CAIRN_BASE_CHECKSUM_H
 
@@ -20,7 +20,7 @@ void checksum_sha1(const void *data, size_t size, uint8_t ret_digest[SHA1_SIZE])
 /* A random (version 4) uuid from the system's generator; aborts when there is none. */
 struct uuid uuid_make(void);
 bool uuid_is_zero(const struct uuid *u);
-/* One that was made for a purpose (version 8, RFC 9562): of clients with a key of their own. */
+/* True for a custom uuid (version 8, RFC 9562), such as the id of a client with its own key. */
 bool uuid_is_custom(const struct uuid *u);
 void uuid_format(const struct uuid *u, char ret_text[UUID_TEXT_SIZE]);
 int uuid_parse(const char *text, struct uuid *ret_uuid); /* -ERR_INVALID */

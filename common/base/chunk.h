@@ -57,7 +57,8 @@ uint32_t chunk_block_crc_padded(const struct chunk_id *id, uint32_t block, const
 void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const void *data,
                       uint32_t count, uint32_t *ret_crcs);
 
-/* A set of blocks of one chunk: block b is bit b % 8 of byte b / 8. It travels and is stored so. */
+/* A set of blocks of one chunk: block b is bit b % 8 of byte b / 8. This is also its form on the
+ * wire and on disk. */
 struct block_map {
     uint8_t bits[CHUNK_BLOCK_COUNT / 8];
 };
@@ -67,10 +68,11 @@ static inline bool block_map_has(const struct block_map *map, uint32_t block)
     return map->bits[block / 8] >> block % 8 & 1;
 }
 
-/* Blocks [first, end) are in it from now on, or are not. */
+/* Adds the blocks [first, end) to the set, or removes them. */
 void block_map_set(struct block_map *map, uint32_t first, uint32_t end, bool is_in);
 bool block_map_is_empty(const struct block_map *map);
-/* The next blocks [*ret_first, *ret_end) in it, from block `from` on. False: there are no more. */
+/* Finds the next run [*ret_first, *ret_end) of blocks in the set, from block `from` on. False if
+ * there is none. */
 bool block_map_next_run(const struct block_map *map, uint32_t from, uint32_t *ret_first,
                         uint32_t *ret_end);
 

@@ -1,4 +1,4 @@
-/* Options of a daemon. */
+/* Parses a daemon's options from its file, the environment and the command line (conf.h). */
 #include "common/base/conf.h"
 
 #include <ctype.h>
@@ -105,7 +105,7 @@ static bool list_has(const char *list, const char *pair, size_t name_length)
     return false;
 }
 
-/* `lines` is one "name=value" or several; `*list` grows by them. */
+/* Appends `lines`, one or more "name=value", to `*list`. A repeated name is an error. */
 static int list_add(const struct conf_option *option, char **list, const char *lines,
                     const char *place, struct err_text *why)
 {
@@ -221,7 +221,8 @@ static int unknown_key(const struct loading *l, const char *place, const char *k
 #define LINE_PARAMETER
 #endif
 
-/* inih calls this for each pair; the line is counted by a second pass when it does not tell it. */
+/* Finds the line number of `key` by reading the file again, because not every build of inih reports
+ * it. 0 = not found. */
 static int line_of(const char *file, const char *key)
 {
     char line[512];
@@ -350,7 +351,7 @@ static int set_argument(struct loading *l, int argc, char **argv, int *at)
     return unknown_key(l, "command line", key);
 }
 
-/* The words that are no options of the table; finds --config before anything is set. */
+/* Finds --help, --version, --check-config and --config, before any option is set. */
 static int scan_commands(int argc, char **argv, struct conf_command *command, struct err_text *why)
 {
     for (int i = 1; i < argc; i++) {

@@ -1,4 +1,4 @@
-/* What is at a directory of this machine. */
+/* Helpers for local directories, files and mount points. */
 #define _GNU_SOURCE /* gettid */
 #include "common/base/dir.h"
 
@@ -44,8 +44,8 @@ int dir_put_file(const char *path, const char *text, struct err_text *why)
 {
     char fresh[PATH_MAX];
     size_t size = strlen(text);
-    /* Threads may write the same file. The directory may belong to somebody with less rights, whose
-     * links are not followed. */
+    /* The temporary name has the thread's id, because several threads may write the same file.
+     * O_EXCL follows no link, which a less privileged owner of the directory could put there. */
     (void)snprintf(fresh, sizeof fresh, "%s.%d", path, (int)gettid());
     (void)unlink(fresh);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);

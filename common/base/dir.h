@@ -1,4 +1,4 @@
-/* What is at a directory of this machine. Any thread. */
+/* Helpers for local directories, files and mount points. Any thread; they may block. */
 #ifndef CAIRN_BASE_DIR_H
 #define CAIRN_BASE_DIR_H
 
@@ -8,29 +8,30 @@
 
 #include "common/base/err.h"
 
-/* Whether nothing is in it. One that cannot be read counts as empty: whoever uses it finds out. */
+/* True if the directory has no entries. An unreadable one counts as empty: the caller gets the
+ * error when it uses the directory. */
 bool dir_is_empty(const char *path);
 
-/* Whether a file or directory is there, or the one above it, in which it can be made. */
+/* True if the path exists, or at least its parent. */
 bool dir_has_place(const char *path);
 
-/* Replaces a file, or makes it, for everybody to read: whole or not at all, also when the power
- * goes. -ERR_IO with a reason. */
+/* Creates or replaces a file with mode 0644. This is atomic, also across a power cut. -ERR_IO with
+ * a reason. */
 int dir_put_file(const char *path, const char *text, struct err_text *why);
 
 /* The type of the file system that is mounted exactly there ("ext4", "fuse.cairn"): of the last
  * one, when there are several. False when none is. Does not ask that file system anything, so it
  * works for one whose server is dead. */
 bool dir_mount_type(const char *path, char *ret_type, size_t size);
-/* Whether a mount of ours is there, dead or alive. */
+/* True if Cairn is mounted at the path, even if the mount's process is dead. */
 bool dir_has_cairn(const char *path);
-/* Whether an open file lies in a mount of that type, and who has mounted it. Any user can give a
- * FUSE mount of his own that type. */
+/* True if an open file is in a mount of the type fuse.cairn. `ret_owner` gets the user that mounted
+ * it. The caller must check that user, because any user can give a FUSE mount this type. */
 bool dir_is_in_cairn(int fd, uid_t *ret_owner);
 
-/* Whether a word that may also be a network address means a directory. With a "/" it does. Else the
- * name in the working directory must be root's or the caller's: other users may write there (S40).
- */
+/* True if a word means a directory, and not a network address. With a "/" it does. Else a directory
+ * of that name must exist, and belong to root or the caller. Otherwise another user could create
+ * it, and lead the command to a false cluster (S40). */
 bool dir_is_meant(const char *word);
 
 #endif

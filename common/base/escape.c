@@ -1,4 +1,4 @@
-/* Names that strangers have chosen, made harmless for terminals and logs. */
+/* Escapes untrusted names for terminals and logs. */
 #include "common/base/escape.h"
 
 #include <stdio.h>
@@ -23,7 +23,7 @@ static bool is_harmless(uint32_t code)
     return true;
 }
 
-/* The bytes of the character at `at`, if it may be shown as it is; else 0. */
+/* The size of the character at `at` if it is safe to show; else 0. */
 static size_t harmless_size(struct slice text, size_t at)
 {
     static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000}; /* else a shorter form exists */

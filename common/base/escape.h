@@ -1,4 +1,5 @@
-/* Names that strangers have chosen, made harmless for terminals and logs (S22). Any thread. */
+/* Escapes untrusted names, which could hold terminal commands, for tables and logs (S22). Any
+ * thread. */
 #ifndef CAIRN_BASE_ESCAPE_H
 #define CAIRN_BASE_ESCAPE_H
 

@@ -19,7 +19,7 @@ struct program_info {
 
 extern const struct program_info this_program;
 
-/* As a peer describes itself. The release is made safe to print. */
+/* Builds the description of a peer from the fields that it sent. Makes `release` safe to print. */
 struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max);
 
 /* 0 if the program can be a server at this level, or open data of it. Level 0 means "not known yet"

@@ -49,7 +49,7 @@ static inline void list_remove(struct list *node)
     list_init(node);
 }
 
-/* `to` gets all nodes of `from`, in order, and need not be a list before. */
+/* Moves all nodes of `from` to `to`, in order. `to` need not be initialised. */
 static inline void list_take_all(struct list *to, struct list *from)
 {
     list_insert_before(from->next, to); /* a second head of the same ring, */

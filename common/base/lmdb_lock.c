@@ -1,3 +1,4 @@
+/* Allocates the lock file of an LMDB environment ahead, so that a full disk gives no SIGBUS. */
 #define _GNU_SOURCE
 #include "common/base/lmdb_lock.h"
 
@@ -30,5 +31,5 @@ int lmdb_lock_reserve(const char *dir, unsigned readers)
     errno = error;
     if (error == ENOSPC || error == EDQUOT)
         return -ERR_NO_SPACE;
-    return error == EIO ? -ERR_IO : 0; /* the others say that it cannot be done here */
+    return error == EIO ? -ERR_IO : 0; /* other errors mean that fallocate is not supported */
 }

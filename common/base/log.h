@@ -1,7 +1,7 @@
 /* Daemon logging: one line per event with fields. Library rooms and pure cores never log.
  *
- * Form: `time level event key=value ...`, e.g. "chunk.corrupt chunk=2a.0.1 replica=c3".
- * error = someone must act; warn = we went on, the text says how; info = state changes; debug. */
+ * Form: `time level event key=value ...`, e.g. "chunk.corrupt chunk=2a.0.1 replica=c3". error = the
+ * operator must act; warn = the daemon went on, the text says how; info = state changes; debug. */
 #ifndef CAIRN_BASE_LOG_H
 #define CAIRN_BASE_LOG_H
 

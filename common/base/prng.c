@@ -1,4 +1,4 @@
-/* xoshiro256** */
+/* The xoshiro256** generator of prng.h. */
 #include "common/base/prng.h"
 
 #include "common/base/check.h"

@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 /* Begins to write out what is dirty in the range (size 0: to the end of the file), and with `wait`
- * waits until it is written. Nothing is durable before a flush; but that has little left to do, and
- * does not hold up others who flush the same disk meanwhile.
+ * waits until it is written. Nothing is durable before a flush; but the flush then has little left
+ * to do, and does not delay other flushes of the same disk.
  *
  * Any thread. 0 or an errno: EIO, ENOSPC and EDQUOT, which the flush would give, too, and may not
  * give again. Whatever else the call says (a file system that cannot do it) counts as success. */

@@ -150,7 +150,7 @@ static bool wants_room(const struct conn *conn, bool has_data)
     return conn->transport.ops->wants_room(&conn->transport, has_data);
 }
 
-/* Not everything has left yet. */
+/* True if bytes wait to be sent, in the queue or in the transport. */
 static bool has_output(const struct conn *conn)
 {
     return conn->queue.bytes > 0 || wants_room(conn, false);

@@ -38,7 +38,7 @@ struct conn_owner {
     /* Once, unless conn_destroy came first; status 0 = the other end closed in good order. Frames
      * not yet sent are lost. The owner destroys the connection, now or later. */
     void (*closed)(void *arg, int status, const char *why);
-    /* Is somebody still waiting for an answer? Then the idle time-out does not count. NULL: no. */
+    /* True while a request awaits its reply; the idle time-out then does not apply. May be NULL. */
     bool (*is_busy)(void *arg);
     /* Queued bytes may have left. It must not close the connection. May be NULL. */
     void (*sent)(void *arg);
@@ -50,7 +50,8 @@ struct conn_options {
     uint64_t queue_bytes_high; /* above: stop reading until half of it has left; 0 = never */
     unsigned idle_timeout_ms;  /* 0 = none */
     unsigned stall_timeout_ms; /* 0 = none; a frame's bytes must also come at 256 KiB/s */
-    /* What the other end has not taken when the connection is closed shall never arrive (B1). */
+    /* Closing discards the bytes that the peer has not acknowledged. Else the kernel could deliver
+     * an old write after a newer one (B1). */
     bool aborts;
 };
 
@@ -72,19 +73,20 @@ int conn_fd(const struct conn *conn);
 /* Queues a frame (see send_queue_add); dropped when the connection is closed. */
 void conn_send(struct conn *conn, const struct frame_header *header, struct slice body,
                const struct net_slice *payload, unsigned payload_count);
-/* Both ends have said hello. in_clear: what comes now is not encrypted, nor what is sent after all
- * that is queued; the other end must do the same. Without TLS nothing changes. */
+/* Call it after the exchange of hellos. With `in_clear`, encryption ends: at once for received
+ * bytes, and after the queued ones for sent bytes. The peer must do the same. No effect without
+ * TLS. */
 void conn_settle(struct conn *conn, bool in_clear);
-/* The client whose key the other end has shown; all zero: a server's. */
+/* The id of the client whose key the peer has proved; all zero for a server's key. */
 const struct uuid *conn_client(const struct conn *conn);
 uint64_t conn_queued_bytes(const struct conn *conn);
 /* Bytes of a frame that was admitted and has not been handed out yet. */
 uint64_t conn_admitted(const struct conn *conn);
-/* It was closed because the other host did not answer, not by the other end. */
+/* True if the connection was closed because the other host timed out or was unreachable. */
 bool conn_is_cut_off(const struct conn *conn);
 /* Stops reading; what is already received is kept, not handed out. */
 void conn_pause(struct conn *conn);
-/* Goes on at the end of this iteration. */
+/* Resumes reading at the end of this iteration. */
 void conn_resume(struct conn *conn);
 /* loop_tick_ms of the last bytes received. */
 uint64_t conn_heard_ms(const struct conn *conn);

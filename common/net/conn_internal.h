@@ -60,14 +60,15 @@ struct conn {
 void conn_enter(struct conn *conn);
 bool conn_leave(struct conn *conn);
 
-/* Closes it after a read or write that returned -1. */
+/* Closes the connection after a read or write that returned -1. */
 void conn_fail(struct conn *conn);
-/* After reading: a handshake that has ended lets the queue go. */
+/* Call it after reading. Schedules a flush if the end of the TLS handshake has unblocked the
+ * queue. */
 void conn_write_on(struct conn *conn);
 void conn_on_readable(void *arg);
 void conn_on_resume(void *arg);
 void conn_receive_release(struct conn *conn);
-/* Is a frame under way? Since when, and how large is it? */
+/* True if a frame is partly received. Yields when it began, and its admitted size. */
 bool conn_receive_partial(const struct conn *conn, uint64_t *ret_started_ms, uint64_t *ret_size);
 
 #endif

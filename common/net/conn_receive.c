@@ -256,7 +256,8 @@ static bool has_more(const struct conn *conn)
     return may_parse(conn) && conn->transport.ops->has_more(&conn->transport);
 }
 
-/* What the transport holds itself is no event of the socket: it is read in the next iteration. */
+/* Bytes that the transport has buffered raise no socket event, so `resume` is scheduled for
+ * them. */
 static void read_some(struct conn *conn)
 {
     for (int call = 0; call < READ_CALLS_MAX && may_parse(conn); call++)

@@ -72,8 +72,9 @@ bool key_is_server(const struct key *key)
     return memcmp(&key->client, &nobody, sizeof nobody) == 0;
 }
 
-/* The ids of clients and joiners: the end of a join line, 6 bytes; version and variant of an id for
- * own use (8, RFC 9562); who joins; 6 bytes of the client. A client itself has no end. */
+/* The layout of the ids of clients and joiners. Bytes 0 to 5 are the expiry of a join line, or 0
+ * for a client. Then come version and variant of a custom uuid (8, RFC 9562), the kind of host, and
+ * 6 random bytes that identify the client. */
 enum { END_SIZE = 6, AT_VERSION = 6, AT_VARIANT = 8, AT_KIND = 9, AT_CLIENT = 10 };
 enum { KIND_SERVER = 1, KIND_CLIENT };
 
@@ -163,7 +164,7 @@ void key_format(const struct key *key, char ret_text[KEY_TEXT_SIZE])
     (void)put_hex(at, key->bytes, KEY_SIZE);
 }
 
-/* Takes as many bytes, and the dash or the end behind them. */
+/* Parses `size` bytes in hexadecimal, and the character `behind` that must follow them. */
 static bool take_hex(const char **at, uint8_t *ret_bytes, size_t size, char behind)
 {
     if (!get_hex(*at, ret_bytes, size) || (*at)[2 * size] != behind)
@@ -301,8 +302,7 @@ int key_read_server(const char *path, struct key *ret_key, struct err_text *why)
     return 0;
 }
 
-/* A name that was given in a directory outlives a power cut when the directory is on the disk, too.
- */
+/* Flushes the file's directory, so that a new name survives a power cut. */
 static bool sync_dir(const char *path)
 {
     char dir[PATH_MAX];
@@ -318,13 +318,14 @@ static bool sync_dir(const char *path)
     return is_good;
 }
 
-/* Under its own name only when it is whole: half a key would never be overwritten. */
+/* Writes a temporary file, and names it only when it is complete. A partial key file would stay for
+ * ever, because key_write never overwrites. */
 static int write_keys(const char *path, const struct keys *keys,
                       int (*give_name)(const char *from, const char *to), struct err_text *why)
 {
     char text[KEYS_TEXT_SIZE], whole[PATH_MAX + 16];
     (void)snprintf(whole, sizeof whole, "%s.%d", path, (int)getpid());
-    (void)unlink(whole); /* of a process that was killed */
+    (void)unlink(whole); /* left by a process that was killed */
     keys_format(keys, text);
     size_t size = strlen(text);
     int fd = open(whole, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -346,7 +347,7 @@ static int write_keys(const char *path, const struct keys *keys,
 int key_write(const char *path, const struct key *key, struct err_text *why)
 {
     const struct keys keys = {.first = *key};
-    return write_keys(path, &keys, link, why); /* which never overwrites */
+    return write_keys(path, &keys, link, why); /* link() never overwrites */
 }
 
 int keys_replace(const char *path, const struct keys *keys, struct err_text *why)

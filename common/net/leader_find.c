@@ -65,8 +65,8 @@ static void on_state(void *arg, struct rpc_peer *peer, bool is_up, const char *w
 
 static void ask_next(struct rpc_leader *leader, unsigned after);
 
-/* It may be stopped, or out of our reach: the others know whether it still leads. Meanwhile the
- * client looks for another route (route.h). */
+/* Leaves a silent metaserver, which may be stopped or unreachable. The other metaservers know
+ * whether it still leads. Meanwhile its peer looks for another route (route.h). */
 static void on_silent(struct leader_server *server)
 {
     struct rpc_leader *leader = server->leader;
@@ -136,7 +136,7 @@ struct leader_server *leader_server_add(struct rpc_leader *leader, const char *a
     return server;
 }
 
-/* Its tries end as after a close. */
+/* Removes a metaserver from the list. Calls to it are treated as if its connection had closed. */
 static void server_remove(struct rpc_leader *leader, unsigned index)
 {
     struct leader_server *server = leader->servers[index];
@@ -242,7 +242,9 @@ void leader_found(struct rpc_leader *leader, struct leader_server *server)
         leader->options.changed(leader->options.arg, server->address);
 }
 
-/* B15: only the silence of the server that is asked now counts. So no call stays at another one. */
+/* Withdraws the repeatable calls from all metaservers but `asked`, since only the silence of that
+ * one is acted on. Else a keep-alive could wait at a former leader until the session expires
+ * (B15). */
 static void leave_others(struct rpc_leader *leader, const struct leader_server *asked)
 {
     for (unsigned i = 0; i < leader->server_count; i++)
@@ -250,8 +252,8 @@ static void leave_others(struct rpc_leader *leader, const struct leader_server *
             leader_drop_tries(leader, leader->servers[i]);
 }
 
-/* Sends what may be sent: everything to the leader, or one call to the next candidate. That one may
- * wait there for other clients, and these for our keep-alive: this goes in any case. */
+/* Sends all waiting calls to the leader, or one call to the next candidate. A keep-alive is sent in
+ * any case: that one call may wait for other clients, which in turn wait for the keep-alive. */
 static void on_advance(void *arg)
 {
     struct rpc_leader *leader = arg;

@@ -1,5 +1,5 @@
-/* Learning from the leader where the metaservers are now, so that a program outlives all those that
- * it was started with. */
+/* Learns the current addresses of the metaservers from the leader. So a program keeps working after
+ * all metaservers that it was started with have been replaced. */
 #include <stdio.h>
 #include <string.h>
 
@@ -17,7 +17,8 @@ struct learned {
     unsigned count;
 };
 
-/* The voters; an answer of another shape changes nothing (R26). */
+/* Extracts the addresses of the voters. False if the reply is malformed (R26), or not a
+ * leader's. */
 static bool take_list(const struct rpc_reply *reply, struct learned *ret)
 {
     struct msg_meta_member_r r;
@@ -74,7 +75,8 @@ static void format_list(const char *const *addresses, unsigned count, char ret[L
         at += (size_t)snprintf(ret + at, LEADER_LIST_SIZE - at, "%s\n", addresses[i]);
 }
 
-/* What fails is told, and tried again after the next change. */
+/* Writes a changed list to the file, on a worker. A failure is reported, and the next change tries
+ * again. */
 static void keep_list(struct rpc_leader *leader, const struct learned *learned)
 {
     struct leader_list *list = &leader->list;
@@ -89,10 +91,10 @@ static void keep_list(struct rpc_leader *leader, const struct learned *learned)
     list->is_busy = work_submit(list->pool, &list->work) == 0;
 }
 
-/* ---- the question ---- */
+/* ---- asking the leader ---- */
 
-/* Only a leader that calls itself by the name we know it by: behind a forwarded port the addresses
- * of the cluster are of no use to us. */
+/* Adopts the list only if it has the address under which this process knows the leader. Behind a
+ * forwarded port the cluster's own addresses are useless. */
 static void on_list(void *arg, struct rpc_reply *reply)
 {
     struct rpc_leader *leader = arg;

@@ -135,7 +135,7 @@ enum { LOOP_SCRATCH_SIZE = 64 << 10 };
 /* LOOP_SCRATCH_SIZE bytes into which all connections of the loop receive, so that an idle one needs
  * no buffer of its own. For connections only: handlers may be looking at a frame in it. */
 uint8_t *loop_scratch(struct loop *loop);
-/* The same for what is encrypted, on its way between a socket and its connection (S6). */
+/* The same for encrypted bytes, so that an idle TLS connection holds no buffer either (S6). */
 enum { LOOP_CIPHER_SIZE = 256 << 10 };
 uint8_t *loop_cipher(struct loop *loop);
 

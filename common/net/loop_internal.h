@@ -29,7 +29,7 @@ struct loop {
     struct event_base *base;
     uint64_t tick_ms; /* 0 = not read yet in this iteration */
     uint8_t *scratch;
-    uint8_t *cipher; /* NULL until somebody wants it */
+    uint8_t *cipher; /* NULL until first used */
 
     int wake_fd;
     struct event *wake_event;

@@ -97,7 +97,8 @@ void loop_timer_start_at_ms(struct loop_timer *timer, uint64_t at_ms)
     struct loop *loop = timer->loop;
     CHECK(loop_is_here(loop));
     if (at_ms <= loop->running_until)
-        at_ms = loop->running_until + 1; /* a callback must not keep its own pass going */
+        /* Else a timer that restarts itself would never let loop_timers_run end. */
+        at_ms = loop->running_until + 1;
     timer->expires_ms = at_ms;
     if (timer->place) {
         if (at_ms >= timer->queued_ms)

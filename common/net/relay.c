@@ -18,7 +18,7 @@ enum {
     BUFFER_SIZE = 64 << 10,
     CONNECT_MS = 1000, /* the peer compares routes: a slow one is useless */
     ROUNDS_MAX = 8,    /* per event: then others get their turn */
-    TOLD_MS = 3000,    /* shorter ones were tries */
+    TOLD_MS = 3000,    /* a younger relay may be a probe, and is not reported */
 };
 
 enum { CALLER, SERVER, ENDS };
@@ -34,9 +34,9 @@ struct end {
 struct relay {
     struct list node; /* server->relays */
     struct rpc_server *server;
-    struct rpc_session *session; /* until it is answered */
+    struct rpc_session *session; /* NULL after the reply to `reach` */
     struct rpc_identity caller;
-    char from[64]; /* his address */
+    char from[64]; /* the caller's address */
     uint32_t to;
     uint64_t began_ms;
     uint64_t request_id;
@@ -62,7 +62,7 @@ static void destroy(struct relay *relay)
     free(relay);
 }
 
-/* B1: when one end gives up, nothing of it may reach the other any more. */
+/* Aborts both connections. Else the kernel could deliver an old write after a newer one (B1). */
 static void give_up(struct relay *relay)
 {
     for (unsigned i = 0; i < ENDS; i++)
@@ -78,7 +78,7 @@ static struct end *other_of(struct end *end)
     return &end->relay->ends[end == &end->relay->ends[CALLER] ? SERVER : CALLER];
 }
 
-/* True when it may go on at once. */
+/* Copies up to one buffer. True if all of it was sent, so that the caller may copy more. */
 static bool copy_some(struct end *from, struct end *to, bool *ret_is_over)
 {
     if (from->size == 0) {
@@ -106,7 +106,7 @@ static void copy(struct end *from)
     for (int i = 0; i < ROUNDS_MAX && copy_some(from, to, &is_over); i++)
         ;
     if (is_over && from == &from->relay->ends[SERVER] && from->size == 0) {
-        destroy(from->relay); /* what it said last still arrives */
+        destroy(from->relay); /* no abort: the server's last bytes still reach the caller */
     } else if (is_over) {
         give_up(from->relay);
     } else {
@@ -136,7 +136,7 @@ static void refuse(struct relay *relay, int status, const char *why)
     conn_resume(session->conn);
 }
 
-/* The caller hears that it may begin; then his connection is ours. */
+/* Replies to `reach`, takes the caller's socket from its session, and starts copying. */
 static void take_over(struct relay *relay)
 {
     struct rpc_session *session = relay->session;
@@ -243,7 +243,7 @@ void relay_begin(struct rpc_session *session, const struct conn_message *message
     if (status == 0)
         status = o->find ? o->find(o->arg, m.node, text) : -ERR_NO_ENTRY;
     if (status == 0 && !rpc_budget_is_known(session->server, session->budget))
-        status = -ERR_REFUSED; /* P9 */
+        status = -ERR_REFUSED; /* a removed client gets no relay (P9) */
     if (status == 0 && has_too_many(session))
         status = -ERR_LIMIT;
     if (status != 0 || session->relay || session->request_count > 0) {

@@ -1,4 +1,4 @@
-/* Signs of life, and the race for a better route. */
+/* Watches a connection for signs of life, and races other routes against it (route.h). */
 #include "common/net/route.h"
 
 #include <linux/tcp.h>
@@ -18,18 +18,18 @@ enum {
     LOOK_MS = 200,
     ASK_MS = 500,
     SILENT_MS = 1000,
-    RACE_MS = 1000,       /* no answer within that is none */
-    RACE_PAUSE_MS = 5000, /* B9 */
+    RACE_MS = 1000,       /* a leg that takes longer has failed */
+    RACE_PAUSE_MS = 5000, /* between races, which add load to a busy server (B9) */
     RACE_SIZE = 64 << 10,
-    QUICKER = 3,   /* so much quicker a third server must be (B6), */
-    AHEAD_MS = 50, /* and by so much at least */
-    SLOW_MS = 300, /* where nothing is wrong yet */
+    QUICKER = 3,   /* a relay must be this many times faster, or routes would flap (B6) */
+    AHEAD_MS = 50, /* and be ahead by at least this */
+    SLOW_MS = 300, /* or by this, in a race that rpc_peer_doubt started */
     DIRECT_MIN_MS = 10000,
     DIRECT_MAX_MS = 600000,
     LEGS_MAX = 1 + ROUTE_HELPERS_MAX,
 };
 
-/* One runner: a connection of its own. */
+/* One candidate route in a race, with its own connection. */
 struct leg {
     struct race *race;
     struct rpc_peer *rpc;
@@ -41,7 +41,7 @@ struct race {
     struct leg legs[LEGS_MAX]; /* the first one goes directly */
     unsigned count, running;
     uint64_t began_ms;
-    bool is_doubt; /* nobody has noticed anything on the present connection */
+    bool is_doubt; /* started by rpc_peer_doubt, not by silence */
     struct loop_timer timer;
 };
 
@@ -57,7 +57,8 @@ static void tell(struct route *route, enum rpc_route_event event)
         o->route(o->arg, route->peer, event, route->via);
 }
 
-/* B8: what the other kernel took. The connection is dead only if some of ours was sent again. */
+/* Notes bytes that the peer's kernel has acknowledged as a sign of life. Else a long transfer would
+ * look like silence (B8). Returns true if TCP is retransmitting. */
 static bool look_at_socket(struct route *route, uint64_t now_ms)
 {
     struct tcp_info info;
@@ -66,7 +67,8 @@ static bool look_at_socket(struct route *route, uint64_t now_ms)
     int fd = conn_fd(route->peer->conn);
     if (fd < 0 || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
         return false;
-    /* When it has taken all, an answer must come, if only that to our ping. */
+    /* They count only while more bytes wait. After the last byte a reply must come, at least to the
+     * ping. */
     bool is_more = info.tcpi_unacked > 0 || conn_queued_bytes(route->peer->conn) > 0;
     if (info.tcpi_bytes_acked != route->taken && is_more)
         route->taken_ms = now_ms;
@@ -100,7 +102,7 @@ void route_failed(struct route *route)
     if (route->via[0] == '\0')
         return;
     route->via[0] = '\0';
-    route->raced_ms = 0; /* the next one is asked as soon as it is silent again */
+    route->raced_ms = 0; /* the next silence starts a race at once */
 }
 
 /* ---- the race ---- */
@@ -115,7 +117,7 @@ static void race_end(struct race *race)
     free(race);
 }
 
-/* The present connection lives after all. */
+/* True if the current connection has shown a sign of life after `since_ms`. */
 static bool is_back(struct route *route, uint64_t since_ms)
 {
     if (route->peer->state != PEER_UP)
@@ -141,7 +143,7 @@ static void decide(struct race *race)
     bool goes_back = is_other && via[0] == '\0';
     if (goes_back || (is_other && is_doubt) || (best && !is_doubt && !is_back(route, began_ms)))
         change_to(route, via);
-    else if (route->via[0]) /* not yet */
+    else if (route->via[0]) /* stay with the relay, and retry the direct route later */
         route->direct_at_ms =
             loop_now_ms() + (route->direct_ms *= route->direct_ms < DIRECT_MAX_MS ? 2 : 1);
 }
@@ -156,7 +158,7 @@ static void on_leg(void *arg, struct rpc_reply *reply)
     struct leg *leg = arg;
     struct race *race = leg->race;
     if (race->running == 0)
-        return; /* it is being ended */
+        return; /* race_end is cancelling the legs */
     race->running--;
     leg->is_there = reply->status == 0;
     uint64_t took_ms = loop_now_ms() - race->began_ms;
@@ -243,7 +245,7 @@ static bool is_silent(struct route *route, uint64_t now_ms)
 
 static void ask(struct route *route)
 {
-    route->is_asked = true; /* its answer belongs to no call: that it comes is enough */
+    route->is_asked = true; /* no call awaits the reply; its arrival is the sign of life */
     (void)peer_send_frame(route->peer, UINT64_MAX, MSG_ping, slice_of(NULL, 0), NULL, 0);
 }
 
@@ -270,7 +272,8 @@ static void on_look(void *arg)
         return;
     }
     loop_timer_start_ms(&route->look, LOOK_MS);
-    if (now_ms >= route->looked_ms + LOOK_MS + ASK_MS) /* B17: this process has stood still */
+    /* After a stall of this process, the silence says nothing about the server (B17). */
+    if (now_ms >= route->looked_ms + LOOK_MS + ASK_MS)
         route->since_ms = now_ms;
     route->looked_ms = now_ms;
     if (peer->state == PEER_UP)

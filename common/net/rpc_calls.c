@@ -153,7 +153,7 @@ void calls_fail(struct rpc_peer *peer, struct call_queue *queue, int status, con
     char text[sizeof peer->problem];
     (void)snprintf(text, sizeof text, "%s", why);
     peer_enter(peer);
-    /* Callbacks may call again: those calls stand behind the last one of now. */
+    /* Callbacks may append new calls to the queue. Those must not fail. */
     uint64_t last = queue->last == NO_SLOT ? 0 : id_of(peer, queue->last);
     for (uint32_t left = queue->count; left > 0 && queue->first != NO_SLOT; left--) {
         bool is_last = id_of(peer, queue->first) == last;

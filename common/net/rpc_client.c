@@ -78,8 +78,9 @@ static bool is_needed(const struct rpc_peer *peer)
     return peer->options.keep_connected || peer->is_wanted || peer->waiting.count > 0;
 }
 
-/* While the key is changed, a server may have only the one before. One that was changed while we
- * were away is in the file, after a new join. False: none pleases. */
+/* Reconnects with another key after a refusal. During a key change the server may know only the
+ * previous key. After a new join the key file may hold a newer one. False if no key is left to
+ * try. */
 static bool try_other_key(struct rpc_peer *peer)
 {
     struct tls *tls = peer->options.identity->tls;
@@ -111,7 +112,8 @@ void peer_down(struct rpc_peer *peer, int status, const char *why)
     pause_then_connect(peer);
     if (was_up && peer->options.state)
         peer->options.state(peer->options.arg, peer, false, text);
-    /* Callers rely on it: CLOSED may have run, anything else has not. */
+    /* Callers rely on this: after -ERR_CLOSED the request may have run, after the others it has
+     * not. */
     if (was_up)
         calls_fail(peer, &peer->sent, -ERR_CLOSED, text);
     else if (status == -ERR_WRONG_CLUSTER || status == -ERR_CONFIG)
@@ -157,7 +159,7 @@ static void on_up(struct rpc_peer *peer, const struct msg_hello_r *hello)
                                          .instance = hello->instance};
     peer->state = PEER_UP;
     peer->failures = 0;
-    peer->calls_second = false; /* the next time it may know the new one */
+    peer->calls_second = false; /* next time the server may know the new key */
     if (peer->options.identity->tls)
         tls_hear_mark(peer->options.identity->tls, &hello->only_key);
     peer->generation++;
@@ -177,11 +179,12 @@ static bool clusters_differ(const struct uuid *a, const struct uuid *b)
            memcmp(a, b, sizeof *a) != 0;
 }
 
-/* S11: an address may belong to another server now, or lead back to us. */
+/* True if the hello reply is from the wanted server. The address may belong to another server now,
+ * or lead back to this one (S11). */
 static bool is_wanted_one(const struct rpc_peer *peer, const struct msg_hello_r *hello)
 {
     const struct rpc_identity *mine = peer->options.identity;
-    if (peer->options.node) /* it may be our own: a chunkserver copies to itself as to others */
+    if (peer->options.node) /* may be this server: a chunkserver also copies to itself */
         return hello->role == peer->options.role && hello->node == peer->options.node;
     bool is_self = mine->instance != 0 && hello->instance == mine->instance &&
                    hello->role == mine->role && hello->node == mine->node;
@@ -196,7 +199,8 @@ static void refuse_stranger(struct rpc_peer *peer, const struct msg_hello_r *hel
     peer_down(peer, -ERR_UNREACHABLE, why);
 }
 
-/* The request to a relay: it names the wanted server by number (B10). */
+/* Asks the relay to connect to the wanted server. It is named by number, because a relay that took
+ * addresses would open the whole network (B10). */
 static void ask_to_reach(struct rpc_peer *peer)
 {
     struct msg_reach reach = {.node = peer->options.node ? peer->options.node : peer->remote.node};

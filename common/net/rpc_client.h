@@ -46,9 +46,9 @@ typedef void rpc_reply_fn(void *arg, struct rpc_reply *reply);
 
 /* What happened to the route of a connection (route.h). */
 enum rpc_route_event {
-    RPC_ROUTE_SILENT,    /* no sign of life for a second, while something is under way */
+    RPC_ROUTE_SILENT,    /* no sign of life for a second, while a call is pending */
     RPC_ROUTE_RELAYED,   /* another server relays it, at `via` */
-    RPC_ROUTE_DIRECT,    /* no longer */
+    RPC_ROUTE_DIRECT,    /* the route is direct again */
     RPC_ROUTE_NO_SOCKET, /* this process has run out of descriptors; at each attempt to connect */
 };
 
@@ -56,27 +56,29 @@ enum { ROUTE_HELPERS_MAX = 2 };
 
 struct rpc_peer_options {
     const char *address; /* "host:port"; copied. A name is resolved again at each connect */
-    const char *source;  /* "host:port" in figures, of whose host connections come; NULL = the
-                            kernel chooses (sock_connect). Borrowed for the call */
+    /* Numeric "host:port": connections come from this host. NULL = the kernel chooses
+     * (sock_connect). Borrowed for the call. */
+    const char *source;
     const struct rpc_identity
         *identity; /* ours; borrowed for the peer's life, read at each connect.
                       While its cluster is zero any cluster is accepted */
-    /* Whom we want there: enum wire_role, and its number. Somebody else who answers is not talked
-     * to (S11). 0 = any but ourselves; a number needs its role. */
+    /* The expected server: its enum wire_role and its number. Any other is refused, because an
+     * address may have passed to another server (S11). 0 = any but the caller itself. A number
+     * needs a role. */
     uint8_t role;
     uint32_t node;
-    /* Other servers of the same kind, that may relay the connection when the direct route is
-     * broken: their number. NULL: it alroutes goes directly. */
+    /* Yields other servers of the same kind, which may relay the connection when the direct route
+     * is broken. Returns their count. NULL: the route is always direct. */
     unsigned (*helpers)(void *arg, struct rpc_peer *peer,
                         char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE]);
-    /* May be NULL. Must not destroy the peer; may cancel calls and make others. */
+    /* Reports route events; may be NULL. It may make and cancel calls, but not destroy the peer. */
     void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* Connection came up (hello answered) or went down; may be NULL. On the loop, before the
      * callbacks of the calls that this ends. Frames sent from inside an "up" are the first
      * ones on the new connection, before calls that waited. Must not destroy the peer. */
     void (*state)(void *arg, struct rpc_peer *peer, bool is_up, const char *why);
     rpc_table_version_fn *table_version; /* may be NULL: 0 */
-    void *arg;                           /* of the two functions */
+    void *arg;                           /* for the functions above */
     uint64_t queued_bytes_max;           /* 0 = 64 MiB waiting to be sent; more is -ERR_LIMIT */
     unsigned calls_max;                  /* 0 = 65,536 unanswered; more is -ERR_LIMIT */
     unsigned connect_timeout_ms;         /* 0 = 2,000, until hello is answered */
@@ -102,15 +104,15 @@ uint64_t rpc_peer_queued_bytes(const struct rpc_peer *peer);
 /* Ends the present connection, if any: its calls end with -ERR_CLOSED. The next one starts afresh.
  */
 void rpc_peer_reset(struct rpc_peer *peer, const char *why);
-/* It had to go round to reach us: perhaps we do not reach it either, and need not wait to find out.
- */
+/* Starts a race of routes without waiting for silence. Call it when the server has needed a relay
+ * to reach this process: the direct route may be broken in both directions. */
 void rpc_peer_doubt(struct rpc_peer *peer);
 /* RPC_ROUTE_SILENT comes once for each silence. After this it comes once more, if the server stays
  * silent for another second. For a caller that has left the server, and returns to it. */
 void rpc_peer_watch_again(struct rpc_peer *peer);
-/* 64 KiB there and back over a connection of its own, directly ("") or relayed by the server at
- * `via`. How long it takes, up to a second, tells whether the route or the server is slow. `whom`:
- * address, identity, role and node count. The caller destroys the peer. */
+/* Probes a route: sends 64 KiB there and back over a new connection, directly ("") or relayed by
+ * the server at `via`. The duration, at most a second, shows whether the route or the server is
+ * slow. Uses address, identity, role and node of `whom`. The caller destroys the returned peer. */
 struct rpc_peer *rpc_peer_try(struct loop *loop, const struct rpc_peer_options *whom,
                               const char *via, rpc_reply_fn *fn, void *arg);
 /* Ends the pause after a failed attempt: the next one starts with the next call. For callers that

@@ -1,4 +1,4 @@
-/* The inside of an rpc peer, shared by rpc_client.c and rpc_calls.c only. */
+/* The inside of an rpc peer, shared by rpc_client.c, rpc_calls.c and route.c. */
 #ifndef CAIRN_NET_RPC_CLIENT_INTERNAL_H
 #define CAIRN_NET_RPC_CLIENT_INTERNAL_H
 
@@ -69,12 +69,12 @@ struct rpc_peer {
     struct resolve *resolving;       /* a name look-up under way */
     struct conn *conn;               /* from PEER_HELLO on */
     bool is_wanted;                  /* one-way frames ask for a connection */
-    bool calls_second;               /* with the key before the new one (tls.h) */
+    bool calls_second;               /* connects with the previous key (tls.h) */
     unsigned failures;               /* attempts in a row */
     char problem[160];               /* of the last attempt or connection */
     struct route route;
     struct rpc_identity remote;
-    uint64_t caller, connections; /* which object this is, how often it has said hello */
+    uint64_t caller, connections; /* for hello: this peer's random id, and its count of hellos */
     uint64_t generation;
 
     struct call_slot *slots;
@@ -85,15 +85,19 @@ struct rpc_peer {
     struct loop_defer refuse;
 };
 
+/* Keeps the struct alive until peer_leave, even if a callback destroys the peer. */
 void peer_enter(struct rpc_peer *peer);
-/* Frees a doomed peer; false then. */
+/* Returns false if the peer was destroyed. The outermost call then frees it. */
 bool peer_leave(struct rpc_peer *peer);
 
 /* ---- rpc_client.c: the connection ---- */
 void peer_connect_soon(struct rpc_peer *peer);
+/* Ends the connection or the attempt to connect, fails its calls, and pauses before the next
+ * attempt. */
 void peer_down(struct rpc_peer *peer, int status, const char *why);
 /* Reconnects now, because the route has changed. Calls that wait go on waiting. */
 void peer_again(struct rpc_peer *peer, const char *why);
+/* Queues a frame. False if the connection is closed. */
 bool peer_send_frame(struct rpc_peer *peer, uint64_t request_id, uint16_t code, struct slice body,
                      const struct net_slice *payload, unsigned payload_count);
 

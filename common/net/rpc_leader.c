@@ -148,8 +148,9 @@ void leader_send_try(struct leader_call *call, struct leader_server *server)
     struct rpc_call_options options = {.code = call->code, .body = bytes_slice(&call->body)};
     call->server = server;
     call->tries++;
-    rpc_peer_hurry(server->peer);       /* the pauses between rounds are ours */
-    rpc_peer_watch_again(server->peer); /* B16 */
+    rpc_peer_hurry(server->peer); /* leader_find.c paces the attempts */
+    /* Else a server that stays silent is never left again (B16). */
+    rpc_peer_watch_again(server->peer);
     call->try_id = rpc_call(server->peer, &options, on_try_reply, call);
     call->leader->waiting_count--;
 }

@@ -32,15 +32,15 @@ struct rpc_leader_options {
     const struct rpc_identity *identity; /* ours; borrowed for the object's life */
     rpc_table_version_fn *table_version; /* may be NULL: 0 */
     /* The leader's connection was found (its address) or lost (NULL); may be NULL. On the loop. For
-     * those who must tell a new leader something of their own accord (open files, sessions). */
+     * callers that must report their state to a new leader (open files, sessions). */
     void (*changed)(void *arg, const char *address);
     /* The leader is silent, or another metaserver relays a connection; may be NULL. */
     void (*route)(void *arg, struct rpc_peer *peer, enum rpc_route_event event, const char *via);
     /* `list_file` could not be written; may be NULL. */
     void (*unkept)(void *arg, const char *why);
     void *arg; /* of these functions */
-    /* Learn from each leader, and every few seconds, where the metaservers are, and go on with that
-     * list; only while the leader names itself as we know it. */
+    /* Fetch the list of metaservers from each new leader and every few seconds, and use it. A list
+     * is ignored unless it has the address under which the leader was reached. */
     bool follow;
     /* With `follow`: the file that `addresses` came from. A list that differs is written there, one
      * address in a line, for the next start. Borrowed for the object's life; may be NULL. */

@@ -1,4 +1,4 @@
-/* The inside of rpc_leader, shared by rpc_leader.c and leader_find.c only. */
+/* The inside of rpc_leader, shared by rpc_leader.c, leader_find.c and leader_follow.c. */
 #ifndef CAIRN_NET_RPC_LEADER_INTERNAL_H
 #define CAIRN_NET_RPC_LEADER_INTERNAL_H
 
@@ -45,8 +45,8 @@ struct rpc_leader {
 
     struct leader_server *servers[RPC_LEADER_ADDRESSES_MAX];
     unsigned server_count;
-    struct leader_server *found; /* the one that answers as the leader; NULL = nobody */
-    unsigned next;               /* the one to ask while nobody is found */
+    struct leader_server *found; /* the server that replies as the leader; NULL = none */
+    unsigned next;               /* the server to ask while no leader is known */
     unsigned asked, hints;       /* servers asked, hints followed since the last pause */
     unsigned pauses;             /* since a leader was last known */
     bool is_pausing;
@@ -73,7 +73,7 @@ struct rpc_leader {
 };
 
 void leader_enter(struct rpc_leader *leader);
-bool leader_leave(struct rpc_leader *leader); /* frees a doomed one; false then */
+bool leader_leave(struct rpc_leader *leader); /* false if destroyed; the outermost call frees it */
 
 /* ---- rpc_leader.c ---- */
 void leader_send_try(struct leader_call *call, struct leader_server *server);

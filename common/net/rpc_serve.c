@@ -19,7 +19,7 @@ enum {
     BODY_SPACE_MIN = 512,     /* most metadata requests */
     BODY_SPACE_KEPT = 4096,   /* larger ones are given back */
     CLIENT_CONNECTIONS_MAX = 256,
-    CLIENT_PART = 4,      /* of the memory for requests, at most */
+    CLIENT_PART = 4,      /* one client gets a quarter of the memory for requests */
     REQUEST_BYTES = 1024, /* what a request takes beside its frame */
     PING_MAX = 65 << 10,  /* a race of routes sends 64 KiB */
     KNOWN_MS = 100,
@@ -37,7 +37,7 @@ static void send_frame(struct rpc_session *session, struct frame_header header, 
     rpc_session_count_queued(session, conn_queued_bytes(session->conn));
 }
 
-/* `header`: request and is_leased. */
+/* The caller sets request_id, is_leased and hold in `header`. */
 static void send_error(struct rpc_session *session, struct frame_header header, int status,
                        const char *detail, const char *leader_hint)
 {
@@ -65,8 +65,8 @@ static const char *refuse_hello(const struct rpc_identity *mine, const struct ms
     return "the caller belongs to another cluster";
 }
 
-/* What a key opens, if it is not a server's. What a client may ask for, the metaservers know by its
- * row, and chunkservers by its session. */
+/* Returns why the key of a client or a join line does not allow this role, or NULL. A client's
+ * rights are checked later: by its row on the metaservers, by its session on chunkservers. */
 static const char *refuse_role(const struct uuid *client, unsigned role)
 {
     struct uuid joins_as;
@@ -84,8 +84,8 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
                : "the join line has expired, by this server's clock; on a server: sudo cairn token";
 }
 
-/* S21: one client takes neither the places nor the memory of the others. False when it has too many
- * connections. */
+/* Assigns the session its budget. Each client key has its own, so that one client cannot take all
+ * connections or all memory (S21). False if the client has too many connections. */
 static bool take_budget(struct rpc_session *session)
 {
     struct rpc_server *server = session->server;
@@ -127,8 +127,8 @@ static bool take_client_place(struct rpc_session *session)
     return session->is_client;
 }
 
-/* B1: what an older connection of the same object still brings is given up, and may be older than
- * what comes on this one. False when this one is the older: its hello was late. */
+/* Closes the older connections of the same rpc peer. Else an old write could arrive after a newer
+ * one (B1). False if this connection is itself the older one: its hello was late. */
 static bool end_older(const struct rpc_session *session)
 {
     LIST_EACH(node, &session->server->sessions)
@@ -143,18 +143,19 @@ static bool end_older(const struct rpc_session *session)
     return true;
 }
 
-/* S17: TLS protects nothing on the way from this machine to itself. Both ends see the same ports
- * there, which no tunnel or port map can fake. */
+/* True if encryption ends after the hellos. TLS protects nothing within one machine. Both ends must
+ * see the same ports and boot id, because a tunnel looks like loopback, too (S17). */
 static bool is_in_clear(const struct rpc_session *session, const struct msg_hello *hello)
 {
     const struct rpc_server_options *o = &session->server->options;
     if (o->encrypt != ENCRYPT_YES)
-        return o->encrypt == ENCRYPT_NO && hello->role != ROLE_ADMIN; /* who may bring a key */
+        return o->encrypt == ENCRYPT_NO && hello->role != ROLE_ADMIN; /* a tool may send a key */
     return !uuid_is_zero(&session->meeting) &&
            memcmp(&session->meeting, &hello->meeting, sizeof session->meeting) == 0;
 }
 
-/* A metaserver that cannot run at the level finds that in the log that it is sent, and ends. */
+/* Checks the caller's cluster, role and release, and the limits on connections. A metaserver's
+ * release is not checked: if it cannot run at the level, it finds that in the log, and ends. */
 static int admit_hello(struct rpc_session *session, const struct msg_hello *hello,
                        struct err_text *why)
 {
@@ -242,7 +243,7 @@ static void send_done(struct rpc_session *session, uint64_t request_id,
                    bytes_slice(out), payload, payload != NULL);
 }
 
-/* By the loop: it waits for no disk and no queue of requests (B3). */
+/* Replies at once, without a disk or a queue. Else a busy server would look unreachable (B3). */
 static void on_ping(struct rpc_session *session, const struct conn_message *message)
 {
     struct net_slice back = {.buf = message->payload, .size = message->header.payload_size};
@@ -314,7 +315,7 @@ bool rpc_budget_is_known(const struct rpc_server *server, struct rpc_budget *bud
     return budget->is_known;
 }
 
-/* P9: the key of a removed client still passes the handshake. */
+/* An unknown client gets one request at a time: a removed key still passes the handshake (P9). */
 static bool has_room(const struct rpc_server *server, struct rpc_budget *budget, uint64_t size)
 {
     if (!rpc_budget_is_known(server, budget))
@@ -323,7 +324,7 @@ static bool has_room(const struct rpc_server *server, struct rpc_budget *budget,
            budget->reply_bytes <= CLIENT_REPLIES_MAX;
 }
 
-/* Where there is no room for so much: in what this client may hold, or in all; NULL = there is. */
+/* The budget that has no room for `size` bytes: the client's or the shared one. NULL = none. */
 static struct rpc_budget *find_full(const struct rpc_session *session, uint64_t size)
 {
     struct rpc_budget *budget = session->budget;
@@ -390,7 +391,8 @@ static void give_back_memory(struct rpc_server *server, struct rpc_request_memor
     server->free_count++;
 }
 
-/* Makes the body last: it lies in the receive buffer of the loop or in a block of its own. */
+/* Keeps the body for the request's life: takes its block, or copies it out of the receive
+ * buffer. */
 static struct slice keep_body(struct rpc_request_memory *request, struct conn_message *message)
 {
     struct slice body = message->body;
@@ -407,8 +409,8 @@ static struct slice keep_body(struct rpc_request_memory *request, struct conn_me
     return slice_of(request->space, body.size);
 }
 
-/* S8: the table of messages says who may ask for what. Codes that it does not know are left to the
- * dispatch function. */
+/* Checks the sender's role against messages.tbl, so that a client cannot act as a server (S8).
+ * Unknown codes are left to the dispatch function. */
 static bool may_ask(const struct rpc_session *session, uint16_t code)
 {
     return !msg_is_known(code) || msg_may_send(code, session->remote.identity.role);
@@ -423,7 +425,8 @@ static void refuse_request(struct rpc_request *take_request)
     rpc_reply_error(take_request, -ERR_REFUSED, why, NULL);
 }
 
-/* From a tool with a server's key. S15: of the clients only those get theirs who are here now. */
+/* Takes new keys from a tool with a server's key. Only clients that are connected now may get
+ * theirs. Else a thief of the old key could connect later and fetch the new one (S15). */
 static void on_take_keys(struct rpc_session *session, const struct conn_message *message)
 {
     const struct rpc_server *server = session->server;

@@ -18,7 +18,7 @@
 enum {
     ACCEPTS_PER_EVENT = 64,
     ACCEPT_PAUSE_MS = 100, /* after running out of descriptors */
-    REJECTED_MAX = 8,      /* events of each */
+    REJECTED_MAX = 8,      /* events reported per REJECTED_MS */
     REJECTED_MS = 10000,
 };
 
@@ -91,7 +91,7 @@ void rpc_session_on_closed(void *arg, int status, const char *why)
     if (session->has_hello && conn_is_cut_off(session->conn))
         status = -ERR_TIMEOUT;
     detach(session);
-    /* Who hangs up himself before his hello has changed his mind, and is nothing to report. */
+    /* A peer that closes the connection before its hello is not reported. */
     if (!session->has_hello && status != 0 && status != -ERR_CLOSED)
         rpc_session_reject(session, status, why);
     else if (session->has_hello && status == -ERR_PROTOCOL)
@@ -113,8 +113,8 @@ static void on_disconnect(void *arg)
     conn_close(session->conn, -ERR_CLOSED, "disconnected by the server");
 }
 
-/* S7: whoever connects and says nothing takes a place from others of his kind, not from honest
- * peers: those say hello before it is their turn. */
+/* Above a limit, closes the oldest connection that has not said hello. So silent connections of an
+ * attacker displace each other. An honest peer says hello before it is the oldest (S7). */
 static void make_room(struct rpc_server *server)
 {
     const struct rpc_server_options *o = &server->options;
@@ -204,8 +204,8 @@ static void fill_defaults(struct rpc_server_options *o)
         o->stall_timeout_ms = 30000;
 }
 
-/* What a chunkserver asks is a part of something that a client asked another one: a write goes on
- * to each further member of its chain. So that is what may be here when all servers are full. */
+/* Chunkservers forward each client's write to up to COPIES_MAX - 1 further members. So their budget
+ * is that many times the clients', which suffices when all servers are full. */
 static void budgets_init(struct rpc_server *server)
 {
     const struct rpc_server_options *o = &server->options;

@@ -30,8 +30,8 @@ struct rpc_server;
 struct rpc_remote {
     struct rpc_identity identity; /* as its hello says; cluster may be zero for clients, admins */
     struct program_info program;
-    bool has_client_key; /* or a join line's: identity.client is proved. Else it has a server's */
-    bool gets_new_key;   /* it was here when the key began to be changed */
+    bool has_client_key; /* a client's or join line's key, which proves identity.client */
+    bool gets_new_key;   /* was connected when the key change began */
     uint64_t connection; /* never used twice by one server: tells a reconnect apart */
     char address[64];    /* numeric, for logs */
 };
@@ -63,7 +63,7 @@ enum rpc_server_event {
  -ERR_TIMEOUT = it is silent, or its host does not answer */
     RPC_SERVER_REJECTED,     /* garbage, slow hello, wrong cluster, too many connections: worth a
                                 log line. At most one per connection, and eight in 10 s */
-    RPC_SERVER_KEYS,         /* gave this host other keys; `status`: whether they were taken */
+    RPC_SERVER_KEYS,         /* the peer sent new keys; `status` 0 = they were accepted */
 };
 /* `remote` is borrowed for the call; before a hello its identity is all zero. Requests of a
  * DISCONNECTED connection stay valid and are to be answered (into the void) as any other. */
@@ -80,8 +80,8 @@ struct rpc_server_options {
     rpc_dispatch_fn *dispatch;
     rpc_server_event_fn *event;          /* may be NULL */
     rpc_table_version_fn *table_version; /* may be NULL: 0 */
-    /* Where another server of this cluster is, of the kind that this one is: connections are
-     * relayed to it (relay.h). 0, or -ERR_NO_ENTRY. NULL: this server does not relay. */
+    /* Yields the address of another server of this cluster and kind, to relay a connection to
+     * (relay.h). Returns 0 or -ERR_NO_ENTRY. NULL: this server does not relay. */
     int (*find)(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
     /* False for a client that was removed, or of which this server has not heard yet. Asked up to
      * ten times a second for each. NULL: all are known. */
@@ -89,9 +89,10 @@ struct rpc_server_options {
     void *arg; /* of these functions */
 
     enum net_encrypt encrypt;
-    /* Limits; 0 = the default behind it. Clients get nine tenths of the connections at most. */
-    unsigned connections_max; /* 4096; above it, and above the next one, the oldest that */
-    unsigned connections_unhelloed_max; /* has not said hello yet is closed; 256 */
+    /* Limits; 0 = the default in the comment. Clients get at most nine tenths of the connections.
+     * Above either of the first two limits, the oldest connection without a hello is closed. */
+    unsigned connections_max;           /* 4096 */
+    unsigned connections_unhelloed_max; /* 256 */
     unsigned requests_per_connection;   /* 1024 in flight; of a chunkserver RPC_CALLS_MAX */
     uint64_t request_bytes_max;         /* 256 MiB of bodies and payloads in flight, all together;
                                            what chunkservers ask may hold four times as much */
@@ -117,8 +118,8 @@ void rpc_server_close(struct rpc_server *server);
 const char *rpc_server_address(const struct rpc_server *server);
 /* Requests that have no reply yet. */
 unsigned rpc_server_request_count(const struct rpc_server *server);
-/* Which hosts go through this server for want of a better route, and to whom: "10.0.0.5 3 10.0.0.7
- * 3 " for two that do not reach node 3. As many as fit. */
+/* Lists the relayed connections by host and destination, as many as fit. "10.0.0.5 3 10.0.0.7 3 "
+ * means two hosts that do not reach node 3 directly. */
 void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
 /* Closes the connection with this remote->connection, if it is still there. Its event comes later.
  */
@@ -126,8 +127,9 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
 
 /* ---- answers ---- */
 
-/* The reply, or the work for it, may take so many bytes. They count for its client from now on, or
- * a few bytes of requests could take gigabytes (S21). A later call replaces the number. */
+/* Announces that the reply, or the work for it, may take `reply_bytes`. They count against the
+ * client's budget from now on. Else a few small requests could take gigabytes (S21). A later call
+ * replaces the number. */
 void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes);
 
 /* Frees the request. `body` is copied; of the payload's parts references are taken (the caller

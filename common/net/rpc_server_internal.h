@@ -1,4 +1,4 @@
-/* The inside of the rpc server, shared by rpc_server.c and rpc_serve.c only. */
+/* The inside of the rpc server, shared by rpc_server.c, rpc_serve.c and relay.c. */
 #ifndef CAIRN_NET_RPC_SERVER_INTERNAL_H
 #define CAIRN_NET_RPC_SERVER_INTERNAL_H
 
@@ -13,20 +13,20 @@ enum {
     RPC_REQUEST_MAGIC = 0x72707172,
 };
 
-/* What the requests of one kind of caller, or of one client, may hold, all together. */
+/* The memory limit for all requests of one kind of caller, or of one client. */
 struct rpc_budget {
     uint64_t bytes; /* of admitted frames and unanswered requests */
     uint64_t bytes_max;
     unsigned requests_per_connection;
     struct list waiting; /* sessions that are paused until there is room */
-    /* Only of one client: */
-    struct rpc_budget *whole; /* what this is a part of */
+    /* Only in the budget of one client: */
+    struct rpc_budget *whole; /* the shared budget that this is a part of */
     struct list node;         /* of server->clients */
     struct uuid client;
     unsigned session_count; /* the last one frees it */
     uint64_t reply_bytes;   /* expected or queued */
-    bool is_known;          /* as options.knows said */
-    uint64_t known_ms;      /* then */
+    bool is_known;          /* the cached result of options.knows */
+    uint64_t known_ms;      /* when it was cached */
 };
 
 /* One connection. Outlives its conn while requests of it are with the handlers. */
@@ -36,14 +36,15 @@ struct rpc_session {
     struct conn *conn;         /* NULL once closed */
     struct list node;          /* of server->sessions while conn is set */
     struct rpc_budget *budget; /* final after the hello */
-    struct list waiting; /* of server->half_open before its hello; of the budget while paused for
-                            the sake of all */
+    /* In server->half_open before the hello. Later in a budget's `waiting`, while that budget is
+     * full. */
+    struct list waiting;
     struct rpc_remote remote;
     uint64_t caller, number; /* as its hello says */
-    struct uuid meeting;     /* as the hello should say it */
+    struct uuid meeting;     /* sock_meeting at this end, to compare with the hello */
     struct loop_timer hello_timer;
     struct loop_defer disconnect; /* rpc_server_disconnect */
-    struct relay *relay;          /* that is being made of this connection */
+    struct relay *relay;          /* while a relay is being set up for this connection */
     bool has_hello, is_reported;
     bool is_client; /* counted in client_count */
     bool is_full;   /* paused for its number of requests */
@@ -74,11 +75,11 @@ struct rpc_server {
     struct list sessions;
     struct list half_open; /* those that have not said hello, the oldest first */
     struct rpc_budget chunkservers, others;
-    struct list clients; /* budgets, of those that are here by a key of their own */
+    struct list clients; /* the budgets of connected clients with their own keys */
     struct list relays;
     unsigned relay_count;
     uint64_t connection_last;
-    uint64_t rejected_until_ms; /* events: a flood shall not fill the log */
+    uint64_t rejected_until_ms; /* limits REJECTED events, so that a flood cannot fill the log */
     unsigned rejected_told, rejected_untold;
     unsigned session_count, helloed_count, client_count;
     unsigned request_count;
@@ -92,13 +93,14 @@ extern const struct conn_owner rpc_session_owner;
 
 /* Frees the session when nothing refers to it any more. */
 void rpc_session_release(struct rpc_session *session);
-/* Of its frames and requests: others may need them. */
+/* Returns the bytes of a frame or request to the budgets, and resumes sessions that wait for
+ * room. */
 void rpc_session_return(const struct rpc_session *session, uint64_t bytes);
 /* False for a client's key that options.knows denies. */
 bool rpc_budget_is_known(const struct rpc_server *server, struct rpc_budget *budget);
-/* Its connection has so many bytes of replies queued now. */
+/* Updates the budget: the connection now has `bytes` of replies queued. */
 void rpc_session_count_queued(struct rpc_session *session, uint64_t bytes);
-/* Answers to what is dealt with here. */
+/* Replies to the requests that the rpc server handles itself, such as hello and reach. */
 void rpc_session_error(struct rpc_session *session, uint64_t request_id, int status,
                        const char *detail);
 void rpc_session_done(struct rpc_session *session, uint64_t request_id);

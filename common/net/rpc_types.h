@@ -12,13 +12,13 @@
 
 enum { SOCK_TEXT_SIZE = 280 }; /* "[address]:port" or "name:port" with its zero */
 
-/* Who one end of a connection says it is: the contents of hello and hello_r. */
+/* The identity of one end of a connection, as it is sent in hello and hello_r. */
 struct rpc_identity {
     struct uuid cluster; /* all zero = not known yet */
     uint8_t role;        /* enum wire_role */
     uint32_t node;       /* metaserver id or target id; 0 for others */
     uint64_t instance;   /* incarnation of the process */
-    struct tls *tls;     /* by whose key connections are made (tls.h); NULL: they are plain */
+    struct tls *tls;     /* the keys for connections (tls.h); NULL = no TLS */
     struct uuid client;  /* of a client: the owner of its sessions (S9); all zero for others */
     uint16_t level;      /* of the cluster, as a metaserver knows it; 0 = not known */
 };
@@ -29,11 +29,11 @@ struct net_slice {
     uint32_t offset, size;
 };
 
-/* What follows the hellos (S17, S18). A server says it for its connections. */
+/* Whether the bytes after the hellos are encrypted (S17, S18). The server decides. */
 enum net_encrypt {
-    ENCRYPT_YES,    /* is encrypted, unless both ends are on one machine */
-    ENCRYPT_ALWAYS, /* there, too */
-    ENCRYPT_NO      /* is in clear: strangers are kept out, not those on the wire */
+    ENCRYPT_YES,    /* unless both ends are on one machine */
+    ENCRYPT_ALWAYS, /* also within one machine */
+    ENCRYPT_NO      /* peers still need a key, but an attacker on the wire is not stopped */
 };
 
 /* "yes", "always", "no"; false for anything else. */
@@ -41,7 +41,7 @@ bool net_encrypt_parse(const char *text, enum net_encrypt *ret_encrypt);
 
 enum {
     NET_SLICES_MAX = 64,   /* parts of one payload */
-    RPC_CALLS_MAX = 65536, /* of one caller without an answer, unless it says otherwise */
+    RPC_CALLS_MAX = 65536, /* default limit of unanswered calls per peer */
 };
 
 /* The version of the shard table for the headers of frames to be sent; 0 = none. On the loop. */

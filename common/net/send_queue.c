@@ -134,7 +134,7 @@ void send_queue_advance(struct send_queue *queue, uint64_t size)
         queue->count--;
     }
     if (queue->count == 0)
-        queue->cork_used = 0; /* nobody refers to it: fill it from the start again */
+        queue->cork_used = 0; /* no slice refers to the cork: fill it from the start again */
 }
 
 uint64_t net_slices_size(const struct net_slice *slices, unsigned count)

@@ -1,4 +1,4 @@
-/* What a daemon tells the one who started it. */
+/* Sends a daemon's notifications and log lines to systemd (service.h). */
 #include "common/net/service.h"
 
 #include <stddef.h>
@@ -19,7 +19,7 @@ static void tell(const char *text)
     if (size == 0 || size >= sizeof address.sun_path)
         return;
     memcpy(address.sun_path, path, size);
-    if (path[0] == '@') /* a name that is in no directory */
+    if (path[0] == '@') /* an abstract socket */
         address.sun_path[0] = '\0';
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
@@ -36,7 +36,7 @@ static void on_sign(void *arg)
     loop_timer_start_ms(&s->sign, s->every_ms);
 }
 
-/* Half of what the watchdog allows, as its manual says; 0: there is none, or it is another's. */
+/* Half of the watchdog's limit, as systemd's manual advises. 0 if this process has no watchdog. */
 static uint64_t sign_every_ms(void)
 {
     const char *limit_us = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");

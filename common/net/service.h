@@ -1,7 +1,7 @@
-/* What a daemon tells the one who started it: that it serves now, and that its loop still turns.
+/* Notifies the service manager that a daemon is ready, and that its loop still runs.
  *
- * This is sd_notify(3) of systemd without its library. `cairn dev` listens the same way. Nothing
- * happens when nobody wants to know. On the loop's thread. */
+ * This is sd_notify(3) of systemd without its library. `cairn dev` listens the same way. Nothing is
+ * sent without NOTIFY_SOCKET. On the loop's thread. */
 #ifndef CAIRN_NET_SERVICE_H
 #define CAIRN_NET_SERVICE_H
 
@@ -14,11 +14,11 @@ struct service {
     bool is_ready;
 };
 
-/* It serves from now on. Harmless when it was said before. */
+/* Reports that the daemon is ready, and starts the watchdog's timer. Further calls do nothing. */
 void service_ready(struct service *s, struct loop *loop);
 /* A stream into the journal of systemd, each line under `name`; -1 when there is no journal. */
 int service_journal(const char *name);
-/* Before the loop is destroyed. */
+/* Stops that timer. Call it before the loop is destroyed. */
 void service_stop(struct service *s);
 
 #endif

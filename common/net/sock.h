@@ -21,8 +21,7 @@ struct sock_address {
 int sock_parse(const char *text, struct sock_address *ret_address, struct err_text *why);
 /* The same without the resolver: -ERR_NOT_SUPPORTED when the host part is a name. */
 int sock_parse_numeric(const char *text, struct sock_address *ret_address, struct err_text *why);
-/* For a configuration that is only read: what sock_parse would refuse, but a name is not resolved.
- */
+/* Checks the form of an address as sock_parse does, but resolves no name. */
 int sock_check(const char *text, struct err_text *why);
 void sock_format(const struct sock_address *address, char ret_text[SOCK_TEXT_SIZE]);
 bool sock_is_loopback(const struct sock_address *address);
@@ -42,16 +41,16 @@ int sock_connect(const struct sock_address *address, const struct sock_address *
                  struct err_text *why);
 /* 0 or -ERR_UNREACHABLE with the reason ("connection refused"). */
 int sock_connect_result(int fd, struct err_text *why);
-/* Of a connection from this machine to itself: a number that both ends compute alike, and nobody
- * else does, since it follows from the machine's present run and both ports. Else all zero. */
+/* For a loopback connection: a hash of the boot id and both ports. The two ends get the same value
+ * only if they are on one machine, without a tunnel between them. Else all zero. */
 struct uuid sock_meeting(int fd, bool is_server);
 int sock_local(int fd, struct sock_address *ret_address);
 /* The address of this machine from which it reaches `there`, by the kernel's routes: nothing is
  * sent. The port means nothing. -ERR_NOT_SUPPORTED for a name, -ERR_UNREACHABLE without a route. */
 int sock_toward(const char *there, struct sock_address *ret_here);
 
-/* Before closing: the kernel forgets what the other end has not taken. Else it goes on sending that
- * for as long as it likes, after the process has long done something newer. */
+/* Call it before close: the kernel then discards the bytes that the peer has not acknowledged. Else
+ * it keeps sending them, and an old request may arrive after a newer one. */
 void sock_abort(int fd);
 
 #endif

@@ -15,13 +15,14 @@
 /* An AES-GCM key is good for 2^24.5 records of this size (RFC 8446, 5.5). */
 static const uint64_t records_per_key = 1 << 24;
 static const char identity_prefix[] = "cairn1";
-/* S1: a key is bound to the hash of its cipher, so there is one cipher. */
+/* Only one cipher is offered. A pre-shared key is bound to its cipher's hash, so the handshake
+ * would fail if another cipher were chosen (S1). */
 static const char cipher_name[] = "TLS_AES_128_GCM_SHA256";
 static const unsigned char cipher_code[] = {0x13, 0x01};
 
 /* ---- the key as TLS wants it ---- */
 
-/* PREFIX cluster mark client */
+/* Builds the PSK identity: "PREFIX cluster mark client". */
 static void name_key(struct tls_key *named)
 {
     const struct key *key = &named->key;
@@ -46,7 +47,7 @@ static SSL_SESSION *make_session(SSL *ssl, const struct key *key)
     return session;
 }
 
-/* Of the calling end. */
+/* OpenSSL's callback at the calling end: supplies the pre-shared key and its identity. */
 static int use_session(SSL *ssl, const EVP_MD *digest, const unsigned char **ret_identity,
                        size_t *ret_size, SSL_SESSION **ret_session)
 {
@@ -58,7 +59,7 @@ static int use_session(SSL *ssl, const EVP_MD *digest, const unsigned char **ret
     return 1;
 }
 
-/* What a caller says of his key. False: it is nothing that we say. */
+/* Parses the PSK identity that a caller has sent. False if it is malformed. */
 static bool read_identity(const unsigned char *identity, size_t size, struct key *ret_key)
 {
     enum { PREFIX = sizeof identity_prefix - 1, WORD = UUID_TEXT_SIZE };
@@ -85,7 +86,8 @@ static const struct tls_key *find_key(const struct tls *tls, const struct uuid *
     return NULL;
 }
 
-/* Of the serving end. Without a session the handshake fails, since there is no certificate. */
+/* OpenSSL's callback at the serving end: derives the key that the caller names. Without a session
+ * the handshake fails, since there is no certificate. */
 static int find_session(SSL *ssl, const unsigned char *identity, size_t size,
                         SSL_SESSION **ret_session)
 {
@@ -107,7 +109,7 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t size,
     return 1;
 }
 
-/* Its number stays with a key that opens already: so do its connections. */
+/* A key that is already accepted keeps its number, so its connections stay open. */
 static struct tls_key take_key(struct tls *tls, const struct key *key)
 {
     struct tls_key taken = {.key = *key};

@@ -1,9 +1,9 @@
 /* TLS 1.3 under a connection. Both ends prove that they have a key of the cluster before anything
- * else is said; there are no certificates. What was recorded stays closed when a key leaks later.
+ * else is said; there are no certificates. Recorded traffic stays secret if a key leaks later.
  *
- * OpenSSL sees memory only, the socket is ours (S2). A handshake runs inside the first reads and
- * writes, so the time-outs of the connection cover it. There is no close_notify: frames have
- * lengths and requests have answers.
+ * OpenSSL sees memory only, and never the socket, where it would need a system call for each record
+ * (S2). A handshake runs inside the first reads and writes, so the time-outs of the connection
+ * cover it. There is no close_notify: frames have lengths and requests have answers.
  *
  * On the loop's thread. */
 #ifndef CAIRN_NET_TLS_H
@@ -17,35 +17,37 @@
 struct tls; /* what the connections of one key share */
 
 struct tls *tls_create(const struct key *key);
-/* After its connections. NULL is allowed. */
+/* Close all its connections first. NULL is allowed. */
 void tls_destroy(struct tls *tls);
 /* The key of this host. */
 const struct key *tls_key(const struct tls *tls);
 struct keys tls_keys(const struct tls *tls);
-/* Also the one before opens. */
+/* True during a key change, while the previous key is accepted, too. */
 bool tls_has_two(const struct tls *tls);
 
-/* ---- another key, while connections live (docs/guide/security.md) ----
+/* ---- changing the key while connections are open (docs/guide/security.md) ----
  *
- * First the new one and the one before open, then only the new one. Connections that were made with
- * a key end when it does, with the next byte that comes or goes. Callers try the one before where
- * the new one is not known yet. */
+ * First a host accepts the new key and the previous one, then only the new key. A connection that
+ * was made with a retired key ends at its next read or write. A caller falls back to the previous
+ * key if a server does not know the new one yet. */
 
-/* The keys are in this file: they are read now, and again when no server accepts them, and others
- * are written there. */
+/* Names the key file. It is read now, and again when a server refuses the keys. New keys are
+ * written to it. */
 void tls_keep_in(struct tls *tls, struct loop *loop, const char *path);
-/* Text as in the file. 0: these are the keys. -ERR_BUSY: they are being written down; ask again.
- * -ERR_REFUSED: they do not follow those that are here. -ERR_IO: they cannot be written. */
+/* Installs new keys, given as the text of a key file. 0: done. -ERR_BUSY: they are being written;
+ * call again. -ERR_REFUSED: they are not successors of the current keys. -ERR_IO: they cannot be
+ * written. */
 int tls_take(struct tls *tls, struct slice text, struct err_text *why);
-/* The mark of the key, if no other one opens; else all zero. */
+/* The mark of the only accepted key; all zero during a key change. */
 struct uuid tls_only_mark(const struct tls *tls);
-/* Another host says its own. When that is our new one, the change is over: so one learns it, too,
- * who was away meanwhile. */
+/* Takes a server's tls_only_mark. If that is this host's new key, the change is over, and the
+ * previous key is retired. So a host learns of the end even if it was down at the time. */
 void tls_hear_mark(struct tls *tls, const struct uuid *only);
-/* Nobody accepts them. True: the file has other ones now. */
+/* Reads the key file again, after a server has refused the keys. True if it had a new key, which is
+ * now in use. */
 bool tls_look_again(struct tls *tls);
 
-/* A sending key is replaced after so many records; for tests (S5). */
+/* For tests: sets the number of records after which a sending key is renewed (S5). */
 void tls_renew_after(struct tls *tls, uint64_t records);
 
 enum tls_end {
@@ -57,7 +59,7 @@ enum tls_end {
 /* Takes the descriptor, as transport_plain. A failed handshake is errno EKEYREJECTED. */
 struct transport transport_tls(struct tls *tls, struct loop *loop, int take_fd, enum tls_end end);
 
-/* Of the two, what this host's key asks for: tls may be NULL. */
+/* A TLS transport, or a plain one if `tls` is NULL. */
 static inline struct transport transport_of(struct tls *tls, struct loop *loop, int take_fd,
                                             enum tls_end end)
 {

@@ -15,10 +15,10 @@ struct tls_key {
     unsigned number;                  /* never given twice; 0 = there is none */
 };
 
-/* Where the keys are kept, and the writing of others. */
+/* The key file, and the state of a write to it. */
 struct tls_file {
-    struct work work; /* its thread uses what follows, until it is done */
-    char *path;       /* NULL: they are in memory only */
+    struct work work; /* the worker uses path, keys and why until it is done */
+    char *path;       /* NULL: the keys are in memory only */
     struct keys keys;
     struct err_text why;
     struct work_pool *pool;
@@ -34,7 +34,7 @@ struct tls {
     uint64_t records_per_key;
 };
 
-/* While connections live. Those of a key that is in `keys` again go on. */
+/* Replaces the keys in memory. Connections stay open if their key is in `keys`. */
 void tls_set_keys(struct tls *tls, const struct keys *keys);
 void tls_file_release(struct tls_file *file);
 
@@ -43,7 +43,7 @@ BIO_METHOD *tls_stream_bio(void);
 /* What the handshake found out about the other end. `why` is a constant. */
 void tls_stream_note(SSL *ssl, const char *why);
 void tls_stream_note_key(SSL *ssl, const struct uuid *client, const struct tls_key *with);
-/* That a calling end shows. */
+/* Chooses the key that the calling end presents, and notes it in the stream. */
 const struct tls_key *tls_stream_key(SSL *ssl);
 /* Whether a connection that was made with this key may go on. */
 static inline bool tls_opens(const struct tls *tls, unsigned number)

@@ -1,4 +1,4 @@
-/* Other keys for a process that runs: from who gives them, and from the file. */
+/* Changes the keys of a running process. New keys come from a peer, or from the key file. */
 #include <openssl/crypto.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,7 +45,8 @@ static void run_write(struct work *work)
     work->status = keys_replace(file->path, &file->keys, &file->why);
 }
 
-/* A client goes on with a key that it cannot keep; a server says so, and the key is not changed. */
+/* If the write has failed, a client uses the new keys from memory. A server keeps its old keys, and
+ * try_put reports the error. */
 static void on_written(struct work *work)
 {
     struct tls_file *file = CONTAINER_OF(work, struct tls_file, work);
@@ -101,15 +102,15 @@ void tls_keep_in(struct tls *tls, struct loop *loop, const char *path)
 void tls_file_release(struct tls_file *file)
 {
     if (file->pool)
-        work_pool_destroy(file->pool); /* which ends what is being written */
+        work_pool_destroy(file->pool); /* waits for a write in progress */
     free(file->path);
 }
 
-/* ---- from others ---- */
+/* ---- keys from peers ---- */
 
-/* Whether other keys shall take the place of ours. Nothing opens again that has ended here. And the
- * one before must be known: it goes on opening while others have no newer one. So of two changes at
- * a time only one comes to its end. */
+/* Decides whether `keys` replace the current keys. A retired key is never accepted again. The
+ * previous key in `keys` must be known here, because it stays valid for hosts that lack the new
+ * one. So of two concurrent changes only one completes. */
 static int compare(const struct tls *tls, const struct keys *keys, bool *ret_is_new,
                    struct err_text *why)
 {
@@ -122,14 +123,14 @@ static int compare(const struct tls *tls, const struct keys *keys, bool *ret_is_
     return err_set(ERR_REFUSED, why, "it has received a different new key meanwhile");
 }
 
-/* What the last attempt to write them has come to. */
+/* Starts writing the keys, or returns the error of the last attempt to write them. */
 static int try_put(struct tls *tls, const struct keys *keys, struct err_text *why)
 {
     struct tls_file *file = &tls->file;
     int status = file->is_busy ? 0 : file->work.status;
     if (file->is_busy)
         return -ERR_BUSY;
-    file->work.status = 0; /* the next one tries again */
+    file->work.status = 0; /* the next call tries again */
     if (status != 0 && keys_equal(keys, &file->keys))
         return err_set((enum err) - status, why, "%s", file->why.text);
     put(tls, keys);

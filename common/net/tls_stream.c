@@ -32,7 +32,7 @@ struct tls_stream {
     const char *why;
     struct uuid client;
     bool calls_second;
-    unsigned key; /* the number of the one that it was made with; 0: not known yet */
+    unsigned key; /* tls_key.number of the handshake's key; 0 = not known yet */
 
     struct slice in; /* received, and not yet seen by OpenSSL; in `received` or the loop's block */
     struct backlog received, unsent;
@@ -136,8 +136,8 @@ static int send_unsent(const struct transport *t)
     return 1;
 }
 
-/* What the handshake wants to say, or a new key of the other end made necessary. The watch for room
- * sees to what is left. */
+/* Sends what OpenSSL has produced by itself, for the handshake or a key update. The rest leaves
+ * when the socket is writable. Keeps errno. */
 static void send_answer(const struct transport *t)
 {
     int error = errno;
@@ -164,7 +164,7 @@ static ssize_t failed(struct transport *t)
         t->why = s->why;
     else if (s->is_server)
         t->why = "does not show a key of this cluster, or one that was changed";
-    else /* S16 */
+    else /* tell the operator what to do (S16) */
         t->why =
             "does not accept this host's key: it is of another cluster, or was changed; to "
             "join again, on a server: sudo cairn token, or for a client: sudo cairn client add";
@@ -172,7 +172,7 @@ static ssize_t failed(struct transport *t)
     return -1;
 }
 
-/* S15: the key was changed, and somebody may have the old one. */
+/* True if the connection's key was retired. It must end, since a thief may have that key (S15). */
 static bool is_over(struct transport *t)
 {
     const struct tls_stream *s = t->state;
@@ -186,7 +186,7 @@ static bool is_over(struct transport *t)
 
 /* ---- reading ---- */
 
-/* Places of the caller that are not full yet. */
+/* A cursor over the caller's buffers. */
 struct places {
     const struct iovec *parts;
     int count;
@@ -202,7 +202,7 @@ static struct places places_of(const struct iovec *parts, int count)
     return p;
 }
 
-/* The first one with bytes: all of them have some, but for those that the caller left empty. */
+/* The rest of the first buffer that is not used up. `room` must not be 0. */
 static struct iovec place_now(struct places *p)
 {
     while (p->parts->iov_len == p->at) {
@@ -232,7 +232,7 @@ static ssize_t receive(const struct transport *t, size_t room)
     return got;
 }
 
-/* What is left stays with the connection: the loop's block is for all. */
+/* Saves the unread bytes in the connection, because all connections share the loop's block. */
 static void keep_received(struct tls_stream *s)
 {
     struct backlog *b = &s->received;
@@ -254,7 +254,7 @@ static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
     while (p->room > 0 && (s->is_settled || total == 0)) {
         struct iovec to = place_now(p);
         size_t got = 0;
-        ERR_clear_error(); /* S4 */
+        ERR_clear_error(); /* an old error of another connection would end this one (S4) */
         if (SSL_read_ex(s->ssl, to.iov_base, to.iov_len, &got) != 1) {
             *ret_error = SSL_get_error(s->ssl, 0);
             break;
@@ -290,7 +290,7 @@ static ssize_t read_encrypted(struct transport *t, struct places *p)
     return error ? failed(t) : s->is_ended ? 0 : got;
 }
 
-/* What came behind the last record, then the socket. */
+/* Reads without TLS: first the bytes that were received behind the last record, then the socket. */
 static ssize_t read_clear(struct transport *t, struct places *p)
 {
     struct tls_stream *s = t->state;
@@ -328,7 +328,8 @@ static bool tls_has_more(const struct transport *t)
 
 /* ---- writing ---- */
 
-/* S5: the other end's key is its own business. */
+/* Renews the sending key before AES-GCM's limit, because OpenSSL does not count (S5). The peer
+ * renews its own. */
 static void count_record(struct tls_stream *s)
 {
     if (++s->records < s->tls->records_per_key)
@@ -348,7 +349,8 @@ static bool encrypt(struct tls_stream *s, const void *data, size_t size)
     return true;
 }
 
-/* The next record of the places: where it lies when it is a whole one, else gathered. */
+/* Yields the plaintext of the next record: in place if one buffer fills it, else copied to
+ * `gathered`. */
 static size_t next_record(struct places *p, uint8_t gathered[RECORD_SIZE], uint64_t limit,
                           const void **ret_data)
 {
@@ -363,7 +365,7 @@ static size_t next_record(struct places *p, uint8_t gathered[RECORD_SIZE], uint6
     while (p->room > 0 && size < most) {
         from = place_now(p);
         if (size > 0 && from.iov_len >= RECORD_SIZE)
-            break; /* it goes as it lies */
+            break; /* this buffer fills a record without a copy */
         size_t part = from.iov_len < most - size ? from.iov_len : most - size;
         memcpy(gathered + size, from.iov_base, part);
         place_used(p, part);
@@ -372,7 +374,8 @@ static size_t next_record(struct places *p, uint8_t gathered[RECORD_SIZE], uint6
     return size;
 }
 
-/* Bytes taken; those that did not leave are `unsent`. */
+/* Encrypts and sends one block. Returns the plain bytes taken. What the socket refuses goes to
+ * `unsent`. */
 static ssize_t write_block(struct transport *t, struct places *p)
 {
     struct tls_stream *s = t->state;
@@ -415,7 +418,8 @@ static ssize_t write_encrypted(struct transport *t, struct places *p)
     return taken < 0 ? -1 : total;
 }
 
-/* True when data may be written; else what writev returns. */
+/* Advances the handshake. True if data may be written; else *ret_result is the result for
+ * writev. */
 static bool shake_hands(struct transport *t, ssize_t *ret_result)
 {
     struct tls_stream *s = t->state;
@@ -508,7 +512,7 @@ struct transport transport_tls(struct tls *tls, struct loop *loop, int take_fd, 
     if (s->is_server) {
         SSL_set_accept_state(s->ssl);
     } else {
-        /* Who shows a certificate instead of the key finds nobody who would trust it. */
+        /* No CA is trusted, so a server fails if it shows a certificate instead of the key. */
         SSL_set_verify(s->ssl, SSL_VERIFY_PEER, NULL);
         SSL_set_connect_state(s->ssl);
     }

@@ -17,14 +17,16 @@ struct transport_ops {
      * raises SIGPIPE. */
     ssize_t (*readv)(struct transport *t, const struct iovec *parts, int count);
     ssize_t (*writev)(struct transport *t, const struct iovec *parts, int count);
-    /* Are there bytes that readv may return though the descriptor is silent? (S3) */
+    /* True if readv has buffered bytes. They raise no socket event, and would else stay unread
+     * (S3). */
     bool (*has_more)(const struct transport *t);
-    /* Is room in the socket all that writing waits for? has_data: the caller has bytes to write. */
+    /* True if writing waits only for room in the socket. has_data: the caller has bytes to
+     * write. */
     bool (*wants_room)(const struct transport *t, bool has_data);
     /* The first message each way has arrived. in_clear: what follows is not encrypted, but for the
      * next `queued` bytes to be written. NULL: there is nothing to change. */
     void (*settle)(struct transport *t, bool in_clear, uint64_t queued);
-    void (*close)(struct transport *t); /* frees what hangs on it, the descriptor too */
+    void (*close)(struct transport *t); /* frees the state, and closes the descriptor */
 };
 
 /* Held by value in its connection. */
@@ -38,7 +40,7 @@ struct transport {
 
 /* Takes the descriptor: a connected non-blocking stream socket. */
 struct transport transport_plain(int take_fd);
-/* What the plain one does; for others that use their socket as it is. */
+/* Writes to a socket without raising SIGPIPE. Used by both transports. */
 ssize_t transport_send(int fd, const struct iovec *parts, int count);
 
 #endif

@@ -29,9 +29,9 @@ struct work_pool {
     unsigned thread_count, queue_limit;
     bool is_behind;
     pthread_t *threads;
-    unsigned started; /* of them; loop thread only, as pending */
+    unsigned started; /* threads started; loop thread only, like `pending` */
     unsigned pending;
-    uint64_t moved_ms; /* when the last one ended, or the first was submitted */
+    uint64_t moved_ms; /* when a work last ended, or was submitted to an idle pool */
 
     pthread_mutex_t lock; /* of everything below */
     pthread_cond_t available;
@@ -74,7 +74,8 @@ static void on_done(void *arg)
     }
 }
 
-/* With the lock. */
+/* Queues the work for `done`, and readies the next work of its strand. The caller holds the
+ * lock. */
 static void finish(struct work_pool *pool, struct work *work)
 {
     uint32_t strand_index = work->strand;
@@ -122,7 +123,6 @@ static void *worker_main(void *arg)
     return NULL;
 }
 
-/* With one thread at least the rest can be done without. */
 void work_block_signals(sigset_t *ret_before)
 {
     static const int faults[] = {SIGBUS, SIGSEGV, SIGFPE, SIGILL};
@@ -133,6 +133,7 @@ void work_block_signals(sigset_t *ret_before)
     CHECK(pthread_sigmask(SIG_SETMASK, &all, ret_before) == 0);
 }
 
+/* Only the first thread must start. The pool can do without the others. */
 static void start_thread(struct work_pool *pool)
 {
     sigset_t before;
@@ -219,7 +220,7 @@ static int submit(struct work_pool *pool, uint32_t strand_index, struct work *wo
         pool->ready_count++;
         if (pool->idle_count > 0)
             CHECK(pthread_cond_signal(&pool->available) == 0);
-        /* Those that are woken are still counted as idle. */
+        /* Threads that were signalled and have not woken yet still count as idle. */
         is_short = pool->ready_count > pool->idle_count;
     }
     unlock(pool);

@@ -23,8 +23,9 @@ struct work {
     uint32_t strand;                 /* the pool's */
 };
 
-/* Before the caller starts a thread, which inherits the mask. Signals are the loop's business, but
- * for those that a thread's own fault raises: blocked, they would pass by their handlers. */
+/* Blocks signals, which the loop handles. Call it before starting a thread, which inherits the
+ * mask, and then restore `ret_before`. Faults such as SIGSEGV stay unblocked; else they would
+ * bypass their handlers. */
 void work_block_signals(sigset_t *ret_before);
 
 struct work_pool;
@@ -33,7 +34,7 @@ struct work_pool;
  * each disk, most of them at rest. queue_limit counts what is submitted and not yet done. Owner
  * thread of the loop, as all functions here. Aborts when not even one thread can be started. */
 struct work_pool *work_pool_create(struct loop *loop, unsigned thread_count, unsigned queue_limit);
-/* For work that nobody waits for: its threads get less of a busy processor (nice 10). */
+/* The same for background work: its threads have a lower priority (nice 10). */
 struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_count,
                                           unsigned queue_limit);
 /* Everything submitted is still run, on the workers, and its done called here. Blocks until then.
@@ -41,7 +42,7 @@ struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_cou
 void work_pool_destroy(struct work_pool *pool);
 
 /* 0, or -ERR_LIMIT when queue_limit works are under way: then the work is untouched, and the caller
- * refuses its request or stops reading from whoever sends more. */
+ * refuses its request or stops reading further requests. */
 int work_submit(struct work_pool *pool, struct work *work);
 /* The same, but works with the same key are run one after another in the order of submission, and
  * their done calls come in that order. Keys are hashed to 1,024 strands: two keys on one
@@ -49,7 +50,8 @@ int work_submit(struct work_pool *pool, struct work *work);
 int work_submit_ordered(struct work_pool *pool, uint64_t strand_key, struct work *work);
 /* Submitted and not yet done. */
 unsigned work_pool_pending(const struct work_pool *pool);
-/* For how long none of them has ended; 0 = there are none. A long queue is not silent. */
+/* How long work has been pending without any completing; 0 = none is pending. A long queue that
+ * moves is not silent. */
 uint64_t work_pool_silent_ms(const struct work_pool *pool);
 
 #endif

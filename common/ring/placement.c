@@ -9,8 +9,8 @@
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
 
-/* What a plan may add to balance others than the changed: a fifth, so that the whole stays within
- * 1.25 of what must move. */
+/* A plan may add a fifth to its moves to balance unchanged targets. So the total stays within 1.25
+ * times what must move. */
 enum { BALANCE_PART = 5 };
 
 static void mark(const struct plan_state *s, const uint32_t *ids, unsigned count, bool closed)
@@ -81,7 +81,8 @@ static void fill(struct plan_state *s)
 
 /* ---- 2 and 5: targets above their limit ---- */
 
-/* Only where another has free space: above its limit is better than a spoiled chain. */
+/* Moves a slot to a target that meets the demand, unless that brings the copies nearer together. A
+ * target above its limit is the lesser harm. */
 static bool move_away(struct plan_state *s, uint32_t shard, unsigned slot, enum demand demand)
 {
     uint32_t others[COPIES_LIMIT], member;
@@ -116,7 +117,7 @@ static uint64_t shard_nearness(const struct plan_state *s, uint32_t shard)
     return sum;
 }
 
-/* Moves the copy that gains most; of equal ones that of the busiest. */
+/* Moves the copy that gains most distance from the others; on a tie, that of the busiest target. */
 static bool part(struct plan_state *s, uint32_t shard, enum demand demand)
 {
     uint64_t most = 0, nearness = 0;

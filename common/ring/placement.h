@@ -18,7 +18,7 @@ struct placement_domain {
     char zone[PLACEMENT_NAME_MAX], rack[PLACEMENT_NAME_MAX], host[PLACEMENT_NAME_MAX];
 };
 
-/* Splits "zone/rack/host", "rack/host" or "host"; what is not told becomes "". -ERR_INVALID for an
+/* Splits "zone/rack/host", "rack/host" or "host"; a missing part becomes "". -ERR_INVALID for an
  * empty part or a fourth, -ERR_NAME_TOO_LONG. */
 int placement_domain_parse(const char *text, struct placement_domain *ret_domain);
 
@@ -31,21 +31,22 @@ void placement_weights(const uint64_t *capacities, unsigned count, uint32_t *ret
 struct placement_share {
     uint32_t id;
     double slots;   /* its fair share */
-    uint32_t limit; /* 1.05 times that, rounded down, and one; what a plan fills it to at most */
+    uint32_t limit; /* floor(1.05 * slots) + 1: the limit up to which a plan fills it */
 };
 
-/* ret_shares[targets of the ring], by uuid. A share is proportional to the weight, as far as the
- * spread allows: of three zones and three copies each holds one copy of all, however large it is;
- * what a domain may not hold goes to the others by weight (progressive filling: max-min fairness,
- * Bertsekas, Gallager, Data Networks 1992, 6.5.2). copies from 1 to 16, else -ERR_INVALID. */
+/* Computes the share of each target of the ring, in the order of their uuids. A share is
+ * proportional to the weight, as far as the spread allows: of three zones and three copies each
+ * holds one copy of all, however large it is; what a domain may not hold goes to the others by
+ * weight (progressive filling: max-min fairness, Bertsekas, Gallager, Data Networks 1992, 6.5.2).
+ * copies from 1 to 16, else -ERR_INVALID. */
 int placement_shares(const struct ring *r, uint32_t shard_count, unsigned copies,
                      struct placement_share *ret_shares);
 
-/* ---- how it stands ---- */
+/* ---- how well the copies are spread ---- */
 
 struct placement_spread {
     unsigned hosts, racks, zones; /* in which a target has weight */
-    bool too_few_hosts;           /* than copies: some copies must share one */
+    bool too_few_hosts;           /* fewer hosts than copies: some copies must share a host */
     uint32_t shards_on_one_host, shards_in_one_rack, shards_in_one_zone; /* two copies or more */
     uint32_t shards_too_near; /* whose copies could stand further apart in this cluster */
 };
@@ -72,7 +73,7 @@ struct placement {
 struct placement_report {
     uint32_t refilled;    /* slots that got a target because theirs leaves */
     uint32_t moved;       /* slots that moved for another reason */
-    uint32_t unfilled;    /* slots that keep a target which leaves, because nobody may take them */
+    uint32_t unfilled;    /* slots that stay on a leaving target, since no other may take them */
     uint32_t above_limit; /* targets that hold more than their limit: `balance` would help */
     struct placement_spread spread;
 };

@@ -1,4 +1,4 @@
-/* A placement plan: who takes a slot. */
+/* A step of the placement plan: chooses the target for a slot. */
 #include "common/base/check.h"
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
@@ -83,7 +83,7 @@ bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *oth
             ring_is_among(member, seen, seen_count))
             continue;
         seen[seen_count++] = member;
-        /* Where all are full the load is what must not grow further. */
+        /* If all targets are at their limit, choose by load, not by slots received. */
         if (!best ||
             (demand == DEMAND_NONE ? is_less(m->load, m->share, best->load, best->share)
                                    : is_less(m->received, m->share, best->received, best->share))) {

@@ -6,7 +6,7 @@
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
 
-/* From whom a claim may take a slot whose copies stand no further apart afterwards. */
+/* Which holders give up a slot to a claimant, if the move does not improve the spread. */
 enum giver { GIVER_ABOVE_SHARE, GIVER_BUSIER };
 
 static bool may_give(const struct plan_state *s, uint32_t holder, uint32_t claimant,
@@ -52,7 +52,7 @@ static void claim(struct plan_state *s, uint32_t shard, uint32_t claimant, enum 
         plan_put(s, shard, slot, claimant);
 }
 
-/* Those that want and stand among the first `window` distinct hosts of the shard's walk. */
+/* Offers the shard to the first target of each of the first `window` hosts on its walk. */
 static void claim_on_walk(struct plan_state *s, uint32_t shard, unsigned window)
 {
     const struct ring *r = s->ring;
@@ -68,8 +68,8 @@ static void claim_on_walk(struct plan_state *s, uint32_t shard, unsigned window)
     }
 }
 
-/* Where the walks do not give enough (a share beyond the weight, few shards): anywhere, each
- * beginning elsewhere so that not all take from the same shards. */
+/* Claims slots in any shard, if the walks have not given enough (a share beyond the weight, few
+ * shards). Each claimant starts at another shard, so that not all take from the same ones. */
 static void claim_anywhere(struct plan_state *s, uint32_t claimant, enum giver giver)
 {
     uint32_t shard_count = s->in->shard_count;
@@ -94,8 +94,8 @@ static unsigned count_hosts_with_points(const struct ring *r)
 
 void plan_claims(struct plan_state *s)
 {
-    /* A walk that looks for more hosts goes round the whole ring, for each shard. That outlasts an
-     * election, and the next leader makes the same plan. */
+    /* Limits the window. A walk that looked for more hosts than exist would go round the whole ring
+     * for each shard. That outlasts an election, and the next leader makes the same plan. */
     unsigned hosts = count_hosts_with_points(s->ring);
     bool any = false;
     for (uint32_t i = 0; i < s->ring->member_count; i++)

@@ -23,7 +23,7 @@ struct plan_state {
     uint64_t moves;            /* so far */
 };
 
-/* ---- plan_choice.c: who takes a slot ---- */
+/* ---- plan_choice.c: choosing the target for a slot ---- */
 
 enum demand {
     DEMAND_WANTS, /* a changed target below its share */
@@ -34,20 +34,21 @@ enum demand {
 /* The members of a shard's slots but `except`; returns how many. */
 unsigned plan_others(const struct plan_state *s, uint32_t shard, unsigned except,
                      uint32_t ret_members[COPIES_LIMIT]);
+/* True for a changed target that is below its share, and not closed. */
 bool plan_wants(const struct plan_state *s, uint32_t member);
 /* The least nearness to `others` among those that may receive and meet the demand; UINT64_MAX when
  * there is none. */
 uint64_t plan_least_nearness(const struct plan_state *s, const uint32_t *others, unsigned count,
                              enum demand demand);
-/* Of the next 8 on the shard's walk that may receive, meet the demand and have this nearness, the
- * one that received least for its share, or without demand holds least for it. False when there is
- * none. */
+/* Chooses among the next 8 members on the shard's walk that may receive, meet the demand and have
+ * this nearness. The winner has received least for its share, or with DEMAND_NONE holds least.
+ * False if there is none. */
 bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *others, unsigned count,
                  enum demand demand, uint64_t nearness, uint32_t *ret_member);
 /* Gives the slot to `member`. */
 void plan_put(struct plan_state *s, uint32_t shard, unsigned slot, uint32_t member);
 
-/* Of two members: which holds more for its share? */
+/* True if `a` holds more than `b`, relative to their shares. */
 bool plan_is_busier(const struct plan_state *s, uint32_t a, uint32_t b);
 
 /* ---- plan_claim.c ---- */

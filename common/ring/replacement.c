@@ -1,4 +1,4 @@
-/* Another target for one slot. */
+/* Chooses a new target for a single slot (ring_replacement), without a whole placement plan. */
 #include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/ring/ring_private.h"
@@ -20,7 +20,7 @@ static bool is_open(const struct search *s, uint32_t member)
            s->pending(s->arg, m->id) != RING_CLOSED;
 }
 
-/* Whether it may take the slot now: how many receptions it has, or RING_CLOSED. */
+/* The member's pending receptions, or RING_CLOSED if it cannot take the slot now. */
 static uint32_t receptions_of(const struct search *s, uint32_t member)
 {
     if (!is_open(s, member) ||
@@ -50,7 +50,7 @@ static bool find_nearness(struct search *s)
     return s->nearness != UINT64_MAX;
 }
 
-/* Up to REPLACEMENT_CANDIDATES: beyond those there is nobody to look for on the walk. */
+/* Counts the candidates, up to REPLACEMENT_CANDIDATES, so that the walk knows when to stop. */
 static unsigned count_candidates(const struct search *s)
 {
     unsigned count = 0;

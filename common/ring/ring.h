@@ -1,8 +1,9 @@
 /* The consistent-hash ring: where a shard looks for targets. Pure; any thread.
  *
  * Each target puts round(256 x weight) points on the ring, SHA-1("<uuid>:<i>") cut to 8 bytes;
- * shard i stands at SHA-1("shard:<i>"). From there its walk goes clockwise (Karger et al.
- * 1997; fixed shards as in Dynamo, SOSP 2007, 6.2). Who is taken on the way: placement.h. */
+ * shard i stands at SHA-1("shard:<i>"). From there its walk goes clockwise (Karger et al. 1997;
+ * fixed shards as in Dynamo, SOSP 2007, 6.2). placement.h says which targets on the walk are
+ * chosen. */
 #ifndef CAIRN_RING_RING_H
 #define CAIRN_RING_RING_H
 
@@ -28,17 +29,18 @@ struct ring;
 struct ring *ring_create(const struct ring_target *targets, unsigned target_count);
 void ring_destroy(struct ring *r);
 
-/* What a target tells of itself when a slot is to be given away; else its receptions pending. */
+/* Special results of the callback `pending` below. Any other is the number of slots that the target
+ * is receiving. */
 enum {
     RING_BUSY = UINT32_MAX - 1, /* may take it later */
     RING_CLOSED = UINT32_MAX,   /* down, failed, full */
 };
 
-/* A new target for one slot: of the next 8 on the shard's walk that are not closed and stand as far
- * from `taken` as possible (fewest of them on its host, then in its zone, then in its rack) the one
- * with the fewest receptions pending. pending(arg, id) tells them. The plain successor would load
- * the hottest of 1,000 targets with 12 times the mean. -ERR_BUSY when all that stand so far away
- * are busy: a nearer one would stay near. -ERR_NO_ENTRY when there is none. */
+/* Chooses a new target for one slot. Candidates are the next 8 on the shard's walk that are not
+ * closed, and are as far from `taken` as possible: by host, then zone, then rack. The candidate
+ * with the lowest pending(arg, id) wins. The plain successor would load the hottest of 1,000
+ * targets with 12 times the mean. -ERR_BUSY if all targets at that distance are busy: a nearer
+ * choice would stay near. -ERR_NO_ENTRY if there is no candidate. */
 int ring_replacement(const struct ring *r, uint32_t shard, const uint32_t *taken,
                      unsigned taken_count, uint32_t (*pending)(const void *arg, uint32_t id),
                      const void *arg, uint32_t *ret_id);

@@ -59,7 +59,7 @@ enum { SHARE_BITS = 20 }; /* shares are in slots << SHARE_BITS */
 
 /* ret_shares[member_count]; see placement_shares. */
 void ring_shares(const struct ring *r, uint32_t shard_count, unsigned copies, uint64_t *ret_shares);
-/* 1.05 times the share, rounded down, and one. */
+/* The limit for a share, in slots: floor(1.05 * share) + 1. */
 uint32_t ring_share_limit(uint64_t share);
 
 #endif

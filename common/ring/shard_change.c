@@ -46,8 +46,8 @@ void target_changed(struct shard_table *t, struct target *target, uint64_t versi
     target->changed_version = t->version = version;
 }
 
-/* The present epoch gets a higher number before it ends: who was in sync in it, was so by that
- * number, too. */
+/* Renumbers the current epoch to at least `epoch`, if `member` is in the shard. Call it before the
+ * change, so that a target that falls out of sync gets the new number as its held_epoch. */
 static void epoch_at_least(struct shard *s, unsigned copies, uint32_t member, uint64_t epoch)
 {
     if (s->epoch < epoch && (s->move.incoming == member || shard_slot_of(s, copies, member)))
@@ -60,7 +60,8 @@ void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t byte
         .epoch = s->epoch + 1, .target = target, .chunks = chunks, .bytes = bytes};
 }
 
-/* Whoever was in sync last is the one who is waited for: those after it never had the data. */
+/* If a slot is given away several times, `instead_of` keeps its first target. The later ones never
+ * had all the data. */
 void slot_give(const struct shard *s, struct slot *slot, uint32_t to)
 {
     CHECK(!slot_is_good(slot));
@@ -69,7 +70,7 @@ void slot_give(const struct shard *s, struct slot *slot, uint32_t to)
         slot->left_epoch = slot->held_epoch;
     }
     slot->held_epoch = 0;
-    if (slot->instead_of == to) { /* its own again */
+    if (slot->instead_of == to) { /* back to its first target */
         slot->held_epoch = slot->left_epoch;
         slot->instead_of = 0;
         slot->left_epoch = 0;
@@ -138,15 +139,15 @@ void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined)
     s->slot[to] = moved;
 }
 
-/* Targets or slots have changed: whoever can do less than another one in sync goes. Where nobody is
- * there all keep their places: these are the last good copies, out of reach. */
+/* An in-sync slot goes OFFLINE if another in-sync target has a higher rank. If all are down, all
+ * stay in sync: they are the last good copies. */
 bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies)
 {
     bool changed = move_settle_in_sync(t, s, copies);
     enum target_rank best = shard_best_other(t, s, copies, 0);
     for (unsigned i = 0; i < copies; i++) {
         struct slot *slot = &s->slot[i];
-        bool is_witness = (slot->marks & SLOT_WITNESS) != 0; /* is asked, however slow it is */
+        bool is_witness = (slot->marks & SLOT_WITNESS) != 0; /* is asked even if put aside */
         enum target_rank needed = slot_is_good(slot) ? best : is_witness ? RANK_ASIDE : RANK_UP;
         bool is_there = target_rank(t, slot->target) >= needed;
         if (slot->state == SLOT_OFFLINE ? !(is_witness && is_there) : is_there)
@@ -181,7 +182,8 @@ static bool others_go_offline(struct shard *s, unsigned copies, uint32_t id)
     return changed;
 }
 
-/* A new process of a target that is in sync, while others are. */
+/* An in-sync target has a new process, while another in-sync target is up. It may have lost writes,
+ * so it is no longer in sync. */
 static void process_replaced(struct shard *s, unsigned copies, struct slot *slot)
 {
     if (slot->state == SLOT_LEAVING)
@@ -190,12 +192,12 @@ static void process_replaced(struct shard *s, unsigned copies, struct slot *slot
         slot_set(s, slot, SLOT_SYNCING);
 }
 
-/* It is in sync, and no other that is in sync is up. */
+/* Makes the returning target the authority: it is in sync, and no other in-sync target is up. */
 static bool become_authority(const struct shard_table *t, struct shard *s, unsigned copies,
                              const struct comeback *c)
 {
     bool changed = others_go_offline(s, copies, c->target);
-    /* A client that waits for a sync of what was written before must hear that it may be gone
+    /* Unsynced writes may have gone with the page cache. A client's later fsync must learn that
      * (P1). */
     if (c->has_forgotten)
         s->forgot_epoch = s->epoch + 1;
@@ -203,9 +205,9 @@ static bool become_authority(const struct shard_table *t, struct shard *s, unsig
     return (c->was_away && proof_begin(t, s, copies, c)) || changed;
 }
 
-/* The slots of one shard when a target has come (back) up. A new process raises the epoch even
- * where no slot moves: what its predecessor, or anyone about it, reported must not count any more,
- * and it may have lost writes whose versions it would otherwise give out again. */
+/* Updates one shard for a target that has come up. A new process raises the epoch even if no slot
+ * changes. Reports by or about the old process must not count any more. And the target may have
+ * lost writes, whose versions it would otherwise issue again. */
 static bool shard_register(struct shard_table *t, struct shard *s, unsigned copies,
                            const struct comeback *c)
 {
@@ -277,7 +279,8 @@ int shard_table_register(struct shard_table *t, uint64_t version,
                          .has_forgotten = found && r->memory_since > target->incarnation};
     disk_register(t, target, version, r->flushed_index, &c);
     c.is_new_process = !found || target->incarnation != r->incarnation || c.went_back;
-    /* H8: the same process may be a virtual machine that was put back with its memory. */
+    /* Also the same process may have lost writes: a virtual machine can be rolled back with its
+     * memory (H8). */
     c.was_away = c.is_new_process || target->state != TARGET_UP;
     known.flushed_index = target->flushed_index;
     known.right_from = target->right_from;
@@ -290,7 +293,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
     known.weight = found ? target->weight : r->weight;
     known.admin = target->admin;
     known.aside = target->aside;
-    /* One that stands elsewhere now may spoil the spread of its shards. */
+    /* A target that has moved to another failure domain may spoil the spread of its shards. */
     known.rebalance = !found || target->rebalance || strcmp(known.host, target->host) != 0;
     known.maintenance_ms = target->maintenance_ms;
     known.maintenance_version = target->maintenance_version;
@@ -372,8 +375,8 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
     return true;
 }
 
-/* What is under way for the target's old role and not in sync yet is given up: out of one that is
- * drained no longer, into one that shall be empty. */
+/* Cancels the moves that are not in sync yet and no longer fit: those into a target whose drain
+ * begins, and those out of a target whose drain ends. */
 static void settle_moves_of(struct shard_table *t, uint64_t version, const struct target *target,
                             enum target_admin admin)
 {
@@ -397,7 +400,7 @@ int shard_table_set_admin(struct shard_table *t, uint64_t version, uint32_t id,
     if (target->admin != admin)
         target_changed(t, target, version);
     settle_moves_of(t, version, target, admin);
-    /* Back for good: it gave away what it held. */
+    /* After a drain the target must get its share of slots back. */
     target->rebalance =
         target->rebalance || (target->admin == TARGET_DRAINING && admin != TARGET_DRAINING);
     target->admin = admin;
@@ -449,8 +452,8 @@ static bool synced(const struct shard_table *t, struct shard *s, struct slot *sl
     if (slot->state != SLOT_SYNCING || !by_source ||
         target_rank(t, report->reporter) == RANK_DOWN || !target_is_up(t, slot->target))
         return false;
-    /* An incoming target that is in sync stands last in the chain until it takes its slot: nobody
-     * comes before it who may lack what it has. The source repeats its report. */
+    /* An in-sync incoming target is last in the chain until it takes its slot. This slot would come
+     * before it, and may lack writes that it has. The source repeats its report. */
     if (s->move.incoming && s->move.state == SLOT_INSYNC)
         return false;
     slot_set(s, slot, SLOT_INSYNC);
@@ -496,7 +499,7 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
     (void)shard_settle(t, s, report->copies);
     shard_changed(t, s, version);
     if (report->kind == REPORT_LEFT)
-        s->move.outgoing = report->target; /* it reads no more: those who stay need no fence */
+        s->move.outgoing = report->target; /* it serves no reads, so the others need no fence */
     return true;
 }
 
@@ -511,7 +514,7 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copie
         return false;
     if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))
         return false;
-    /* One that could not be filled has no free space, and is not to get its share back. */
+    /* A SYNCING target is replaced for lack of space, so it must not get its share back. */
     bool was_lost = slot->state == SLOT_OFFLINE;
     slot_give(s, slot, new_target);
     shard_target_of(t, old_target)->rebalance =

@@ -9,7 +9,8 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-/* The whole table goes in one answer: what its rows take at most, as messages.tbl has them. */
+/* The whole table must fit into one reply. These are the largest sizes of its records in
+ * messages.tbl. */
 enum {
     TARGET_ROW = 4 + 16 + 3 * (2 + TARGET_TEXT_MAX) + 1 + 8 + 4 + 1 + 1 + 1,
     SHARD_ROW = 1 + 4 + 8 + 4 + MOVE_PACKED_SIZE + FORGOT_PACKED_SIZE + 1, /* and its slots */
@@ -102,7 +103,7 @@ size_t shard_pack_row(const struct shard *s, unsigned copies, uint8_t ret_bytes[
     return any ? size + past_size(copies) : size;
 }
 
-/* The sizes with and without the parts behind the slots and a past all differ. */
+/* Each combination of the optional parts has another size, so the size says which are present. */
 int shard_unpack_row(struct slice bytes, unsigned copies, struct shard *ret_shard)
 {
     size_t slots_size = (size_t)copies * SLOT_PACKED_SIZE, past = past_size(copies);
@@ -196,7 +197,7 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
 
 int shard_table_put_target(struct shard_table *t, const struct target *target)
 {
-    unsigned at = t->target_count; /* they mostly come in their order */
+    unsigned at = t->target_count; /* targets mostly arrive in ascending order */
     while (at > 0 && t->targets[at - 1].id >= target->id)
         at--;
     if (at < t->target_count && t->targets[at].id == target->id) {
@@ -269,7 +270,7 @@ static bool move_is_sane(const struct shard_table *t, const struct shard *s, uns
            shard_table_target(t, s->move.incoming);
 }
 
-/* Nothing of an answer is taken over before all its rows were looked at. */
+/* Decodes and validates one row. shard_table_update validates all rows before it applies any. */
 static int read_shard(const struct shard_table *t, const struct rec_shard_slots *row,
                       struct shard *ret_shard)
 {
@@ -301,7 +302,7 @@ static int take_shard(struct shard_table *t, const struct rec_shard_slots *row, 
     return shard_table_put_shard(t, row->copies, row->shard, &s);
 }
 
-/* An empty copy of `t`, or of one with another shard_count, with the targets of the answer. */
+/* Builds a table without shards, which has the targets of `t`, updated by those of the reply. */
 static int read_targets(const struct shard_table *t, const struct msg_shard_table_r *m,
                         struct shard_table *ret_targets)
 {
@@ -316,7 +317,7 @@ static int read_targets(const struct shard_table *t, const struct msg_shard_tabl
     return status;
 }
 
-/* Of an answer that names all targets: what it does not name was removed, and no shard holds it. */
+/* Drops the targets that a complete reply does not list, unless a shard still has them. */
 static void drop_removed(struct shard_table *t, const struct msg_shard_table_r *m)
 {
     for (unsigned i = t->target_count; i-- > 0 && t->target_count > m->targets.count;) {

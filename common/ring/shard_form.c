@@ -7,7 +7,7 @@
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
 
-/* What cannot be split is a host without a rack and a zone. */
+/* A text that does not parse counts as a host name, without rack and zone. */
 static struct placement_domain domain_of(const char *text)
 {
     struct placement_domain domain = {{0}, {0}, {0}};
@@ -40,8 +40,8 @@ struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weigh
 
 /* ---- forming ---- */
 
-/* By a placement plan. Frozen: metaservers replay it from their logs, and must come to the same
- * (test-common-ring, plan_form_never_changes). */
+/* Assigns all slots by a placement plan. The result must never change, because metaservers replay
+ * it from their logs (test-common-ring, plan_form_never_changes). */
 static int assign(const struct shard_table *t, unsigned copies, uint32_t *ids)
 {
     uint32_t *weights = xcalloc(t->target_count + 1, sizeof *weights);
@@ -56,7 +56,7 @@ static int assign(const struct shard_table *t, unsigned copies, uint32_t *ids)
     return status;
 }
 
-/* Who took part has its share; who was away shall get it later. */
+/* Marks the targets that took no part in the new table, so that they get their share later. */
 static void note_shares(struct shard_table *t, unsigned copies)
 {
     bool is_first = true;
@@ -98,7 +98,7 @@ bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies
         return false;
     uint64_t above = version;
     for (uint32_t i = 0; i < t->shard_count; i++) {
-        uint64_t last = t->shards[copies][i].epoch + 1; /* by which its members leave it */
+        uint64_t last = t->shards[copies][i].epoch + 1; /* the epoch in which its members leave */
         above = last > above ? last : above;
     }
     free(t->shards[copies]);

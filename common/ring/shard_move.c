@@ -1,7 +1,6 @@
-/* A slot of the shard table goes to another target while its own is well: the incoming target is
- * filled, becomes in sync as one member more, and the outgoing one leaves when it says that it has
- * stopped reading. So no write waits for a lease to run out, and at no time are there fewer good
- * copies than before. */
+/* Moves an in-sync slot to another target. The incoming target is filled, and becomes an additional
+ * in-sync member. The outgoing target leaves when it reports that it serves no more reads. So no
+ * write waits for a lease to expire, and the number of good copies never drops. */
 #include "common/base/check.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
@@ -64,7 +63,7 @@ void move_revert(struct shard *s, unsigned copies, bool again)
 {
     slot_set(s, outgoing_slot(s, copies), SLOT_INSYNC);
     s->move.state = SLOT_SYNCING;
-    s->move.chunks = s->move.bytes = 0; /* what it will hold when it is filled again counts */
+    s->move.chunks = s->move.bytes = 0; /* the next REPORT_SYNCED counts them again */
     if (!again)
         s->move = (struct shard_move){0};
 }

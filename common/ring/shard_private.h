@@ -1,4 +1,4 @@
-/* What the parts of the shard table's changes share. */
+/* Internal functions of the shard_*.c files, which change the shard table. */
 #ifndef CAIRN_RING_SHARD_PRIVATE_H
 #define CAIRN_RING_SHARD_PRIVATE_H
 
@@ -14,29 +14,33 @@ static inline bool slot_is_good(const struct slot *slot)
 void slot_set(const struct shard *s, struct slot *slot, enum slot_state to);
 /* A slot that is not in sync gets another target, SYNCING. */
 void slot_give(const struct shard *s, struct slot *slot, uint32_t to);
-/* Notes it for the change that is being made: before shard_changed. */
+/* Records in s->left that a slot has left `target` by the current change. Call it before
+ * shard_changed. */
 void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t bytes);
-/* Raises the epoch. Whoever left by the change before is forgotten. */
+/* Completes a change: raises the epoch and the versions, and clears move.outgoing of a finished
+ * move. */
 void shard_changed(struct shard_table *t, struct shard *s, uint64_t version);
-/* After each change of what rec_target_info has: else nobody is told. */
+/* Call it after each change of a field of rec_target_info. Else partial replies omit the target. */
 void target_changed(struct shard_table *t, struct target *target, uint64_t version);
-/* Up, and nobody wants it empty: a plan that is older than a drain must not fill it again (D18). */
+/* True if the target is up and not draining. A plan that is older than a drain must not fill the
+ * target again (D18). */
 bool target_may_receive(const struct shard_table *t, uint32_t id);
-/* Where members in sync differ, the lower ones go (B4). */
+/* Only the in-sync members with the highest rank stay in sync. So a slow target keeps serving where
+ * it has the last good copy (B4). */
 enum target_rank { RANK_DOWN, RANK_ASIDE, RANK_UP };
 enum target_rank target_rank(const struct shard_table *t, uint32_t id);
 bool target_is_up(const struct shard_table *t, uint32_t id); /* RANK_UP */
-/* The highest of the members in sync other than `target`, the incoming one included. DOWN: nobody
- * has the data now. */
+/* The highest rank among the in-sync members other than `target`, the incoming one included.
+ * RANK_DOWN: none of them is up. */
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
                                   unsigned copies, uint32_t target);
-/* shard_table_target, to be changed. */
+/* As shard_table_target, but not const. */
 struct target *shard_target_of(struct shard_table *t, uint32_t id);
-/* NULL when it has none. */
+/* The target's slot in the shard, or NULL. */
 struct slot *shard_slot_of(struct shard *s, unsigned copies, uint32_t target);
 /* Makes the states of the slots fit those of their targets; true when something changed. */
 bool shard_settle(const struct shard_table *t, struct shard *s, unsigned copies);
-/* NULL unless it is formed and has this epoch. */
+/* The shard, if it is formed and has this epoch; else NULL. */
 struct shard *shard_at_epoch(struct shard_table *t, unsigned copies, uint32_t shard,
                              uint64_t epoch);
 /* A slot that became in sync goes behind the other in-sync ones: its predecessors may hold
@@ -49,25 +53,26 @@ void shard_move_behind(struct shard *s, unsigned copies, struct slot *joined);
 struct comeback {
     uint32_t target;
     bool was_away;       /* it registers; else it is merely no longer put aside */
-    bool is_new_process; /* or knows as little as one: its disk went back */
+    bool is_new_process; /* also set if its disk went back */
     bool has_forgotten;  /* it has lost its page cache */
     bool went_back;
-    bool is_restored; /* with went_back: it is the disk of before it went back the last time */
+    bool is_restored; /* with went_back: the right disk has returned, after an older one */
 };
-/* Compares the label of a target that registers with what the log knows of it. Sets the last two
- * of `c`. */
+/* Compares the label of a target that registers with what the log knows of it. Sets c->went_back
+ * and c->is_restored. */
 void disk_register(const struct shard_table *t, struct target *target, uint64_t version,
                    uint64_t flushed_index, struct comeback *c);
-/* The target has just become the only one in sync. */
+/* The target has just become the authority. Makes the complete members its witnesses. */
 bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
                  const struct comeback *c);
 /* REPORT_WRITES or REPORT_COMPARED, of an in-sync member in the present epoch. */
 bool proof_report(struct shard *s, enum shard_report_kind kind);
-/* For the slots in which the target was in sync last, and is not now. */
+/* Updates the marks of the slots in which the returning target was last in sync, and is not now. */
 bool marks_register(struct shard *s, unsigned copies, const struct comeback *c);
-/* Nothing is expected any more of targets that were removed. */
+/* Clears the marks of removed targets, so that the shard does not wait for them. */
 bool marks_remove(const struct shard_table *t, struct shard *s, unsigned copies);
-/* What follows from the marks; part of each change. */
+/* Clears marks that no longer apply, and raises forgot_epoch for a witness that has lost its page
+ * cache. Part of each change. */
 void marks_settle(struct shard *s);
 
 /* ---- moves (shard_move.c); each true when something changed ---- */
@@ -76,15 +81,17 @@ void marks_settle(struct shard *s);
 void move_finish(struct shard *s, unsigned copies);
 /* The outgoing target keeps its slot, in sync. `again`: the incoming one is filled again. */
 void move_revert(struct shard *s, unsigned copies, bool again);
-/* Targets' states have changed: the incoming target in sync, or the one it follows, may be gone.
- * Nothing happens while nobody in sync is up. Before the slots are looked at. */
+/* Ends a move whose incoming target is in sync, if either target ranks below the best in-sync
+ * member: reverts it for the incoming target, finishes it for the outgoing one. Call it before the
+ * slots are settled. */
 bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned copies);
-/* A slot lacks its copy while another one's target is about to leave: the incoming target takes the
- * empty slot, and nobody leaves. Where that slot's own target is being filled it becomes the
- * incoming one. After the slots. */
+/* If a slot lacks its copy while a target is about to leave, the incoming target takes that slot,
+ * and the outgoing target stays. A target that was being filled in that slot becomes the incoming
+ * one. Call it after the slots are settled. */
 bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned copies);
 /* Slots or targets have changed: an incoming target that is being filled takes the slot at once
- * when that is not in sync any more, and is dropped when it is down itself. After the slots. */
+ * when that is not in sync any more, and is dropped when it is down itself. Call it after the slots
+ * are settled. */
 bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned copies);
 /* A report about the incoming target, or about a leaving one. */
 bool move_report(const struct shard_table *t, struct shard *s,

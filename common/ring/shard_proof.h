@@ -1,5 +1,5 @@
-/* What the marks of a shard's slots add up to (shard_table.h, docs/internals/authority.md). By
- * itself, for the replication core, which sees no table. */
+/* A summary of the marks of a shard's slots (shard_table.h, docs/internals/authority.md). It has
+ * its own header because the replication core sees no shard table. */
 #ifndef CAIRN_RING_SHARD_PROOF_H
 #define CAIRN_RING_SHARD_PROOF_H
 
@@ -8,8 +8,8 @@
 struct shard_proof {
     unsigned present, away;   /* witnesses that are SYNCING, and that are OFFLINE */
     bool is_early, went_back; /* the authority's marks */
-    bool has_complete;        /* nothing may be acknowledged before REPORT_WRITES has ended that */
-    bool waits;               /* for a witness or an operator: the shard serves and fills nobody */
+    bool has_complete; /* a slot is SLOT_COMPLETE: acknowledge nothing before REPORT_WRITES */
+    bool waits;        /* for a witness or an operator; no requests or resyncs meanwhile */
 };
 
 #endif

@@ -1,7 +1,7 @@
-/* Targets leave the table for good: empty ones at once; of those that are lost with what they hold
- * the slots are given up, by an operator's word only. This is the one place where a copy that is
- * not in sync becomes the authority (D19), or where slots start again without their data; chunks
- * that are not there are errors afterwards, never zeros (D8). */
+/* Removes targets from the table for good. An empty target goes at once. A lost target's slots are
+ * given up only on the operator's command. Only here can a copy that is not in sync become the
+ * authority (D19), or a shard start again without its data. Reading a missing chunk is then an
+ * error, never zeros (D8). */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -22,7 +22,7 @@ static bool is_listed(const struct shard_removal *r, uint32_t id)
     return false;
 }
 
-/* ---- what refuses ---- */
+/* ---- checks ---- */
 
 static bool has_heir(const struct shard_table *t, const struct shard_removal *r)
 {
@@ -78,9 +78,9 @@ static void prefer(const struct shard_table *t, struct candidate *best, uint32_t
         *best = (struct candidate){target, held_epoch};
 }
 
-/* Who was in sync last lacks the least. One that never was holds a part, newer or not. Whose slot
- * was given away still has its copy while the slot waits for the data: no chunkserver removes what
- * it has left before the shard is whole. A failed disk is not waited for. */
+/* Chooses the copy that was in sync last, since it lacks the fewest writes. A copy that was never
+ * in sync is only partial. A target whose slot was given away counts while that slot is not filled,
+ * because it keeps its strays until the shard is whole; but not if its disk has failed. */
 static struct candidate best_copy(const struct shard_table *t, const struct shard *s,
                                   unsigned copies)
 {
@@ -96,7 +96,8 @@ static struct candidate best_copy(const struct shard_table *t, const struct shar
     return best;
 }
 
-/* Its own slot; else one that is lost, so that whoever is being filled stays a member. */
+/* The slot for the new authority: its own, else preferably that of a removed target, so that a
+ * target that is being filled stays a member. */
 static struct slot *slot_for(const struct shard_table *t, struct shard *s, unsigned copies,
                              uint32_t id)
 {
@@ -135,10 +136,10 @@ static bool has_slot(const struct shard *s, unsigned count, uint32_t id)
     return false;
 }
 
-/* Slots on targets that are up, other hosts first; from another target on for each shard, so that
- * they spread. Only the first is in sync: what it may still have of the shard from earlier times
- * becomes the contents of all, or nothing does. What is too few stays with those that are lost, for
- * the planner. The choice is replayed from logs: it must never change. */
+/* Restarts a shard that has lost all copies, on targets that are up. Prefers distinct hosts, and
+ * starts at another target for each shard, to spread the load. Only the first slot is in sync: any
+ * old chunks that its target has become the shard's contents. If targets are too few, the remaining
+ * slots are left to the planner. The choice is replayed from logs: it must never change. */
 static void begin_anew(const struct shard_table *t, struct shard *s, unsigned copies,
                        uint32_t number)
 {

@@ -20,7 +20,8 @@ static uint32_t first_unused_id(const struct shard_table *t)
     return next > t->target_next ? next : t->target_next;
 }
 
-/* What only the state machine knows is not in a table that a target has kept. */
+/* The table comes from a target's disk, and lacks the fields that only the state machine knows.
+ * This fills them in, and marks the target down. */
 static void restore_target(const struct shard_table *t, const struct shard_table *backup,
                            struct target *target)
 {

@@ -24,13 +24,13 @@ struct shard_proof shard_proof(const struct shard *s)
     return proof;
 }
 
-/* The target that the marks of a slot speak of. */
+/* The target that the marks of a slot describe. */
 static uint32_t last_holder(const struct slot *slot)
 {
     return slot->instead_of ? slot->instead_of : slot->target;
 }
 
-/* Also a disk that has failed may be mounted again. */
+/* True unless the target was removed. Even a failed disk may be mounted again. */
 static bool may_return(const struct shard_table *t, uint32_t id)
 {
     const struct target *target = shard_table_target(t, id);
@@ -64,7 +64,8 @@ void marks_settle(struct shard *s)
     struct shard_proof proof = shard_proof(s);
     if (proof.present + proof.away == 0)
         (void)unmark_all(s, SLOT_EARLY);
-    /* H1: a chunk of such a witness may win, and lack writes that were acknowledged. */
+    /* A witness that has lost its page cache may have the highest version of a chunk, and yet lack
+     * acknowledged writes. A later fsync must learn that (H1). */
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         const struct slot *slot = &s->slot[i];
         if ((slot->marks & SLOT_WITNESS) && (slot->marks & SLOT_FORGOT) &&
@@ -105,8 +106,8 @@ bool marks_remove(const struct shard_table *t, struct shard *s, unsigned copies)
 void disk_register(const struct shard_table *t, struct target *target, uint64_t version,
                    uint64_t flushed_index, struct comeback *c)
 {
-    /* The wrong disk cannot have such a number: it had a lower one, and has heard of later entries
-     * only. */
+    /* Only the right disk has an index in this range. The older disk came with a lower one, and has
+     * since seen only entries beyond the range. */
     c->is_restored = flushed_index >= target->right_from && flushed_index < target->right_before;
     c->went_back = c->is_restored || flushed_index < target->flushed_index;
     if (c->is_restored) {
@@ -119,7 +120,8 @@ void disk_register(const struct shard_table *t, struct target *target, uint64_t 
     }
     if (c->went_back)
         target->faults |= DISK_WENT_BACK;
-    /* An index that the log has not reached is from before the metadata was put back (D4). */
+    /* Ignore an index that the log has not reached: it is from before a restore of the metadata
+     * (D4). */
     if (flushed_index < version)
         target->flushed_index = flushed_index;
 }
@@ -153,7 +155,8 @@ bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
     CHECK(authority != NULL && slot_is_good(authority));
     while (give_one_back(t, s, copies))
         changed = true;
-    /* H3: the process before may have written to chunks that this one does not find. */
+    /* The authority's previous process may have written chunks that this one does not find. Its
+     * witnesses may hold old copies of them, so only complete members are asked (H3). */
     if (c->is_new_process)
         (void)unmark_all(s, SLOT_WITNESS);
     for (unsigned i = 0; i < copies; i++) {
@@ -164,8 +167,8 @@ bool proof_begin(const struct shard_table *t, struct shard *s, unsigned copies,
         authority->marks |= SLOT_EARLY;
         changed = true;
     }
-    /* Nothing was acknowledged under the mark, so the right disk has all. Elsewhere it is old now.
-     */
+    /* The shard acknowledged nothing while it had SLOT_WENT_BACK, so the right disk has all its
+     * writes. In a shard without the mark, that disk is now out of date. */
     if (c->is_restored && (authority->marks & SLOT_WENT_BACK))
         (void)unmark(authority, SLOT_WENT_BACK);
     else if (c->went_back)
@@ -188,7 +191,7 @@ bool proof_report(struct shard *s, enum shard_report_kind kind)
 
 /* ---- commands ---- */
 
-/* Calls `change` for each shard in which the target's slot has this mark. */
+/* Clears `mark` from all slots of the target, and calls `change` (may be NULL) for those shards. */
 static bool change_marked(struct shard_table *t, uint64_t version, uint32_t target, unsigned mark,
                           void (*change)(const struct shard_table *, struct shard *))
 {
@@ -216,7 +219,8 @@ bool shard_table_end_wait(struct shard_table *t, uint64_t version, uint32_t id,
            change_marked(t, version, id, SLOT_EARLY, NULL);
 }
 
-/* No complete copy is to be had. One that left earlier may still be newer than the disk. */
+/* No complete copy is available. Members that were in sync earlier become witnesses, since they may
+ * be newer than the disk that went back. */
 static void take_what_is_left(const struct shard_table *t, struct shard *s)
 {
     s->forgot_epoch = s->epoch + 1;

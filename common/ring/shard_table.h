@@ -48,28 +48,29 @@ struct target {
     uint64_t incarnation; /* of the process that registered last */
     uint32_t weight;      /* RING_WEIGHT_MEAN = mean */
     enum target_admin admin;
-    bool rebalance; /* joined, lost slots while it was away, or weighs otherwise: its load does not
-                     * fit its weight yet */
-    bool aside;     /* much slower than the others (B3 to B5) */
-    bool full;      /* new files begin elsewhere, where they can; only the state machine knows it */
-    /* Of TARGET_MAINTENANCE, else 0; only the state machine knows them. It ends so long after its
-     * command, whose version tells one maintenance from the next; 0 ms = no end. */
+    /* Its load does not fit its weight yet: it has joined, lost slots while it was down, or got
+     * another weight. */
+    bool rebalance;
+    bool aside; /* much slower than the others (B3 to B5) */
+    bool full;  /* new files begin elsewhere, where they can; only the state machine knows it */
+    /* For TARGET_MAINTENANCE, else 0: the duration (0 = no end), and the version of the command
+     * that began it. Only the state machine knows them. */
     uint64_t maintenance_ms, maintenance_version;
-    /* Of the last change that others are told of. Only the state machine knows it, and does not
-     * store it: see shard_table.known_since. */
+    /* The version of the last change that shard_table_encode sends. Only the state machine knows
+     * it, and does not store it: see shard_table.known_since. */
     uint64_t changed_version;
-    /* Only the state machine knows the rest. The label of its disk has had this number: a disk
-     * that registers with a lower one went back in time. */
+    /* Only the state machine knows the fields from here on. This is the last known index in the
+     * disk's label. A disk that registers with a lower one went back in time. */
     uint64_t flushed_index;
-    uint64_t right_from, right_before; /* it went back: the right disk has a number in this range */
+    uint64_t right_from, right_before; /* after it went back: the range of the right disk's index */
     uint8_t faults;                    /* enum disk_faults, until an operator has seen them */
 };
 
 /* What decides which copy counts after all in-sync members were down (docs/internals/authority.md).
  * The bits share a byte with the state of the slot. */
 enum slot_marks {
-    /* Of a slot that is not in sync. They speak of the target that was in sync there last, which
-     * is `instead_of` if the slot was given away. */
+    /* Of a slot that is not in sync. They describe the target that was in sync there last, which is
+     * `instead_of` if the slot was given away. */
     SLOT_COMPLETE = 1u << 2, /* no write or sync was acknowledged without it */
     SLOT_WITNESS = 1u << 3,  /* it was complete when the authority returned, and was not compared */
     SLOT_FORGOT = 1u << 4,   /* it has lost its page cache since it was in sync */
@@ -84,25 +85,26 @@ struct slot {
     enum slot_state state;
     uint8_t marks; /* enum slot_marks */
     /* 0 while the slot is in sync. Only the state machine knows them. */
-    uint32_t instead_of; /* whose slot it was when it was given away: until its data is here */
-    uint64_t left_epoch; /* held_epoch of that one, which keeps its copy so long */
+    uint32_t instead_of; /* the slot's former target, until the new one is filled */
+    uint64_t left_epoch; /* held_epoch of `instead_of`, which keeps its copy until then */
     uint64_t held_epoch; /* of the shard when this target was last in sync; 0 = never */
 };
 
 /* A slot on its way to another target. SYNCING: the incoming one is being filled beside the slot,
- * which is INSYNC. INSYNC: it has everything, and the slot is LEAVING until its target says that it
- * has stopped reading. At most one slot of a shard moves at a time. */
+ * which is INSYNC. INSYNC: it has everything, and the slot is LEAVING until its target reports that
+ * it serves no more reads. At most one slot of a shard moves at a time. */
 struct shard_move {
     uint32_t incoming; /* 0 = no slot moves */
-    uint32_t outgoing; /* the target of the slot; without an incoming one: who left by the last
-                        * change, having said that it reads no more */
+    /* The slot's target. If `incoming` is 0: the target that left in the last change, after it
+     * reported that it serves no more reads. */
+    uint32_t outgoing;
     enum slot_state state;
     uint64_t chunks, bytes; /* INSYNC: as its source counted; only the state machine knows them */
 };
 
-/* A slot has really left a target: the one that took it has everything. */
+/* Records that a slot has finally left a target: its new target is in sync. */
 struct shard_left {
-    uint64_t epoch; /* that it brought: it was by the last change if this is the shard's */
+    uint64_t epoch; /* after that change; equals the shard's if it was the last change */
     uint32_t target;
     uint64_t chunks, bytes;
 };
@@ -111,26 +113,27 @@ struct shard {
     uint64_t epoch; /* 0 = not formed */
     uint64_t changed_version;
     /* The copy that was the authority in this epoch may have lacked writes of earlier epochs that
-     * were acknowledged and not synced: its machine had lost power, or what was left was taken.
-     * 0 = never. */
+     * were acknowledged and not synced: its machine had lost power, or the operator accepted a
+     * loss. 0 = never. */
     uint64_t forgot_epoch;
     struct slot slot[COPIES_MAX];
     struct shard_move move;
-    struct shard_left left; /* for who applied the change; kept nowhere */
+    struct shard_left left; /* for the caller that applied the change; not stored */
 };
 
 struct shard_table {
     uint64_t version; /* of the last change */
-    /* The targets' changed_version tell all that has happened to targets after this version. It
-     * rises when one is dropped, and when the table is read from the database. */
+    /* The targets' changed_version fields cover all changes after this version. It rises when a
+     * target is dropped, and when the table is read from the database. */
     uint64_t known_since;
     uint32_t shard_count;
     uint32_t target_next; /* the first id that was never given out; 0 = the last one's successor */
     unsigned target_count, target_capacity;
     struct target *targets;               /* ascending ids */
     struct shard *shards[COPIES_MAX + 1]; /* by copies: shard_count each, or NULL when not formed */
-    /* 0 = never given up. Else no epoch that the table had is above it, and each is that it will
-     * have; elsewhere than in the state machine it only says that the table is gone. */
+    /* By copies; 0 = that table was never given up. Else its old epochs are at most this number,
+     * and its future epochs are above it. Outside the state machine it only says that the table is
+     * gone. */
     uint64_t unformed[COPIES_MAX + 1];
 };
 
@@ -141,25 +144,27 @@ void shard_table_release(struct shard_table *t);
 
 /* NULL when there is none. Valid until the next change of the table. */
 const struct target *shard_table_target(const struct shard_table *t, uint32_t id);
-/* Others that are up, in other servers than `target` and `self` (0 = nobody), at most `max`: they
- * could relay a connection between these two. Not the same ones for all. */
+/* Finds up to `max` targets that could relay a connection between `self` (0 = none) and `target`.
+ * They are up, and on other machines than these two. The choice varies by pair, to spread the load.
+ * Returns their count. */
 unsigned shard_table_others(const struct shard_table *t, uint32_t target, uint32_t self,
                             const struct target **ret_others, unsigned max);
-/* On one machine: their addresses are the same but for the port. NULL is nowhere. */
+/* True if both targets are on one machine: their addresses differ at most in the port. False if `a`
+ * is NULL. */
 bool target_is_same_place(const struct target *a, const struct target *b);
-/* What it weighs on the ring: nothing while it is drained, or when it was removed. */
+/* The target's weight on the ring; 0 while it is draining, or if it was removed. */
 uint32_t target_ring_weight(const struct target *target);
-/* NULL also when it was removed. */
+/* NULL if the uuid is unknown, or its target was removed. */
 const struct target *shard_table_target_by_uuid(const struct shard_table *t,
                                                 const struct uuid *uuid);
-/* The hash ring of its targets, with the zones, racks and hosts that their `host` tells (a text
- * that placement_domain_parse refuses is a host); weights[target_count] by their order. The caller
- * destroys it. */
+/* Builds the hash ring of the table's targets. Zones, racks and hosts come from their `host`; a
+ * text that placement_domain_parse refuses is a host name. `weights` has the order of t->targets.
+ * The caller destroys the ring. */
 struct ring *shard_table_ring(const struct shard_table *t, const uint32_t *weights);
 /* NULL when that table is not formed or the number is out of range. */
 const struct shard *shard_table_shard(const struct shard_table *t, unsigned copies, uint32_t shard);
-/* The table was given up: whatever is still there of its shards belongs to nobody. False for one
- * that was never formed, of which nothing is known. */
+/* True if the table for `copies` was given up, so that its remaining chunks belong to no file.
+ * False if it was never formed: then nothing is known about such chunks. */
 bool shard_table_is_gone(const struct shard_table *t, unsigned copies);
 
 /* One chain in write order. */
@@ -178,14 +183,16 @@ struct chain_view shard_table_chain(const struct shard_table *t, unsigned copies
 /* Whether the target has a slot of the shard, or is on its way into one, and its state there. */
 bool shard_has_member(const struct shard *s, unsigned copies, uint32_t target,
                       enum slot_state *ret_state);
-/* Whether a shard of any table has one of these (ascending) as a member, on its way in or out. */
+/* True if any shard has one of these targets (ascending ids) in a slot, or as its incoming
+ * target. */
 bool shard_table_holds(const struct shard_table *t, const uint32_t *targets, unsigned count);
-/* Whether a slot that one of these had still waits for its data at the target that has it now. */
+/* True if a former slot of one of these targets (ascending ids) is not yet filled at its new
+ * target. */
 bool shard_table_owes(const struct shard_table *t, const uint32_t *targets, unsigned count);
 /* INSYNC or LEAVING: it has every acknowledged write. */
 bool shard_has_in_sync(const struct shard *s, unsigned copies, uint32_t target);
 
-/* What its marks add up to. */
+/* Summarises the marks of the shard's slots. */
 struct shard_proof shard_proof(const struct shard *s);
 /* Whether a slot of the target has SLOT_WENT_BACK: nothing has vouched for that shard yet. */
 bool shard_table_has_went_back(const struct shard_table *t, uint32_t target);
@@ -197,9 +204,10 @@ bool shard_table_has_went_back(const struct shard_table *t, uint32_t target);
 struct target_registration {
     struct uuid uuid;
     uint64_t incarnation;
-    uint64_t memory_since;  /* incarnation since which nothing acknowledged was lost with a page
-                               cache: by the machine's start, or the disk's mount */
-    uint64_t flushed_index; /* of its label */
+    /* The incarnation since which the target has lost no page cache, by a reboot or a new mount of
+     * its disk. */
+    uint64_t memory_since;
+    uint64_t flushed_index;           /* of its label */
     struct slice name, address, host; /* longer than TARGET_TEXT_MAX - 1: -ERR_NAME_TOO_LONG */
     uint32_t weight;                  /* of a target that is new; a known one keeps its own */
     uint64_t epoch_min; /* of a new process: the epochs that its shards get are above this */
@@ -213,57 +221,55 @@ int shard_table_register(struct shard_table *t, uint64_t version,
 /* return_wait is over for this process: its shards go on without the witnesses that are away. */
 bool shard_table_end_wait(struct shard_table *t, uint64_t version, uint32_t target,
                           uint64_t incarnation);
-/* What the leader has learned about a disk; false for another process than the one that is up. No
- * shard changes, nor does the table's version. */
+/* Records what the leader has learned about a disk. False unless the target is up with this
+ * incarnation. No shard changes, nor does the table's version. */
 bool shard_table_note_disk(struct shard_table *t, const struct rec_disk_news *news);
 /* An operator has seen the faults of this disk. Shards that wait because it went back take the best
  * of what is left, and so may lose data (D19). False: it has no faults. */
 bool shard_table_accept(struct shard_table *t, uint64_t version, uint32_t target);
-/* The leases of these targets (with these incarnations; others are skipped) have run out. Those
- * that went together are given together: where all in-sync targets of a shard are gone they all
- * stay in sync, and the first one to return is the authority. */
+/* Marks targets down whose leases have expired; skips those with another incarnation. Pass targets
+ * that failed together in one call. If all in-sync targets of a shard are down, they all stay in
+ * sync, and the first to return is the authority. */
 bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t *targets,
                          const uint64_t *incarnations, unsigned count);
 /* The target's disk has failed: as offline, and it gets no new slots until it registers again. */
 bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t target);
-/* These live, and are much slower than the others: they count as down wherever another copy is in
- * sync, and nowhere else (B4). Or they are as quick as the others again. False: they were so
- * already, or are unknown. */
+/* Puts slow targets aside, or takes them back. Such a target counts as down only where another copy
+ * is in sync, so the last good copy is never given up (B4). False if no target changed. */
 bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32_t *targets,
                            unsigned count, bool aside);
-/* What an operator wants of a target; 0 also when it is so already, -ERR_NO_ENTRY. Moves that are
- * not in sync yet are given up when they leave a target that is drained no longer, and when they
- * fill one that shall be empty; one that was drained shall get its share again. */
+/* Sets a target's admin state. Returns 0, also without a change, or -ERR_NO_ENTRY. Moves that are
+ * not in sync yet are cancelled: into the target when its drain begins, out of it when its drain
+ * ends. After a drain the target is marked to get its share again. */
 int shard_table_set_admin(struct shard_table *t, uint64_t version, uint32_t target,
                           enum target_admin admin);
-/* Its weight on the ring, whether slots shall move until its load fits, whether it is full; false
- * for an unknown target. */
+/* Sets a target's `weight`, `rebalance` and `full`. False for an unknown target. */
 bool shard_table_set_weight(struct shard_table *t, uint64_t version,
                             const struct rec_target_weight *w);
-/* The same for TARGET_MAINTENANCE; again: it lasts so long from now on. */
+/* Puts a target into maintenance for `for_ms` from now, also if it is in maintenance already; 0 =
+ * no end. Returns 0 or -ERR_NO_ENTRY. */
 int shard_table_set_maintenance(struct shard_table *t, uint64_t version, uint32_t target,
                                 uint64_t for_ms);
 /* Assigns the slots of a table with `copies` copies among the targets that are up; all in sync,
  * because all are empty. -ERR_EXISTS when formed already, -ERR_NO_SPACE when too few are up. */
 int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies);
-/* Gives up the table, which nobody uses. One that is formed later has other epochs, so that no late
- * word about a shard of this one fits it. False when it is not formed. */
+/* Gives up the unused table for `copies`. If it is formed again it gets higher epochs, so that no
+ * late message about the old table applies. False if it is not formed. */
 bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies);
-/* What a chain member reports about `target` for exactly this epoch: REPORT_SYNCED by the source,
- * REPORT_OUT_OF_SYNC and REPORT_SILENT by anyone in sync, REPORT_LEFT by a leaving target about
- * itself, REPORT_WRITES by anyone in sync and REPORT_COMPARED by the authority about the shard. */
+/* Applies a member's report, if it names the current epoch. REPORT_SYNCED comes from the resync's
+ * source, REPORT_LEFT from the leaving target, and REPORT_COMPARED from the authority. Any in-sync
+ * member may send REPORT_OUT_OF_SYNC, REPORT_SILENT and REPORT_WRITES. */
 bool shard_table_report(struct shard_table *t, uint64_t version,
                         const struct rec_shard_report *report);
-/* An in-sync slot whose target is up shall go to `incoming`, which is up and has no slot of the
- * shard. It is filled first; the slot is as good as before until then. No fence is ever needed: the
- * outgoing target stays a member that every write reaches until it says itself that it reads no
- * more. */
+/* Starts to move an in-sync slot to `incoming`. Both targets must be up, and `incoming` must have
+ * no slot of the shard. The slot stays in sync while `incoming` is filled. No fence is needed: the
+ * outgoing target gets every write until it reports that it serves no more reads. */
 bool shard_table_move(struct shard_table *t, uint64_t version, unsigned copies, uint32_t shard,
                       uint64_t epoch, uint32_t outgoing, uint32_t incoming);
-/* What the planner wants of one slot: a new target at once when it is not in sync, a move when it
- * is, the end of its move when new_target is 0. */
+/* Applies the planner's decision for one slot: replaces its target if it is not in sync, else
+ * starts a move. new_target 0 cancels the move. */
 bool shard_table_change(struct shard_table *t, uint64_t version, const struct rec_slot_change *c);
-/* While the incoming target is not in sync yet the move can be given up. */
+/* Cancels a move whose incoming target is not in sync yet. */
 bool shard_table_move_cancel(struct shard_table *t, uint64_t version, unsigned copies,
                              uint32_t shard, uint64_t epoch);
 /* An OFFLINE slot, or a SYNCING one whose target has no space for it, gets another target, which
@@ -280,27 +286,29 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned copie
  * uuid is a new target when it registers again: nothing that it has is ever taken for in sync. */
 
 struct shard_removal {
-    const uint32_t *targets; /* known ones */
+    const uint32_t *targets; /* ids that are in the table */
     unsigned count;
-    bool data_loss; /* an operator says that they are gone for ever, with what only they held */
+    bool data_loss; /* the operator gives up the data that only these targets hold */
 };
-/* -ERR_REFUSED: one of them holds something, or what it had is not in sync elsewhere yet; with
- * data_loss only while it is up. -ERR_NO_SPACE: a shard would be on nobody. */
+/* Checks whether the targets may be removed. -ERR_REFUSED: a target has a slot, or a former slot of
+ * it is not in sync yet; data_loss overrides this unless the target is up. -ERR_NO_SPACE: a shard
+ * would have no target left. */
 int shard_table_check_removal(const struct shard_table *t, const struct shard_removal *r);
-/* After that check. Where an in-sync slot stays nothing happens to the data. Else the copy that was
- * in sync last becomes the authority, although it lacks writes, also where its slot was given away
- * and is not filled yet; if there is none, the slots start again on others, which know nothing. */
+/* Removes the targets, after that check has passed. A shard that keeps an in-sync slot loses no
+ * data. Else the copy that was in sync last becomes the authority, although it may lack writes.
+ * That can be a copy whose slot was given away and is not filled yet. Without any copy the shard
+ * starts again on other targets. */
 void shard_table_remove(struct shard_table *t, uint64_t version, const struct shard_removal *r);
-/* Forgets one that no shard holds. */
+/* Deletes a target from the table. No shard may have it. */
 void shard_table_drop(struct shard_table *t, uint32_t target);
 
 /* ---- restored metadata (docs/internals/backup.md) ---- */
 
 /* Whether `t` can be a later state of `backup`: no target number means another disk. */
 bool shard_table_may_follow(const struct shard_table *t, const struct shard_table *backup);
-/* `t`, as shard_table_update left it, becomes the table after a cold start: all targets are down,
- * and each shard has forgotten, in an epoch above epoch_min. `version` is above all earlier ones.
- */
+/* Turns `t`, as shard_table_update left it, into the table after a cold start. All targets are
+ * down. Each shard gets an epoch above epoch_min, which is also its forgot_epoch. `version` must be
+ * above all earlier ones. */
 void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,
                          uint64_t epoch_min);
 
@@ -312,14 +320,16 @@ void shard_table_encode(const struct shard_table *t, uint64_t since, struct byte
 /* Takes over a decoded answer: -ERR_PROTOCOL for contents that break the rules; an answer older
  * than what is held is ignored. A table of another shard_count replaces this one. */
 int shard_table_update(struct shard_table *t, const struct msg_shard_table_r *m);
-/* Single rows, for the database of the state machine. Gives the size. */
+/* Converts a shard to and from rec_shard_slots.slots. Pack returns the size; unpack 0 or
+ * -ERR_PROTOCOL. */
 size_t shard_pack_slots(const struct shard *s, unsigned copies,
                         uint8_t ret_bytes[SLOTS_PACKED_MAX]);
 int shard_unpack_slots(struct slice bytes, unsigned copies, struct shard *ret_shard);
-/* The same with what only the state machine knows, where there is something. */
+/* The same for a row of the database, which adds the fields that only the state machine knows. */
 size_t shard_pack_row(const struct shard *s, unsigned copies, uint8_t ret_bytes[SHARD_ROW_MAX]);
 int shard_unpack_row(struct slice bytes, unsigned copies, struct shard *ret_shard);
-/* For a database that is being read: puts a row in place without any rule. */
+/* Insert or replace a target or a shard without checking the rules, as when the database is
+ * loaded. */
 int shard_table_put_target(struct shard_table *t, const struct target *target);
 int shard_table_put_shard(struct shard_table *t, unsigned copies, uint32_t shard,
                           const struct shard *s);

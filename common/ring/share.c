@@ -13,9 +13,9 @@ enum { RATE_BITS = 12 };
 /* A domain of any kind, a single target, or all: a node of the tree. */
 struct node {
     uint32_t above;  /* index of its parent; the root's is its own */
-    uint32_t copies; /* of one shard that may be in it */
-    uint64_t fixed;  /* shares of those in it that are settled */
-    uint64_t weight; /* of those that are not */
+    uint32_t copies; /* how many copies of one shard it may hold */
+    uint64_t fixed;  /* the sum of the shares of its settled members */
+    uint64_t weight; /* the sum of the weights of its other members */
 };
 
 /* Nodes: the root, zones, racks, hosts, members. */
@@ -54,8 +54,8 @@ static uint32_t domain_of(const struct member *m, enum kind kind)
     return kind == KIND_ZONE ? m->zone : kind == KIND_RACK ? m->rack : m->host;
 }
 
-/* The most that stand in the domain while all copies stand as far apart as they can: greedy, as in
- * ring_least_nearness, and in the domain whenever that is as good as elsewhere. */
+/* The most copies of a shard that the domain can hold at the best spread. Chooses greedily, as
+ * ring_least_nearness does, and prefers the domain on a tie. */
 static uint32_t most_copies(const struct ring *r, unsigned copies, enum kind kind, uint32_t domain)
 {
     uint32_t chosen[COPIES_LIMIT], inside = 0;
@@ -100,7 +100,7 @@ static void allot_copies(const struct tree *t, unsigned copies)
 
 /* ---- progressive filling ---- */
 
-/* For each upwards from a member to the root. */
+/* Updates the sums of all nodes from a member up to the root. */
 static void add_up(const struct tree *t, uint32_t node, uint64_t fixed, uint64_t weight,
                    bool remove)
 {
@@ -131,7 +131,8 @@ static bool is_full(const struct tree *t, uint32_t node, uint64_t rate)
     }
 }
 
-/* Settles all that stand in a node which is full first; false when nobody is left. */
+/* Settles the shares of the members below the nodes that fill up first. False if all were
+ * settled. */
 static bool fill_once(const struct tree *t, bool *settled, bool *now, uint64_t *shares)
 {
     uint64_t rate = UINT64_MAX;

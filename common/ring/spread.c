@@ -56,7 +56,7 @@ uint64_t ring_least_nearness(const struct ring *r, unsigned copies)
 
 /* ---- the report ---- */
 
-/* Domains of each kind in which somebody has weight. */
+/* Counts the zones, racks and hosts that have a target with weight. */
 static void count_domains(const struct ring *r, struct placement_spread *spread)
 {
     bool *seen = xcalloc((size_t)3 * r->member_count + 1, sizeof *seen);

@@ -1,4 +1,4 @@
-/* What a cluster tells of its targets, as inputs of a placement. */
+/* The inputs of a placement: failure domains from their texts, and weights from capacities. */
 #include <string.h>
 
 #include "common/base/err.h"

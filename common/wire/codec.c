@@ -270,7 +270,7 @@ struct row {
     enum msg_served_by served_by;
     enum msg_sent_by sent_by;
     bool may_repeat;
-    int session; /* how it names one: 0 or NAMES_x */
+    int session; /* how the message names its session: 0 or NAMES_x */
     int (*reencode)(struct slice body, struct bytes *out);
     int (*inodes)(struct slice body, msg_inode_fn *fn, void *arg, struct bytes *out);
 };
@@ -292,7 +292,7 @@ static const struct row rows[] = {
 
 enum { ROW_COUNT = sizeof rows / sizeof rows[0] };
 
-/* The table stands in ascending order of codes (checked by a test). */
+/* Binary search: the rows are in ascending order of codes, which a test checks. */
 static const struct row *row_of(uint16_t code)
 {
     unsigned low = 0, high = ROW_COUNT;

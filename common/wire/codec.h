@@ -71,28 +71,29 @@ enum msg_sent_by {
     SENT_BY_ANY = SENT_BY_USER | SENT_BY_META | SENT_BY_CHUNK,
 };
 
-/* NULL / false for an unknown code. */
+/* The columns of messages.tbl. An unknown code gives NULL, false or SERVED_BY_REPLY. */
 const char *msg_name(uint16_t code);
 bool msg_is_known(uint16_t code);
 enum msg_served_by msg_served_by(uint16_t code);
 bool msg_may_repeat(uint16_t code);
 /* "client", "tool", "metaserver", "chunkserver", for people. */
 const char *wire_role_name(unsigned role);
-/* May a peer with this enum wire_role ask for it? (S8) */
+/* True if a peer with this enum wire_role may send the message. Without this check a client could
+ * send what only servers may, such as a chain's write (S8). */
 bool msg_may_send(uint16_t code, unsigned role);
-/* Is it made in a session? Then the body begins with the session's number: its first field is a
- * session or a caller (S9). */
+/* True if the request is made in a session. Its first field is then a session or a caller, so its
+ * body begins with the session's number. The leader checks that the sender owns it (S9). */
 bool msg_names_session(uint16_t code);
-bool msg_has_caller(uint16_t code); /* it is a caller */
+bool msg_has_caller(uint16_t code); /* the first field is a caller */
 /* The level that a program needs to understand all of the message: 1 or more. WIRE_LEVEL_UNKNOWN
  * when it has fields that this program does not know. -ERR_PROTOCOL when it cannot be decoded,
  * -ERR_NOT_SUPPORTED for an unknown code. */
 int msg_level(uint16_t code, struct slice body);
 /* Decodes and encodes again into `out`: for round-trip tests and fuzzing. Returns as msg_level. */
 int msg_reencode(uint16_t code, struct slice body, struct bytes *out);
-/* Calls `fn` for each inode that the message names, in its lists too: -ERR_REFUSED when it says no
- * to one. It may change those that stand in fields; `out` (may be NULL) gets the message with them.
- */
+/* Calls `fn` for each inode number in the message, also in its lists. Returns -ERR_REFUSED if `fn`
+ * returns false. `fn` may change the numbers outside lists; the changed message is appended to
+ * `out`, which may be NULL. */
 typedef bool msg_inode_fn(void *arg, uint64_t *inode);
 int msg_each_inode(uint16_t code, struct slice body, msg_inode_fn *fn, void *arg,
                    struct bytes *out);

@@ -1,4 +1,4 @@
-/* Frame headers. */
+/* Packs and checks frame headers. frame.h has the layout. */
 #include "common/wire/frame.h"
 
 #include "common/base/checksum.h"

@@ -277,7 +277,7 @@ void caller_squash_root(uint8_t *body, size_t size)
     if (!get_caller(&in, &c))
         return;
     uint8_t *flags = body + (c.groups.data - body) + c.groups.size;
-    *flags = 0; /* that root could give any process of its host a capability */
+    *flags = 0; /* a squashed root could give any process of its host a capability */
     for (uint8_t *id = body + AT_UID; id < flags; id += 4)
         if (id != body + AT_GROUPS_SIZE && load_u32(id) == 0)
             store_u32(id, NOBODY);

@@ -111,8 +111,8 @@ bool get_load(struct wire_in *in, struct wire_load *ret);
 
 struct tail_out {
     bool is_open;
-    size_t start, field,
-        kept; /* in `out`: the tail, its last field, the end of its last non-zero */
+    /* Offsets in `out`: the tail, its last field, and the end of its last non-zero field. */
+    size_t start, field, kept;
 };
 
 static inline void tail_put_field(const struct bytes *out, struct tail_out *t, unsigned since)
@@ -133,7 +133,7 @@ void tail_put_end_record(struct bytes *out, struct tail_out *t);
 struct tail_in {
     bool is_record;
     bool is_open, is_bad;
-    const uint8_t *outer_end; /* in->end, while that is the end of a record's tail */
+    const uint8_t *outer_end; /* saves in->end while the decoder is inside a record's tail */
 };
 
 void tail_get_open(struct wire_in *in, struct tail_in *t);
@@ -163,9 +163,10 @@ bool tail_get_end(struct wire_in *in, struct tail_in *t);
     if (tail_get_field(in, &tail, since) && !get_##type(in, &(place))) \
         return false;
 
-/* In a body that begins with a caller: root, as user and as group, becomes nobody. */
+/* Maps uid 0 and gid 0 to 65534, and clears the caller's flags. Works in place, on a body that
+ * begins with a caller. */
 void caller_squash_root(uint8_t *body, size_t size);
-/* In such a body: the supplementary groups get ascending order. */
+/* Sorts the supplementary groups in such a body, in ascending order. */
 void caller_sort_groups(uint8_t *body, size_t size);
 
 void figures_add(struct wire_figures *sum, const struct wire_figures *more);

@@ -22,8 +22,8 @@ typedef struct slice wire_str;  /* at most 65,535 bytes, no terminator; borrows 
 typedef struct slice wire_blob; /* at most 16 MiB; borrows the frame's body */
 typedef struct chunk_id wire_chunk;
 
-/* What the kernel above a mount has found of a caller. It knows capabilities and user namespaces.
- */
+/* What the mount's kernel has checked. Unlike the leader, it knows the caller's capabilities and
+ * user namespace. */
 enum caller_flags {
     CALLER_CHECKED = 1, /* the leader does not check modes and ACLs again */
     /* The kernel knew that the name, or the new name of a rename, means another user's file.
@@ -33,7 +33,7 @@ enum caller_flags {
     CALLER_SAW_FOREIGN_NEW = 4,
 };
 
-/* Who asks, and the identity of the request for exactly-once execution. */
+/* The user behind a request, and the request's identity for exactly-once execution. */
 struct wire_caller {
     uint64_t session;
     uint64_t sequence;          /* of this request, from 1; 0 for reads */
@@ -49,11 +49,11 @@ typedef struct wire_caller wire_caller;
 enum client_rights {
     CLIENT_READ_ONLY = 1,   /* change nothing */
     CLIENT_ADMIN = 2,       /* change the cluster, too */
-    CLIENT_SQUASH_ROOT = 4, /* its root is nobody */
+    CLIENT_SQUASH_ROOT = 4, /* its root acts as the user `nobody` */
     CLIENT_WATCH = 8,       /* ask how the cluster is, and nothing else; never with the others */
 };
 
-enum inode_type { /* the S_IFMT bits of mode say it; this is its short form */
+enum inode_type { /* the short form of the S_IFMT bits of a mode */
                   INODE_FILE = 1,
                   INODE_DIRECTORY,
                   INODE_SYMLINK,
@@ -70,17 +70,18 @@ struct wire_attr {
     uint32_t uid, gid;
     uint32_t rdev;
     uint64_t size;
-    uint64_t blocks; /* of 4 KiB that have data or are reserved; never 0 while there is data */
+    uint64_t blocks; /* 4 KiB blocks with data or reserved; never 0 while there is data */
     int64_t atime_ns, mtime_ns, ctime_ns;
     uint64_t version;          /* raft index of the last change of attributes or contents */
     uint64_t data_version;     /* raft index of the last change of contents: kernel pages stay valid
                                   while equal */
-    uint32_t chunk_generation; /* generation of chunks that come into being now */
+    uint32_t chunk_generation; /* the generation of new chunks */
     uint8_t copies;
     uint8_t extras;    /* enum attr_extras */
     uint32_t restores; /* how often it has come back from the trash when no client held it */
-    /* The directory of the nearest quota, 0 = none; as of this epoch, which is the log index of the
-     * last pause. Listings and renames leave both 0, which is out of date once there was one. */
+    /* `quota` is the directory of the nearest quota, 0 = none. It is valid for `quota_epoch`, the
+     * log index of the last pause. Listings and renames leave both 0, which counts as out of date
+     * after the first pause. */
     uint64_t quota_epoch, quota;
 };
 typedef struct wire_attr wire_attr;
@@ -89,7 +90,7 @@ typedef struct wire_attr wire_attr;
 
 enum {
     QUOTA_PATH_MAX = 255, /* for people; longer ones lose their beginning */
-    QUOTA_HELD_MS = 2000, /* so long a call waits for credit that others hold */
+    QUOTA_HELD_MS = 2000, /* how long a call waits for credit that other clients hold */
     QUOTA_WARN_PERCENT = 90,
 };
 #define QUOTA_UNCHANGED UINT64_MAX /* as a new limit */
@@ -99,7 +100,7 @@ struct quota_amount {
     uint64_t files; /* inodes of any type */
 };
 
-/* Of the limit that is nearer; limit 0 = none. At most 999. */
+/* The use of a quota in percent, by the limit that is nearer; limit 0 = none. At most 999. */
 static inline unsigned quota_percent(struct quota_amount used, struct quota_amount limit)
 {
     unsigned __int128 bytes = limit.bytes ? (unsigned __int128)used.bytes * 100 / limit.bytes : 0;
@@ -115,7 +116,7 @@ struct pause_word {
     uint8_t phase; /* enum pause_phase */
 };
 
-/* Which shard, and which chain the sender believes in. */
+/* A shard, and its epoch in the sender's shard table. */
 struct wire_shardref {
     uint8_t copies;
     uint32_t shard;
@@ -123,14 +124,14 @@ struct wire_shardref {
 };
 typedef struct wire_shardref wire_shardref;
 
-/* What a target tells of itself; the tools show it by these names.
- *   bytes_total, bytes_used, bytes_reserve   of its disk, whoever uses it; with less free than the
+/* The figures that a target reports; the tools show them by these names.
+ *   bytes_total, bytes_used, bytes_reserve   of the whole disk; with less free than the
  *                                            reserve it takes nothing new
  *   inodes_total, inodes_free                the same; each chunk needs one. The reserve is not
  *                                            free. A total of 0 means no limit
  *   chunks, chunk_bytes                      of the shards that it is a member of; bytes are those
  *                                            on the disk, with headers and without holes
- *   lost_chunks                              with bytes that nobody has, of those it is the head of
+ *   lost_chunks                              with lost bytes, in the shards that it is the head of
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
  *   scrub_bytes, scrub_ended_s               of those bytes, how many this round of its scrub has
  *                                            read; when the last one ended, by its clock, or 0
@@ -167,7 +168,7 @@ static inline uint64_t figures_inodes_free(const struct wire_figures *f)
     return f->inodes_total > 0 ? f->inodes_free : UINT64_MAX;
 }
 
-/* The share of its inodes that it has not free, 0 to 100. */
+/* The percentage of the disk's inodes that are not free, 0 to 100. */
 static inline unsigned figures_inodes_percent(const struct wire_figures *f)
 {
     if (f->inodes_free >= f->inodes_total)
@@ -215,7 +216,8 @@ enum setattr_valid {
     SETATTR_GENERATION = 1u << 9, /* raises the chunk generation, as a truncate does (D9) */
 };
 
-/* What a file has besides its attributes: most questions about it need no message then. */
+/* Which extended attributes a file has. So a client can answer most getxattr calls without a
+ * message. */
 enum attr_extras {
     ATTR_HAS_XATTRS = 1, /* extended attributes of any kind, also those below */
     ATTR_HAS_CAPABILITY = 2,
@@ -238,10 +240,10 @@ enum open_flags {
     OPEN_EXCLUSIVE = 1u << 2, /* create: fail when the name exists */
     OPEN_TRUNCATE = 1u << 3,
     OPEN_EXECUTE = 1u << 4,
-    /* Also if it has no name any more, but this session has it open. Create: the file gets no name
-     * (which is ""), and the session may give it one with link while it has it open. */
+    /* Open: succeeds also for an orphan that this session has open. Create: the name is "", and the
+     * file gets none. The session may link the file while it has it open. */
     OPEN_NAMELESS = 1u << 5,
-    /* Also if it is only in the trash: it has lost its name since the caller looked that up. */
+    /* Open succeeds also if the file has moved to the trash since the caller's lookup. */
     OPEN_TRASHED = 1u << 6,
 };
 
@@ -264,7 +266,7 @@ enum {
 enum lock_kind { LOCK_FLOCK = 1, LOCK_FCNTL };
 enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 #define LOCK_END \
-    ((uint64_t)INT64_MAX) /* the last byte of one that goes to the end, wherever it is */
+    ((uint64_t)INT64_MAX) /* the last byte of a lock that reaches to the end of the file */
 
 /* The mode of a delegation: what a mount may do with a file's contents without asking
  * (docs/internals/coherence.md). */
@@ -278,10 +280,10 @@ enum rename_flags {
     RENAME_FLAGS = RENAME_FLAG_NOREPLACE | RENAME_FLAG_EXCHANGE | RENAME_FLAG_WHITEOUT,
 };
 
-/* Of meta_change: a learner more, a learner becomes a voter, one less. */
+/* Of meta_change: add a learner, make a learner a voter, or remove a metaserver. */
 enum meta_change_kind { META_CHANGE_ADD = 1, META_CHANGE_PROMOTE, META_CHANGE_REMOVE };
 
-/* Free space on a metaserver's disk: what is refused at each stands in metaserver/fs/ops.tbl. */
+/* Free space on a metaserver's disk. metaserver/fs/ops.tbl says what is refused at each level. */
 enum space_level { SPACE_OK, SPACE_LOW, SPACE_SHORT, SPACE_NONE, SPACE_UNHEARD };
 enum member_role { MEMBER_FOLLOWER = 1, MEMBER_CANDIDATE, MEMBER_LEADER };
 /* What an operator wants of a target. DRAINING: it keeps nothing, its slots move to others.
@@ -305,9 +307,10 @@ enum job_reason {
     JOB_OTHER_JOB,
     JOB_REASONS_END
 };
-/* SPACE: bytes needed, bytes free on the others. SERVERS: copies wanted, servers that stay.
- * COPIES: the same for the files with so many copies. FULLEST: thousandths of the fullest target
- * afterwards, and how much it may be. LAST_COPY: shards of which the only good copy is there. */
+/* The checks before a job, with the meaning of `need` and `have`. SPACE: bytes to move, bytes free
+ * on the other targets. SERVERS: copies wanted, servers that stay. COPIES: the same for one shard
+ * table. FULLEST: the use of the fullest target afterwards and its limit, in thousandths.
+ * LAST_COPY: shards whose only good copy is on the job's targets. */
 enum job_check_kind {
     JOB_CHECK_SPACE = 1,
     JOB_CHECK_SERVERS,
@@ -317,18 +320,20 @@ enum job_check_kind {
     JOB_CHECK_LAST_COPY
 };
 enum target_state { TARGET_UP = 1, TARGET_DOWN, TARGET_OUT, TARGET_FAILED };
-/* As the leader has found it, compared with others. ASIDE: it was slow, and is no longer asked for
- * what others can do. */
+/* A target's speed, as the leader has compared it with other targets. ASIDE: it was slow, and
+ * serves only shards that have no other in-sync copy. */
 enum target_pace { PACE_UNKNOWN, PACE_QUICK, PACE_SLOW, PACE_ASIDE };
-/* What the members of a shard have said of its strays. SPARE: they have lost none of these chunks.
- * NEEDED: they have, or they do not answer. */
+/* Whether the members of a shard need a target's strays. SPARE: they have lost none of these
+ * chunks. NEEDED: they have lost some, or do not reply. */
 enum stray_worth { STRAYS_SPARE, STRAYS_UNASKED, STRAYS_NEEDED };
-/* LEAVING: in sync and written like the others, but it reads no more; its successor is in sync. */
+/* The state of a slot. LEAVING: the target is in sync and gets all writes, but serves no reads,
+ * because the target that replaces it is in sync. */
 enum slot_state { SLOT_OFFLINE = 0, SLOT_SYNCING = 1, SLOT_INSYNC = 2, SLOT_LEAVING = 3 };
-/* LEFT: a leaving target about itself, that it has stopped reading. SILENT: it acknowledges
- * nothing; out of sync, if the leader finds that neither it nor the reporter is slow (B13).
- * WRITES: the shard is about to acknowledge something without its complete slots. COMPARED: the
- * authority has the highest version of each chunk that the witnesses of this epoch have. */
+/* What a member reports about its shard. LEFT: the reporter is leaving, and has stopped serving
+ * reads. SILENT: a member acknowledges nothing. The leader marks it out of sync only if neither it
+ * nor the reporter is slow, since the fault may be the reporter's (B13). WRITES: the shard is about
+ * to acknowledge something without its complete slots. COMPARED: the authority has the highest
+ * version of each chunk that the witnesses of this epoch have. */
 enum shard_report_kind {
     REPORT_SYNCED = 1,
     REPORT_OUT_OF_SYNC,
@@ -337,7 +342,7 @@ enum shard_report_kind {
     REPORT_WRITES,
     REPORT_COMPARED
 };
-/* What a disk was caught at. WENT_BACK: it registered with an older label than it has had. LACKED:
+/* Faults found on a disk. WENT_BACK: it registered with an older label than it has had. LACKED:
  * chunks that it had flushed were missing or unusable. ROTTED: blocks or headers went bad. */
 enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2, DISK_ROTTED = 4 };
 /* START: a new round, at full speed. SLOW: the present one goes on at the usual pace. */
@@ -347,7 +352,7 @@ enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
 /* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
  * files are damaged; with table_version 0 not all were checked. BACKUP: the metadata was saved, up
  * to the log index `count`. FORGOT: a shard may have lost writes. RESTORED: a restore began this
- * history at the log index `count`. Only the state machine writes the first and these two. */
+ * history at the log index `count`. Only the state machine writes FOUNDED, FORGOT and RESTORED. */
 enum note_kind {
     NOTE_FOUNDED = 1,
     NOTE_FILES_CHECKED,
@@ -357,15 +362,16 @@ enum note_kind {
     NOTE_KINDS_END
 };
 
-/* RESERVE: of a write without bytes, which has a struct block_map in the place of CRCs: these
- * blocks get their place on the disks. Without a map the places are given back that nothing was
- * written to. */
+/* RESERVE: the write has no bytes, and a struct block_map in place of its CRCs. The targets
+ * allocate disk space for these blocks. Without a map they free the reserved blocks that were never
+ * written. */
 enum chunk_write_flags {
     CHUNK_WRITE_CREATE = 1u << 0,
     CHUNK_WRITE_SYNC = 1u << 1,
     CHUNK_WRITE_RESERVE = 1u << 2
 };
-/* CRCS: no bytes, so of a whole chunk at a time. Where the data is and where holes are. */
+/* CRCS: the reply has only CRCs, so a read may cover a whole chunk. They show where the holes
+ * are. */
 enum chunk_read_flags { CHUNK_READ_CRCS = 1u << 0 };
 enum chunk_change_kind { CHANGE_TRUNCATE = 1, CHANGE_ZERO, CHANGE_SYNC, CHANGE_DELETE };
 enum chain_kind { CHAIN_WRITE = 1, CHAIN_TRUNCATE, CHAIN_ZERO, CHAIN_SYNC, CHAIN_DELETE };
@@ -385,7 +391,7 @@ enum {
 /* The largest file that a client writes or opens: 64 TiB. So its chunk map fits into one list. */
 enum { FILE_CHUNKS_MAX = 1 << 20 };
 
-/* An entry of the log must not hold up the others. */
+/* Limits for one log entry, so that it does not delay the others. */
 enum {
     MANY_MAX = 128,        /* changes in one meta_many */
     READ_TIMES_MAX = 1024, /* files in one meta_read_times */
@@ -395,14 +401,14 @@ enum {
  * created in it. So an inode number alone says which export a file is in. 0: in none. */
 enum {
     EXPORT_SHIFT = 48,
-    NUMBERS_SHIFT = 17, /* clients get so many inode numbers at a time, as a power of two */
+    NUMBERS_SHIFT = 17, /* log2 of the inode numbers that a client gets at a time */
 };
 static inline uint16_t export_of(uint64_t inode)
 {
     return (uint16_t)(inode >> EXPORT_SHIFT);
 }
 
-/* Without that beginning; and which block of numbers it is in. */
+/* The inode number without its export prefix, and the block of numbers that it is in. */
 static inline uint64_t number_of_inode(uint64_t inode)
 {
     return inode & (((uint64_t)1 << EXPORT_SHIFT) - 1);
@@ -412,7 +418,7 @@ static inline uint64_t block_of_inode(uint64_t inode)
     return number_of_inode(inode) >> NUMBERS_SHIFT;
 }
 
-/* Attributes with a meaning of their own here. */
+/* The extended attributes that Cairn interprets. */
 #define XATTR_CAPABILITY  "security.capability"
 #define XATTR_ACL         "system.posix_acl_access"
 #define XATTR_DEFAULT_ACL "system.posix_acl_default"

@@ -9,7 +9,8 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-/* When it is full the older half goes. Who has missed one of those gets the whole list. */
+/* When `events` is full, its older half goes. A chunkserver that lacks one of those gets the whole
+ * list. */
 enum { EVENTS_MAX = 8192 };
 
 struct allowed_list {

@@ -1,20 +1,22 @@
-/* Jobs of copies: a walk for each, and the files that it has in hand.
+/* Replica jobs at the leader (copies.h): one walk of the tree for each job.
  *
- * A file with chunks: nobody may write to it (tickets.c); copies_begin gives its new chunks a
- * generation of their own; they are copied (copy_tasks.c); copies_end switches all of them in one
- * entry. Whatever goes wrong on the way, the file is as it was and waits for its next turn.
- * Directories and files without chunks change many in one entry. When a whole walk has found
- * nothing, the job is over. */
+ * For a file with chunks, the leader takes a ticket to keep writers out (tickets.c). The log entry
+ * copies_begin reserves a generation for the new chunks, chunkservers copy them (copy_tasks.c), and
+ * copies_end switches the file to all of them at once. After any failure the file keeps its old
+ * chunks, and is tried again later.
+ *
+ * Directories and files without chunks need no copy, so one entry changes many. A job ends when a
+ * whole walk has found nothing to do. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
 
 enum {
     LOOKS_MAX = 2000,   /* names in one tick: a few ms of the loop */
-    FILES_MAX = 1024,   /* of a job, whose chunks are copied at a time */
-    WAITING_MAX = 4096, /* more are passed over, and found by another walk */
+    FILES_MAX = 1024,   /* files that one job copies at a time */
+    WAITING_MAX = 4096, /* waiting files; more are left to a later walk */
     WALK_PAUSE_MS = 10000,
     LOST_PAUSE_MS = 30000,
-    SOON_MS = 5, /* from news to what follows from it */
+    SOON_MS = 5, /* the delay of copies_hurry */
 };
 
 static void on_soon(void *arg);
@@ -30,9 +32,9 @@ struct copies *copies_create(struct metaserver *m)
     return c;
 }
 
-/* ---- what is left ---- */
+/* ---- the count of remaining work ---- */
 
-/* What was counted may be less than what was done: files are written meanwhile. */
+/* Stops at 0. Files may grow after they were counted, so more can be done than was counted. */
 static uint64_t less(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
@@ -47,7 +49,7 @@ void copies_less_left(struct run *run, const struct copies_left *done)
                                           less(counts[i]->bytes, done->bytes)};
 }
 
-/* ---- what changes without copying ---- */
+/* ---- inodes that change without copying ---- */
 
 static void clear(struct metaserver *m, struct changes *ch)
 {
@@ -80,7 +82,7 @@ static void propose_changes(struct metaserver *m)
     bytes_release(&body);
 }
 
-/* There is room in the entry that is gathered for this run. */
+/* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
 static bool may_change(const struct copies *c, const struct run *run)
 {
     const struct changes *ch = &c->changes;
@@ -101,7 +103,8 @@ static void add_change(struct metaserver *m, struct run *run, const struct copie
 
 /* ---- walks ---- */
 
-/* What the walk, or a file's next turn, has found. */
+/* Starts on an inode that needs the change: adds it to the batch, begins its copy, or lets it wait
+ * for its ticket. `f` is NULL if the file is not in hand yet. */
 static void take_item(struct metaserver *m, struct run *run, struct moving *f,
                       const struct copies_item *item)
 {
@@ -131,7 +134,7 @@ static bool has_room(const struct copies *c, const struct run *run)
     return may_change(c, run) && run->copying < FILES_MAX;
 }
 
-/* A file that waits has its turn. */
+/* Retries a waiting file whose time has come. */
 static void try_again(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
@@ -148,6 +151,8 @@ static void try_again(struct metaserver *m, struct moving *f)
         moving_put_off(m, f, status);
 }
 
+/* Advances the files in hand: puts off those that have lost a copier or their ticket, retries those
+ * that are due, and ends those that are copied. */
 static void tend_files(struct metaserver *m)
 {
     struct copies *c = m->copies;
@@ -199,8 +204,8 @@ static void count(struct metaserver *m, struct run *run, unsigned looks)
     }
 }
 
-/* What another job gave up may be whole again, also unwritten: its server came back. So each job
- * tries for itself, once, and remembers it when the next one takes the file. */
+/* True if this run has given up this version of the file. Another run's failure does not count,
+ * because a server may have returned with the lost bytes since. */
 static bool has_given_up(const struct copies *c, const struct run *run, const struct moving *f,
                          const struct copies_item *item)
 {
@@ -208,7 +213,9 @@ static bool has_given_up(const struct copies *c, const struct run *run, const st
            (f->given_up.runs & UINT64_C(1) << (run - c->runs)) != 0;
 }
 
-/* From another run, which gave it up or is paused, or from this one: the file was written again. */
+/* Starts afresh on a file that is already in hand: another run has given it up or is paused, or
+ * this run gave it up and it was written since. `given_up` is kept, so that no run tries it
+ * twice. */
 static void take_over(struct metaserver *m, struct run *run, struct moving *f,
                       const struct copies_item *item)
 {
@@ -282,7 +289,7 @@ static void end_job(struct metaserver *m, struct run *run)
 static void go_on(struct metaserver *m, struct run *run, unsigned looks)
 {
     const struct copies *c = m->copies;
-    count(m, run, looks); /* first: so it stays ahead */
+    count(m, run, looks); /* first, so that the count stays ahead of the walk */
     walk(m, run, looks);
     if (!run->walk.is_over || (c->changes.count > 0 && c->changes.run == run))
         return;
@@ -304,7 +311,7 @@ static void end_run(struct metaserver *m, struct run *run)
         LIST_EACH(node, &c->files[i])
         {
             struct moving *f = CONTAINER_OF(node, struct moving, node);
-            f->given_up.runs &= ~(UINT64_C(1) << number); /* the next one has that number, too */
+            f->given_up.runs &= ~(UINT64_C(1) << number); /* a later run reuses this bit */
             if (f->run == number)
                 moving_drop(m, f);
         }
@@ -359,8 +366,8 @@ static void look_at_jobs(struct metaserver *m)
     }
 }
 
-/* Without free space nothing new begins. Nor does it before the clients that are not confined have
- * told a new leader what they have open; each file's ticket waits for the others. */
+/* False without free space, and until all writing clients outside exports have listed their open
+ * files to a new leader. For clients in an export, tickets_take waits file by file. */
 static bool may_begin(struct metaserver *m)
 {
     return space_refusal(m, 0, MSG_meta_set_copies) == 0 &&
@@ -394,7 +401,7 @@ void copies_tick(struct metaserver *m)
         struct run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
         if (run->job && run->is_running)
             go_on(m, run, LOOKS_MAX / c->running + 1);
-        else if (run->job) /* paused: people want to know all the same what is left */
+        else if (run->job) /* paused: the operator still wants to see what is left */
             count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
     }
     propose_changes(m);
@@ -422,7 +429,7 @@ void copies_destroy(struct metaserver *m)
     free(c);
 }
 
-/* ---- what is told ---- */
+/* ---- progress reports ---- */
 
 void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret)
 {

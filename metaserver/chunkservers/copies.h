@@ -1,12 +1,12 @@
-/* Jobs of copies as the leader carries them out: it walks the tree, has the chunks of files copied
- * by the chunkservers that hold them, and proposes what changes the files
- * (docs/internals/replicas.md). All of this belongs to a term: the next leader begins with a new
- * walk.
+/* The leader's side of replica jobs, which change the number of copies of files
+ * (docs/internals/replicas.md). The leader walks the tree, has chunkservers copy each file's chunks
+ * into the shard table of the new number, and then switches the file to them with one log entry.
  *
- *   copies.c      walks and jobs              copies_file.c  files whose chunks are copied
- *   copy_tasks.c  which target copies which chunk
+ *   copies.c       starts and ends jobs, and walks their trees
+ *   copies_file.c  takes one file from copies_begin to copies_end
+ *   copy_tasks.c   assigns each chunk to a target that copies it
  *
- * The loop's thread. */
+ * This state is not replicated: the next leader begins a new walk. Runs on the loop. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
 #define CAIRN_METASERVER_CHUNKSERVERS_COPIES_H
 
@@ -14,24 +14,25 @@
 #include "metaserver/fs/job.h"
 #include "metaserver/node/metaserver.h"
 
-/* ---- copy_tasks.c: needs no daemon ---- */
+/* ---- copy_tasks.c: independent of struct metaserver ---- */
 
 enum {
     COPY_TASKS_MAX = 64, /* of one target: several round trips of work with small files */
-    COPY_AHEAD_S = 10,   /* so much of a limited rate is given out, so that a change is soon felt */
+    COPY_AHEAD_S = 10,   /* seconds of work issued under a rate limit, so a change soon acts */
 };
-#define COPY_TASK_BYTES_MAX ((uint64_t)128 << 20) /* given to one target, but always one task */
+#define COPY_TASK_BYTES_MAX ((uint64_t)128 << 20) /* of one target; it may always have one task */
 
+/* The order to copy one chunk of `file`. */
 struct copy_task {
     struct rec_copy_task ask;
-    unsigned run; /* of the job: < JOBS_RUNNING_MAX */
+    unsigned run; /* the job's index in copies.runs */
     uint64_t file;
 };
 
-/* What a target copies now. */
+/* A target with its unfinished tasks. */
 struct copier {
     uint32_t target;
-    uint64_t incarnation; /* of its process: another one knows nothing of these */
+    uint64_t incarnation; /* of the process that got the tasks */
     unsigned count;
     uint64_t bytes;
     unsigned by_run[JOBS_RUNNING_MAX];
@@ -41,46 +42,50 @@ struct copier {
 struct copy_tasks {
     struct map copiers; /* target -> struct copier; those without tasks are not there */
     unsigned copiers_of[JOBS_RUNNING_MAX];
-    uint64_t last; /* number that was given out */
+    uint64_t last; /* the last task number that was issued */
 };
 
-/* Numbers are greater than all that a leader of an earlier term gave out. */
+/* Drops all tasks, for a new term. New task numbers exceed those of all earlier terms. */
 void copy_tasks_begin(struct copy_tasks *t, uint64_t term);
 void copy_tasks_release(struct copy_tasks *t);
-/* Chooses an in-sync member that is up and has least to do; fills in the number. -ERR_BUSY: they
- * have enough. -ERR_UNAVAILABLE: there is none, or nobody could take the new chunk. `rate`: of the
- * job, 0 = no limit. */
+/* Assigns the task to the least loaded in-sync target of the chunk that is up, and sets the task's
+ * number. `rate` is the job's limit in bytes a second; 0 = none. -ERR_BUSY: these targets have
+ * enough work. -ERR_UNAVAILABLE: none is up, or the new chunk's shard has no in-sync target. */
 int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
                     uint64_t rate);
-/* It has ended: no longer there. False when this process of the target was not given it. */
+/* Removes a finished task, and returns it. False if this process of the target has no such task. */
 bool copy_tasks_take(struct copy_tasks *t, uint32_t target, uint64_t incarnation, uint64_t number,
                      struct copy_task *ret_task);
-/* All of one file. */
+/* Removes all tasks of one file. */
 void copy_tasks_drop(struct copy_tasks *t, uint64_t file);
-/* A file whose copier is not there any more, or is another process; 0 = none. */
+/* A file with a task on a target that is no longer up, or has restarted; 0 = none. */
 uint64_t copy_tasks_find_lost(const struct copy_tasks *t, const struct shard_table *table);
-/* NULL: nothing, or another process of the target copies. */
+/* The tasks of this process of the target; NULL = none. */
 const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
                                    uint64_t incarnation);
-/* Bytes a second that the jobs allow the target; 0 = no limit. Each shares its rate equally. */
+/* Bytes a second that the jobs allow the target; 0 = no limit. Each job divides its rate equally
+ * among its copiers. `rates` is indexed by run. */
 uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
                          const uint64_t rates[JOBS_RUNNING_MAX]);
 
 /* ---- copies.c ---- */
 
 struct copies *copies_create(struct metaserver *m);
-void copies_destroy(struct metaserver *m); /* no proposal is under way */
+void copies_destroy(struct metaserver *m); /* no proposal may be pending */
 void copies_begin(struct metaserver *m);   /* a new term as leader */
 void copies_tick(struct metaserver *m);
-/* From a heartbeat of a target that is up, and for its answer. */
+/* Takes the results of tasks from the heartbeat of a target that is up. */
 void copies_heard(struct metaserver *m, const struct msg_heartbeat *ask);
-/* `take_list` gets the tasks, which the answer points to. */
+/* True if a replica job runs, and is not paused. */
 bool copies_are_running(const struct metaserver *m);
+/* Puts the target's unfinished tasks and their rate limit into a heartbeat reply. The reply points
+ * into `list`. */
 void copies_fill(struct metaserver *m, const struct msg_heartbeat *ask, struct msg_heartbeat_r *r,
                  struct rec_copy_task list[COPY_TASKS_MAX]);
-/* How far a running job is. */
+/* Fills in the progress of a running job. Its "slots" are files. */
 void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret);
-/* Files that wait, by reason, appended to the rows; returns how many rows there are now. */
+/* Appends to the `count` rows one for each reason why files of the job wait, and adds these files
+ * to *ret_files. Returns the new count. */
 unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
                         unsigned count, uint32_t *ret_files);
 

@@ -1,4 +1,5 @@
-/* Files whose chunks are copied for a job of copies, from the begin to the switch. */
+/* One file of a replica job (copies.h): proposes copies_begin, issues a task for each chunk, takes
+ * the results, and proposes copies_end. After a failure it schedules another try. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
 
@@ -6,12 +7,12 @@ enum {
     WAIT_FIRST_MS = 1000, /* after an error; then twice as long each time */
     WAIT_MAX_MS = 60000,
     WAIT_ASKED_MS = 50,
-    WAIT_OPEN_MS = 1000, /* to look whether it is open still costs little; after copying in vain: */
-    WAIT_TIMES = 4,      /* so many times as long as that took, but not longer than */
+    WAIT_OPEN_MS = 1000, /* between checks of a file that a client writes */
+    WAIT_TIMES = 4,      /* after a wasted copy, also wait this multiple of its time */
     WAIT_DISTURBED_MAX_MS = 600000,
-    WAIT_LOST_MS = 1000, /* then another member is asked for its bytes; at the end: */
+    WAIT_LOST_MS = 1000, /* between tries of a file with lost bytes */
     WAIT_GIVEN_UP_MS = 600000,
-    WAIT_SOURCE_MS = 10000 /* that long a file keeps its place although nobody can copy from it */
+    WAIT_SOURCE_MS = 10000 /* a begun file is put off if it gets no task for this long */
 };
 
 /* ---- files in hand ---- */
@@ -39,8 +40,9 @@ struct moving *moving_add(struct copies *c, struct run *run, uint64_t inode)
     return f;
 }
 
-/* What was made of it is garbage. The state forgets only what the file has not got. One that has
- * begun is told although nothing was made: the next begin would take all of it for made. */
+/* Proposes copies_drop, which queues the new chunks of an abandoned try for deletion. It spares
+ * chunks that the file uses after all. A begun file needs it even without tasks: else the next
+ * copies_begin would queue a delete for each of its slots. */
 static void forget_chunks(struct metaserver *m, struct moving *f)
 {
     struct bytes body = {0};
@@ -89,7 +91,8 @@ static uint8_t reason_of(int status)
     }
 }
 
-/* Another member may have what this one has lost. */
+/* Counts a try that met lost bytes. Another member may still have them, so the run gives the file
+ * up only after several tries. */
 static void count_lost_try(struct copies *c, struct moving *f)
 {
     bool was_lost = moving_is_lost(f);
@@ -118,7 +121,7 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
     struct copies *c = m->copies;
     if (is_removed(m, f->inode) || status == -ERR_NO_ENTRY || status == -ERR_INVALID ||
         status == -ERR_PERMISSION || status == -ERR_CANCELLED) {
-        moving_drop(m, f); /* it is another file now; the next walk sees what is to be done */
+        moving_drop(m, f); /* the next walk finds the file if it still needs the change */
         return;
     }
     log_debug("copies.put_off", "job=%u inode=%llu error=%s", c->runs[f->run].job,
@@ -156,7 +159,8 @@ bool copies_is_of_this_term(const struct metaserver *m, uint64_t term)
     return m->is_leader && m->leader_term == term;
 }
 
-/* Its command has come back. False: nobody waits for it any more. */
+/* Call it first when the file's command has ended. False: the file was dropped meanwhile, and `f`
+ * is now freed. */
 static bool is_answered(struct metaserver *m, struct moving *f)
 {
     f->is_proposed = false;
@@ -251,8 +255,8 @@ static uint32_t length_in_file(uint64_t size, uint32_t index)
     return left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE;
 }
 
-/* Gives out what there is room for. While the file is moving and nobody writes, its chunks stay; if
- * they do not, copies_end is refused. */
+/* Issues tasks for the file's next chunks, as far as targets have room. If a client changes the
+ * chunks meanwhile, copies_end is refused. */
 static void give_chunks(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
@@ -285,7 +289,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
     else if (is_stranded)
         moving_put_off(m, f, status);
     else if (f->given == f->item.chunk_total) {
-        list_remove(&f->node); /* nothing more to give out */
+        list_remove(&f->node); /* each chunk has its task */
         list_append(&c->files[MOVING_ALL_ELSE], &f->node);
     }
 }
@@ -301,7 +305,7 @@ void moving_feed(struct metaserver *m)
     }
 }
 
-/* Whatever else went wrong may go well another time. */
+/* The status for a task's error. All but two count as transient. */
 static int error_of(uint32_t error)
 {
     return error == ERR_NO_SPACE || error == ERR_LOST_CHUNK ? -(int)error : -ERR_UNAVAILABLE;
@@ -315,7 +319,7 @@ void copies_heard(struct metaserver *m, const struct msg_heartbeat *ask)
     struct copy_task task;
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
-            continue; /* told again, or of a file that was put off */
+            continue; /* a repeated result, or the file was put off */
         struct moving *f = map_get(&c->by_inode, task.file);
         CHECK(f != NULL && f->state == MOVING_COPYING);
         jobs_copied(m, c->runs[f->run].job, result.bytes);

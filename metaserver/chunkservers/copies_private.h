@@ -1,5 +1,5 @@
-/* What the two halves of copies.h share: copies.c, which walks, and copies_file.c, which has files
- * copied. */
+/* The state that copies.c and copies_file.c share. A *run* is one replica job at this leader. A run
+ * has a file *in hand* while the file has a struct moving. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_COPIES_PRIVATE_H
 #define CAIRN_METASERVER_CHUNKSERVERS_COPIES_PRIVATE_H
 
@@ -11,52 +11,56 @@
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 
-enum { COPIES_CHANGES_MAX = 1024 }; /* in one entry */
+enum { COPIES_CHANGES_MAX = 1024 }; /* inodes in one log entry */
 
+/* A file waits until `due_ms`. Then copies_begin is proposed, its chunks are copied, and copies_end
+ * is proposed. After a failure it waits again. */
 enum moving_state { MOVING_WAITING, MOVING_BEGINNING, MOVING_COPYING, MOVING_ENDING };
 
-/* Who gave a file up, as it was then. Written since, it is another one. */
+/* The runs that have given up a file because it has lost bytes. Void once the file has another
+ * data_version. */
 struct given_up {
     uint64_t data_version;
-    uint64_t runs; /* a bit for each */
+    uint64_t runs; /* one bit for each run */
 };
 
-/* A file with chunks, or one that waits. */
+/* A file in hand: its chunks are being copied, or it waits for another try. */
 struct moving {
     struct list node; /* in copies.files */
     unsigned run;
     uint64_t inode, term;
     enum moving_state state;
-    bool is_proposed; /* its command is on the way; */
-    bool is_dropped;  /* then it is freed */
-    bool was_asked;   /* a mount, whether it still writes */
-    uint8_t reason;   /* enum job_reason: why it does not get on; 0 = nothing worth telling */
+    bool is_proposed; /* its copies_begin or copies_end is pending */
+    bool is_dropped;  /* that command's callback must free this struct */
+    bool was_asked;   /* the last try has recalled a delegation; the next comes soon */
+    uint8_t reason;   /* enum job_reason: why it is blocked; 0 = none */
     uint64_t due_ms, pause_ms, begun_ms;
     struct copies_item item;
     uint32_t generation; /* of its new chunks */
-    uint32_t next_index; /* of the first chunk that was not given out */
+    uint32_t next_index; /* chunks from this index on have no task yet */
     uint32_t given, copied;
-    unsigned lost_tries;      /* in which a chunkserver said that nobody has all its bytes */
+    unsigned lost_tries;      /* tries that have failed with -ERR_LOST_CHUNK */
     struct given_up given_up; /* by this run, and by those that had it before */
 };
 
-/* So many tries ask every member: then the job ends without the file. */
+/* True after as many tries as a shard can have members. The job then ends without the file. */
 static inline bool moving_is_lost(const struct moving *f)
 {
     return f->lost_tries >= COPIES_MAX;
 }
 
-/* HUNGRY: has chunks to give out. LOST: waits long; there may be very many. */
+/* The lists of files in hand. HUNGRY: some chunks have no task yet. LOST: given up. There may be
+ * very many of these, so their list is seldom scanned. */
 enum moving_list { MOVING_ALL_ELSE, MOVING_HUNGRY, MOVING_LOST, MOVING_LISTS };
 
-/* Directories and files without chunks that one entry changes. */
+/* A batch of directories, and of files without chunks. One log entry changes them all. */
 struct changes {
     struct run *run;
     uint64_t term;
     unsigned count, files;
     bool is_proposed;
     struct rec_inode_ref inodes[COPIES_CHANGES_MAX];
-    bool has_ticket[COPIES_CHANGES_MAX]; /* a file */
+    bool has_ticket[COPIES_CHANGES_MAX]; /* true for files */
 };
 
 struct copies_left {
@@ -67,15 +71,15 @@ struct run {
     uint32_t job; /* 0 = free */
     bool is_running, is_ending;
     struct copies_walk walk;
-    struct copies_walk count; /* ahead of it, in the same order: how much there is to do */
-    bool has_found;           /* in this walk */
-    bool is_passed_over;      /* a file: too many wait, or another job has it in hand */
+    struct copies_walk count; /* a second walk, ahead of the first, that counts the work */
+    bool has_found;           /* this walk has found work, so another must follow */
+    bool is_passed_over;      /* this walk skipped a file: too many wait, or another job has it */
     uint64_t again_ms;
-    struct copies_left counted; /* by the count that is under way, or the last one */
-    struct copies_left left;    /* by the last one that came to its end, less what is done */
-    bool is_counted;            /* there was one in this term */
-    unsigned in_hand, copying;  /* files; the second: of these, that do not wait */
-    unsigned lost;              /* of those in hand */
+    struct copies_left counted; /* by the current count, or the last one */
+    struct copies_left left;    /* by the last complete count, less what is done */
+    bool is_counted;            /* a count was completed in this term */
+    unsigned in_hand, copying;  /* files in hand; those of them that do not wait */
+    unsigned lost;              /* files in hand that are given up */
     unsigned others;            /* in this walk: files that another job has in hand */
     unsigned lost_seen;         /* in this walk: files that it gave up */
 };
@@ -84,34 +88,38 @@ struct copies {
     struct loop_timer soon;
     struct run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
-    struct map by_inode; /* struct moving */
+    struct map by_inode; /* inode -> struct moving */
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
-    unsigned waiting; /* files */
-    unsigned lost;    /* files in hand */
+    unsigned waiting; /* files in MOVING_WAITING */
+    unsigned lost;    /* files in hand that are given up */
     struct changes changes;
-    unsigned running; /* jobs */
-    unsigned turn;    /* who is first, so that nobody is always last */
+    unsigned running; /* jobs that are not paused */
+    unsigned turn;    /* rotates the run that goes first, so that none starves */
 };
 
 /* ---- copies_file.c ---- */
 
-/* The run has it in hand from now on; it waits. */
+/* Puts a file into the run's hand, in the state MOVING_WAITING. */
 struct moving *moving_add(struct copies *c, struct run *run, uint64_t inode);
-/* It is done, or nobody wants it any more. */
+/* Removes a file that is finished or no longer wanted, with its ticket, tasks and unused new
+ * chunks. The caller must not use `f` afterwards. */
 void moving_drop(struct metaserver *m, struct moving *f);
-/* It is as it was; later again. For errors that say it is another file now it is dropped. */
+/* Abandons this try because of `status`, and schedules the next. The file keeps its old chunks.
+ * Drops `f` instead if the file is removed, or the error says that the job no longer applies to
+ * it. */
 void moving_put_off(struct metaserver *m, struct moving *f, int status);
-/* Its ticket was taken, and is its own from now on. */
+/* Proposes copies_begin. The caller has taken the file's ticket, and `f` owns it from now on. */
 void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item);
-/* All its chunks are copied. */
+/* Proposes copies_end, which switches the file to its new chunks. Call it when all tasks are done.
+ * May put the file off instead. */
 void moving_end(struct metaserver *m, struct moving *f);
-/* Gives out the chunks that there is room for. */
+/* Issues tasks for the hungry files, as far as targets have room. */
 void moving_feed(struct metaserver *m);
-/* The news above have come: what follows from them is done in a moment. */
+/* copies.c. Advances the files in hand within a few ms, without waiting for the next tick. */
 void copies_hurry(struct copies *c);
 bool copies_is_of_this_term(const struct metaserver *m, uint64_t term);
-/* So much is done. */
+/* copies.c. Subtracts finished work from the run's counts. */
 void copies_less_left(struct run *run, const struct copies_left *done);
 
 #endif

@@ -1,8 +1,8 @@
-/* Which target copies which chunk for a job of copies.
+/* Assigns the chunks of replica jobs to the targets that copy them (copies.h).
  *
- * A chunk of one generation is copied by one process, once. What went wrong is done again under
- * another generation: a write of the first try that comes late, from a server that was cut off,
- * finds a chunk that no file has. So nothing is given to a second target, nor a second time. */
+ * A task is never reassigned or run twice. A target that was cut off could else write late, over
+ * what clients have written to the new chunk since (D12). After a failure the file is copied again
+ * under a new generation, so a late write hits a chunk that no file has. */
 #include "metaserver/chunkservers/copies.h"
 
 #include <stdlib.h>
@@ -27,8 +27,8 @@ void copy_tasks_release(struct copy_tasks *t)
     memset(t->copiers_of, 0, sizeof t->copiers_of);
 }
 
-/* D12: the process that came after the one with these tasks must not do them a second time, until
- * the next tick finds them lost. */
+/* NULL also if the target has restarted. Its old tasks stay until the next tick finds them lost,
+ * and the new process must not run them a second time (D12). */
 static struct copier *copier_of(const struct copy_tasks *t, uint32_t target, uint64_t incarnation)
 {
     struct copier *c = map_get(&t->copiers, target);
@@ -41,7 +41,7 @@ const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
     return copier_of(t, target, incarnation);
 }
 
-/* ---- giving ---- */
+/* ---- assigning tasks ---- */
 
 static bool has_room(const struct copier *c, uint32_t length, uint64_t rate)
 {
@@ -50,8 +50,8 @@ static bool has_room(const struct copier *c, uint32_t length, uint64_t rate)
     return !c || c->count == 0 || (c->count < COPY_TASKS_MAX && c->bytes + length <= most);
 }
 
-/* Who has least to do; where that is equal, another one for each generation: a copy that turns out
- * to be bad is not asked for ever. */
+/* Chooses the source with the least work. The new generation breaks ties, with the aim that a retry
+ * does not read the same bad copy again. */
 static int choose(const struct copy_tasks *t, const struct shard_table *table,
                   const struct copy_task *task, uint64_t rate, const struct target **ret)
 {
@@ -94,7 +94,7 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
         (void)map_put(&t->copiers, target->id, c);
     }
     if (c->incarnation != target->incarnation)
-        return -ERR_BUSY; /* what it had is taken back first */
+        return -ERR_BUSY; /* it has restarted; its old tasks must be dropped first */
     task->ask.task = ++t->last;
     c->tasks[c->count++] = *task;
     c->bytes += task->ask.length;
@@ -102,7 +102,7 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
     return 0;
 }
 
-/* ---- taking back ---- */
+/* ---- removing tasks ---- */
 
 static void remove_at(struct copy_tasks *t, struct copier *c, unsigned at)
 {

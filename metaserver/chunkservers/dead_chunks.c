@@ -1,6 +1,6 @@
-/* Chunkservers offer what they hold; told is what no file has, nor will
- * (docs/internals/placement.md, "Dead chunks"). Answered like a query: by a leader that is sure to
- * lead, from all that is applied. */
+/* Inventory checks: a target lists its chunks, and the leader replies with those that no file has
+ * or ever will have (docs/internals/placement.md, "Dead chunks"). As with a query, the leader must
+ * be sure to lead, and reads all that is applied. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
@@ -20,7 +20,7 @@ struct waiting_check {
     struct rpc_request *request;
 };
 
-/* Only a target that takes part: its process, as it is known here. */
+/* Only the registered process of a target that is up may ask. */
 static int asker_check(const struct metaserver *m, const struct msg_inventory_check *ask)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), ask->target);

@@ -1,14 +1,13 @@
-/* Garbage: chunks that no file refers to go to their chunkservers in the answers to heartbeats.
+/* Sends the queued deletes of chunks to the chunkservers, in heartbeat replies.
  *
- * One window of garbage rows at a time. Each target of the chunks' chains gets its part as one
- * numbered batch; the window is done when every target that is up has carried its batch out. A
- * target that is down drops the chunks when it comes back: its resync deletes what the source does
- * not have.
+ * The leader works on one *window* of garbage rows at a time. Each target of these chunks gets its
+ * part as one numbered batch. The window is done when every target that is up has finished its
+ * batch. A target that is down loses the chunks later: its resync deletes what the source lacks.
  *
- * So a shard takes part only while nothing of it is being copied (a receiver could take a chunk
- * from a source that has not deleted it yet, after it said that it has none) and none of its
- * in-sync members is down (the last copy comes back without a resync). A window one of whose shards
- * changed meanwhile is void: its chunks are handed out again, by the new table. */
+ * A shard is left out during a resync: the receiver could finish its batch, and then get a chunk
+ * from a source that has not. It is also left out while an in-sync member is down, because the last
+ * copy returns without a resync. If one of its shards changes, the window is void, and its chunks
+ * are sent again by the new table. */
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
@@ -89,7 +88,7 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
 
 static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned copies)
 {
-    if (s->move.incoming) /* it would have to hear of it, too, wherever it is with its filling */
+    if (s->move.incoming) /* the incoming target would miss the delete */
         return false;
     for (unsigned slot = 0; slot < copies; slot++) {
         const struct target *target = shard_table_target(t, s->slot[slot].target);
@@ -126,9 +125,9 @@ static void open_window(struct metaserver *m, struct garbage *c)
         if (s && is_settled(t, s, g.copies))
             add_row(c, &g, shard, s);
     }
-    c->scanned = looked_at == SCAN_ROWS ? g.seq : 0; /* goes on behind what cannot be done now */
-    /* A target tells only the number that it has carried out, and a window that is opened again
-     * has to be carried out again: numbers are never used twice. */
+    c->scanned = looked_at == SCAN_ROWS ? g.seq : 0; /* resume after rows that must wait */
+    /* A target reports only the number of its last finished batch. A reopened window must run
+     * again, so no number is used twice. */
     c->term = m->leader_term;
     c->batch = c->term << 32 | ++c->window_count;
 }

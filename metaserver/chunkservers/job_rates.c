@@ -1,4 +1,4 @@
-/* How fast jobs go, and how fast they may. */
+/* Measures the rates of jobs, and computes each target's rate limits (jobs.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -88,7 +88,8 @@ static struct pace_source *source_of(const struct pace *p, uint32_t target)
     return NULL;
 }
 
-/* Those that send nothing now keep what they sent for last: a heartbeat may tell of it later. */
+/* Makes one source for each target. An idle source keeps its last shares, because a later heartbeat
+ * may still report bytes for them. */
 static void make_sources(struct pace *p, const struct shard_table *t)
 {
     struct pace_source *sources = xcalloc(t->target_count + 1, sizeof *sources);
@@ -179,7 +180,7 @@ uint64_t pace_rate(const struct pace *p, uint32_t job, uint64_t now_ms)
     return ms < 1000 ? 0 : bytes / ms * 1000 + bytes % ms * 1000 / ms;
 }
 
-/* What the jobs for which it sends allow; 0 = no limit. */
+/* The limit that the source's jobs set; 0 = none. */
 static uint64_t allowed_by_jobs(const struct pace *p, const struct pace_source *source)
 {
     uint64_t sum = 0;
@@ -198,8 +199,8 @@ static uint64_t allowed_by_jobs(const struct pace *p, const struct pace_source *
     return sum > 0 ? sum : 1;
 }
 
-/* For one that sends nothing now: when a slot of these jobs comes, it begins to send before it
- * hears of that, and would go without a limit till then. */
+/* The limit for a target that sends nothing now. It may become a job's source before its next
+ * heartbeat, and would else send without a limit until then. */
 static uint64_t allowed_at_first(const struct pace *p)
 {
     uint64_t sum = 0;

@@ -16,7 +16,7 @@ enum {
     LOOK_SOON_MS = 100, /* while a drain waits for heartbeats only */
 };
 
-/* When this leader first saw a maintenance; the next leader counts it again. */
+/* When this leader first saw a target's maintenance. A new leader starts the time again. */
 struct maintenance {
     uint32_t target;
     uint64_t version, since_ms;
@@ -26,7 +26,7 @@ struct jobs {
     struct pace pace;
     uint64_t look_at_ms, table_version; /* of the last look */
     unsigned under_way;                 /* proposals */
-    uint32_t empty_job; /* a drain that has nothing left, and the table without it */
+    uint32_t empty_job; /* a drain with no slot left, and the table version at that time */
     uint64_t empty_version;
     struct maintenance *maintenances; /* by the table's order of targets */
     unsigned maintenance_count;
@@ -70,11 +70,10 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
         m->jobs->look_at_ms = 0;
 }
 
-/* The figures of the status are by the tables that the targets had when they told them. Right after
- * the last shard has moved, nobody counts as its head: a chunk of it that is lost would be missing
- * in what the tool says at the end of the drain. So it ends when each target that is up has told
- * its figures by the table without the drained ones. If there are losses, these must also have
- * heard whether their strays are needed. */
+/* True if an empty drain may end: each target that is up has reported figures for the table without
+ * the drained ones. Before that, no target may count as the head of the last moved shard, and the
+ * tool's final report would miss its lost chunks. If there are losses, the drained targets must
+ * also know whether their strays are needed. */
 static bool all_know(struct metaserver *m, const struct job *empty)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -232,7 +231,7 @@ struct asked {
     unsigned count;
 };
 
-/* Ascending, each once. */
+/* Reads and checks the targets of a drain. The result is sorted, without duplicates. */
 static int read_targets(const struct metaserver *m, const struct wire_list *list, uint8_t kind,
                         struct asked *ret, struct err_text *why)
 {
@@ -261,8 +260,8 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
     return 0;
 }
 
-/* A leader that has not heard a target does not know what it holds and how much free space it has.
- * One that stays away is offline soon. */
+/* -ERR_BUSY until each target that is up has reported its figures, which a plan needs. The wait is
+ * short: a silent target soon goes offline. */
 static int may_reckon(const struct metaserver *m, struct err_text *why)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -312,7 +311,7 @@ void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request)
     bytes_release(&out);
 }
 
-/* The same drain runs already: then nothing is asked again. */
+/* True if a drain of exactly these targets runs. A repeated start then skips the checks. */
 static bool runs_already(const struct metaserver *m, const struct asked *asked)
 {
     const struct job *j = fs_job_draining(m->fs, asked->targets[0]);
@@ -479,7 +478,7 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
     struct bytes targets = {0}, out = {0};
     struct leader_view look;
     unsigned count, blocked = 0;
-    /* What a deposed leader knows is older than what its successor may have told. */
+    /* A deposed leader could show an older state than its successor has shown. */
     if (!raft_driver_may_read(m->driver)) {
         meta_refuse(m, take_request);
         return;

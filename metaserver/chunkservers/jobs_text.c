@@ -1,4 +1,4 @@
-/* Refusals in words: what is short, of how much, and what to do about it. */
+/* The texts that refuse a drain or a target's removal: what is lacking, and what to do. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -79,7 +79,7 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
     }
 }
 
-/* SERVERS says what COPIES says again for the same number. */
+/* True for a JOB_CHECK_COPIES that only repeats a failed JOB_CHECK_SERVERS. */
 static bool is_said(const struct drain_plan *plan, const struct rec_job_check *c)
 {
     const struct rec_job_check *first = plan->checks;

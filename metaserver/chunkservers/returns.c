@@ -1,4 +1,4 @@
-/* The end of return_wait, and what heartbeats tell of disks. */
+/* Ends the wait for witnesses after return_wait, and logs the state of disks (returns.h). */
 #include "metaserver/chunkservers/returns.h"
 
 #include <stdlib.h>

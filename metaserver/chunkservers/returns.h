@@ -5,7 +5,8 @@
 
 #include "metaserver/node/metaserver.h"
 
-/* Looks which of the chunks that a heartbeat calls lacking were flushed, and are part of a file. */
+/* Notes the disk faults that a heartbeat shows: rot, or a missing chunk that belongs to a file and
+ * that its target had flushed. */
 void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask);
 /* Proposes what is due. What does not reach the log is proposed again. */
 void returns_tick(struct metaserver *m);

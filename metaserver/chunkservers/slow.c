@@ -1,4 +1,5 @@
-/* The leader tries who is slow. */
+/* Finds slow chunkservers and disks (slow.h). A *trial* probes several servers at once. A *leg* is
+ * one probe of one server, direct or relayed. */
 #include "metaserver/chunkservers/slow.h"
 
 #include <stdlib.h>
@@ -13,15 +14,15 @@
 
 enum {
     TRIED_MAX = 8,
-    QUICK_MS = 300,       /* who needs no more is not slow, */
-    TIMES = 10,           /* nor is who needs less than ten times what others do */
-    LIMIT_MAX_MS = 1000,  /* where that is more, all are slow, or we are */
-    PAUSE_MS = 2000,      /* B9 */
-    FRESH_MS = 3000,      /* of a result; who accuses has waited for 4 s */
-    AGAIN_MIN_MS = 60000, /* B5 */
+    QUICK_MS = 300,       /* a probe within this time is never slow */
+    TIMES = 10,           /* nor is one within this multiple of the median */
+    LIMIT_MAX_MS = 1000,  /* a higher limit means that all are slow, or the leader is */
+    PAUSE_MS = 2000,      /* between trials, which add load to a busy server (B9) */
+    FRESH_MS = 3000,      /* a result is valid this long; an accuser has waited 4 s */
+    AGAIN_MIN_MS = 60000, /* until a slow server is probed again; it doubles (B5) */
     AGAIN_MAX_MS = 3600000,
-    DISK_MS = 100,               /* a disk that needs more, and ten times what others need, */
-    DISK_SLOW_MS = 10000,        /* for so long, is slow */
+    DISK_MS = 100,               /* a disk is slow above this latency and TIMES the median, */
+    DISK_SLOW_MS = 10000,        /* if that lasts this long */
     STALL_MS = SLOW_HANG_MS / 2, /* heartbeats are not in step: this disk may be the next to hang */
     HANG_AGAIN_MS = 5000,        /* a disk that has stalled once is soon tried again */
     HURRY_MS = 2000,
@@ -45,7 +46,7 @@ struct tried {
 struct trial {
     struct metaserver *m;
     uint64_t began_ms;
-    bool is_second; /* through others */
+    bool is_second; /* in the second round, through relays */
     unsigned count, running;
     uint32_t limit_ms;
     struct tried tried[TRIED_MAX];
@@ -93,9 +94,9 @@ static void start_leg(struct tried *tried, const struct target *target, const ch
     leg->rpc = rpc_peer_try(m->loop, &whom, via, on_leg, leg);
 }
 
-/* ---- what it says ---- */
+/* ---- verdicts ---- */
 
-/* One that is taken back and slow again waits for longer the next time. */
+/* Marks a target as slow. Each relapse doubles the time until its next probe. */
 static void note_slow(struct metaserver *m, struct target_heard *h, const struct target *t,
                       uint64_t first_pause_ms)
 {
@@ -116,7 +117,7 @@ static void note_slow(struct metaserver *m, struct target_heard *h, const struct
     m->plan_at_ms = is_new ? 0 : m->plan_at_ms;
 }
 
-/* All disks of a server are behind the same way. */
+/* Records a verdict for all targets of the probed server: they share its network path. */
 static void note(struct trial *trial, unsigned i, bool is_slow)
 {
     struct metaserver *m = trial->m;
@@ -130,7 +131,7 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
             continue;
         if (!is_slow)
             h->quick_ms = loop_now_ms();
-        /* Who is silent is not slow, but dead: its lease will tell. */
+        /* A target without heartbeats is dead, not slow. Its lease will expire. */
         if (is_slow && h->heard_ms > trial->began_ms)
             note_slow(m, h, &t->targets[k], AGAIN_MIN_MS);
         else if (!is_slow && h->pace == PACE_SLOW && !h->disk_slow_ms &&
@@ -150,7 +151,7 @@ static int compare(const void *a, const void *b)
     return *x < *y ? -1 : *x > *y;
 }
 
-/* 0: nobody can say what slow is. */
+/* The time in ms above which a probe is slow. 0: none came back, or all are slow. */
 static uint32_t limit_of(const struct trial *trial)
 {
     uint32_t took[TRIED_MAX];
@@ -167,7 +168,7 @@ static uint32_t limit_of(const struct trial *trial)
     return limit_ms < QUICK_MS ? QUICK_MS : limit_ms;
 }
 
-/* Through others on other machines, which were quick themselves. False: there is nobody. */
+/* Probes server `i` again, relayed by fast servers on other machines. False: there is none. */
 static bool try_through_others(struct trial *trial, unsigned i)
 {
     const struct target *t = target_of(trial, i), *first = NULL;
@@ -204,7 +205,7 @@ static void on_timer(void *arg)
     trial_end(trial);
 }
 
-/* ---- whom to try ---- */
+/* ---- starting a trial ---- */
 
 static void add(struct trial *trial, const struct target *t)
 {
@@ -218,7 +219,7 @@ static void add(struct trial *trial, const struct target *t)
         .trial = trial, .target = t->id, .took_ms = NOT_BACK, .incarnation = t->incarnation};
 }
 
-/* With others to compare them with: not the same ones each time. */
+/* Probes these targets, and a varying choice of others for comparison. */
 static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned count)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -273,7 +274,7 @@ bool slow_may_accuse(struct metaserver *m, uint32_t reporter, uint32_t target)
     return false;
 }
 
-/* What the typical disk needs that has work; 0: there are too few to say. */
+/* The median latency of the disks that have work; 0 = too few to compare. */
 static uint32_t typical_disk_ms(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -291,7 +292,8 @@ static uint32_t typical_disk_ms(const struct metaserver *m)
     return typical_ms;
 }
 
-/* One that is aside has no work to be compared, but tries its disk. */
+/* Marks a target as slow if its disk is. One that is aside only tests its disk, and has no work to
+ * compare, so DISK_MS alone judges it. */
 static void judge_disk(struct metaserver *m, struct target_heard *h, const struct target *t,
                        uint32_t typical_ms)
 {
@@ -331,7 +333,7 @@ static void judge_silence(struct metaserver *m, struct target_heard *h, const st
     if (h->silent_ms < STALL_MS || t->state != TARGET_UP)
         return;
     if (h->pace != PACE_SLOW && is_alone) {
-        m->moving_until_ms = now_ms + HURRY_MS; /* clients wait: all shall hear soon */
+        m->moving_until_ms = now_ms + HURRY_MS; /* clients wait: speed up the heartbeats */
         if (h->silent_ms >= SLOW_HANG_MS)
             note_slow(m, h, t, HANG_AGAIN_MS);
     }

@@ -24,9 +24,9 @@ enum {
     BEAT_SOON_MS = 100,
     SILENT_MS = 2000, /* four heartbeats */
     AMPLE_BYTES = 1 << 30,
-    BEHIND_BYTES = 16 << 20,    /* of a mount: 4 MiB behind closes, in short files */
+    BEHIND_BYTES = 16 << 20,    /* what one mount's 4 MiB of closed short files take on disk */
     BYTES_PER_INODE = 16 << 10, /* as many inodes as mkfs.ext4 makes for these bytes */
-    MOVING_MS = 2000            /* slots move until so long after the last sign of it */
+    MOVING_MS = 2000            /* heartbeats stay fast this long after slots have moved */
 };
 
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target)
@@ -110,9 +110,9 @@ static bool all_others_are_known(const struct metaserver *m, uint32_t target)
     return true;
 }
 
-/* Of two servers with copies of one disk the first keeps the target: the other one lacks what was
- * written since. A process that died has no heartbeats; its disk may go on elsewhere when its lease
- * is over, which is also what those who read from it count on. */
+/* True if the target has a lease at another address. Of two servers with copies of one disk, the
+ * first keeps the target: the other lacks the later writes. The disk of a dead process may move to
+ * another address once its lease has expired. Its readers rely on that wait, too. */
 static bool is_served_elsewhere(const struct metaserver *m, const struct target *known,
                                 const struct msg_target_register *ask)
 {
@@ -123,9 +123,9 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
     return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
 }
 
-/* A target that comes back as a new process loses its place to in-sync ones that are up. A leader
- * that does not know yet who is up would wrongly prefer one that died in the same power cut: it
- * waits one lease first, unless it has heard of everyone else. */
+/* A restarted target loses its in-sync state to members that are up. A new leader does not know yet
+ * which are, and could prefer one that died in the same power cut. So the registration waits for
+ * one lease, unless the leader has heard all other targets. */
 bool targets_may_register(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_target_register ask;
@@ -150,8 +150,8 @@ bool targets_may_register(struct metaserver *m, struct rpc_request *request)
                  known->id, known->name, (unsigned long long)ask.flushed_index,
                  (unsigned long long)known->flushed_index);
     bool is_new_process = known && known->incarnation != ask.incarnation;
-    /* The planner takes offline together what was not heard within the lease; only if that cannot
-     * be done is nobody kept waiting for ever. */
+    /* After one lease the planner takes all silent targets offline together, which ends the wait.
+     * If it cannot, this time limit does. */
     bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
                                            REGISTER_PATIENCE_MS;
     bool offline_pending = known && known->state == TARGET_UP && !targets_heard(m, known->id);
@@ -163,8 +163,8 @@ bool targets_may_register(struct metaserver *m, struct rpc_request *request)
     return true;
 }
 
-/* The next heartbeat: soon while copies are made. A slot that moves waits for two tables to arrive,
- * a file that is written often is only copied if that takes less time than its writer leaves. */
+/* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves. A moving
+ * slot waits for two new tables to arrive, and a busy file must be copied between two writes. */
 static uint32_t next_beat(const struct metaserver *m)
 {
     bool soon = copies_are_running(m) || loop_now_ms() < m->moving_until_ms;
@@ -189,7 +189,8 @@ static void take_figures(struct metaserver *m, struct target_heard *h,
     h->disk_ms = ask->disk_ms;
     h->silent_ms = ask->silent_ms;
     h->lacks_space = ask->lacks_space != 0;
-    /* A higher one is from before the metadata was put back. The next checkpoint replaces it. */
+    /* An index above index_seen is from before a rollback of the metadata. The target's next
+     * checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
     (void)snprintf(h->relays, sizeof h->relays, "%.*s", (int)ask->relays.size,
                    (const char *)ask->relays.data);
@@ -219,8 +220,8 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    /* No lease without the certainty that nobody else leads: a newer leader waits one lease from
-     * the moment it took over. */
+    /* Only a leader that is sure to lead grants leases. A successor waits just one lease from the
+     * moment when it took over. */
     if (!raft_driver_may_read(m->driver)) {
         meta_refuse(m, take_request);
         return;
@@ -240,7 +241,8 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
     if (target && target->incarnation == ask.incarnation) {
         struct target_heard *h = heard_of(m, ask.target);
-        /* H8: a process that went back with its machine must register, which deals with that. */
+        /* A lower flushed_index means that the machine was rolled back with its process. It gets no
+         * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !is_going_offline(m, ask.target) &&
             ask.flushed_index >= target->flushed_index) {
             r.lease_ms = (uint32_t)m->options.lease;
@@ -474,7 +476,8 @@ bool targets_is_heard(const struct metaserver *m, const struct target *t)
     return t->state == TARGET_UP && loop_now_ms() < since_ms + SILENT_MS;
 }
 
-/* A lease that was given is over no later for that: to wait longer is always safe. */
+/* This extends no lease. The leader only waits longer before it calls a target dead, which is
+ * safe. */
 void targets_excuse(struct metaserver *m, uint64_t ms)
 {
     uint64_t now = loop_now_ms();
@@ -488,8 +491,8 @@ void targets_excuse(struct metaserver *m, uint64_t ms)
     }
 }
 
-/* For all that clients can have answered and not written yet; with what others write meanwhile. And
- * new files need not begin elsewhere. */
+/* True if no target that is up is full, and each has room for all data that mounts may have
+ * acknowledged and not written, with a margin for other writes. */
 static bool have_ample_room(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -521,7 +524,7 @@ void targets_tick(struct metaserver *m)
         m->plan->wake_at_ms < now + PLAN_EVERY_MS ? m->plan->wake_at_ms : now + PLAN_EVERY_MS;
     if (m->plan_at_ms < now + PLAN_RETRY_MS)
         m->plan_at_ms = now + PLAN_RETRY_MS;
-    /* Something will be decided soon: all shall hear of it at once. */
+    /* The planner will decide soon. Fast heartbeats spread the new table at once. */
     if (m->plan->wake_at_ms < now + PLAN_EVERY_MS)
         m->moving_until_ms = now + MOVING_MS;
     carry_out(m, m->plan, seen);

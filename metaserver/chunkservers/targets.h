@@ -1,5 +1,5 @@
-/* Heartbeats and leases of chunkservers, as the leader gives them; and what it has heard, for
- * whoever plans with it. On the loop. */
+/* The leader's side of chunkservers' heartbeats: it grants target leases, keeps what each target
+ * has reported, and runs the planner on that. On the loop. */
 #ifndef CAIRN_METASERVER_CHUNKSERVERS_TARGETS_H
 #define CAIRN_METASERVER_CHUNKSERVERS_TARGETS_H
 
@@ -10,10 +10,11 @@ void targets_start(struct metaserver *m);
 void targets_stop(struct metaserver *m);
 void targets_tick(struct metaserver *m);
 void targets_excuse(struct metaserver *m, uint64_t ms); /* as sessions_excuse */
+/* Replies with the allowlist, and to a target that is up with its lease, deletes and tasks. */
 void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request);
-/* False when the registration has to wait (it was answered). */
+/* True if the registration may be proposed. False: it is refused and taken. */
 bool targets_may_register(struct metaserver *m, struct rpc_request *request);
-/* What was heard of a target; NULL when nothing was in this term. */
+/* What a target has reported in this term. targets_heard returns NULL if nothing. */
 struct target_heard {
     uint32_t target;
     uint64_t incarnation, heard_ms, up_since_ms;
@@ -22,10 +23,10 @@ struct target_heard {
     struct wire_latency disk_latency;
     int64_t skew_ms; /* its wall clock minus ours */
     struct program_info program;
-    uint64_t table_version; /* of the shard table that these figures are by */
-    uint64_t index_seen;    /* it knows the sessions that lived at this entry */
-    /* As slow.h has found it: when it was last back in time, until when a slow one is left alone,
-     * the last pause of that kind, and since when it is aside. */
+    uint64_t table_version; /* of the shard table that the figures refer to */
+    uint64_t index_seen;    /* its allowlist is as of this entry */
+    /* For slow.h: the verdict, when the target last passed a probe, when a slow one is probed
+     * again, the last interval before such a probe, and since when it is aside. */
     enum target_pace pace;
     uint64_t quick_ms, again_ms, pause_ms, aside_ms;
     uint32_t disk_ms;      /* of the last heartbeat; 0 = nothing was done */
@@ -47,14 +48,17 @@ struct target_heard {
 const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target);
 /* For the log; "?" if there is no such target. Valid until the table changes. */
 const char *targets_name(const struct metaserver *m, uint32_t target);
-/* It is up, and was heard a moment ago; one that has just died is up until its lease is over. */
+/* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead
+ * target stays up until its lease expires. */
 bool targets_is_heard(const struct metaserver *m, const struct target *t);
-/* The heads that are up count chunks with lost blocks. */
+/* True if a target that is up reports chunks with lost blocks. */
 bool targets_have_losses(const struct metaserver *m);
-/* While there are losses: whether the target may have their bytes although it has no slot (D32).
- * One that is up says so itself. One that is down may, unless it was last heard with nothing. */
+/* While there are losses: true if the target's strays may have the lost bytes, so that removing it
+ * would destroy the only good copy (D32). A target that is up reports this itself. For one that is
+ * down it is assumed, unless it last reported no chunks. */
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t);
-/* All that the planners of metaserver/cluster look at, as it is now. Borrows the shard table. */
+/* The input of the planners in metaserver/cluster. targets_look fills it, and targets_look_end
+ * releases it. It borrows the shard table. */
 struct leader_view {
     struct cluster_view view;
     struct target_view *targets; /* owned, as the next one is */
@@ -62,8 +66,8 @@ struct leader_view {
 };
 void targets_look(const struct metaserver *m, struct leader_view *ret_look);
 void targets_look_end(struct leader_view *look);
-/* -ERR_REFUSED: too few servers for so many copies. A table that is there may be used although
- * servers are away; a new one needs them all. */
+/* -ERR_REFUSED if too few targets are up to form a shard table for this number of copies. An
+ * existing table may be used although targets are down. */
 int targets_suffice(const struct metaserver *m, unsigned copies, struct err_text *why);
 
 #endif

@@ -1,6 +1,6 @@
-/* The planner: servers that live and are much slower than the others are put aside, and taken back.
- * One at a time: where several are slow it is the load, and would be more on those that are left
- * (B3). */
+/* The planner: puts a server aside that is alive but much slower than the others, and takes it
+ * back. Only one at a time: if several are slow, load is the cause, and the rest would get more of
+ * it (B3). */
 #include "metaserver/cluster/plan_private.h"
 
 #include "common/base/banned.h"
@@ -26,7 +26,7 @@ void plan_aside(const struct planning *p)
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         up += t->state == TARGET_UP;
-        /* B4: it may be dead, and a slow one may have the only copy that is left. */
+        /* B4: a silent target may be dead, and the slow one may have the last copy. */
         is_quiet = is_quiet && p->standings[i].standing != STANDING_SUSPECT &&
                    p->standings[i].standing != STANDING_EXPIRED;
         if (t->state == TARGET_UP && pace_of(p, t) == PACE_SLOW) {

@@ -70,7 +70,7 @@ static bool is_listed(const uint32_t *row, unsigned copies, uint32_t target)
     return false;
 }
 
-/* Everything lost comes first, but for what lacks free space: a balance may be what frees it. */
+/* Repairs come before balancing, except those that lack space: balancing may free it. */
 static bool is_every_slot_well(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -85,7 +85,7 @@ static bool is_every_slot_well(const struct planning *p)
     return true;
 }
 
-/* ---- who takes part ---- */
+/* ---- the targets that take part ---- */
 
 static void count_loads(const struct planning *p, uint32_t *loads)
 {
@@ -111,7 +111,7 @@ static uint64_t add_text(uint64_t digest, const char *text)
     return digest;
 }
 
-/* One that is gone and holds nothing has no share; a drained one shall have none. */
+/* Fills in the inputs for target i. It has no weight if it is drained, or down without slots. */
 static void note_target(const struct planning *p, unsigned i, struct inputs *in)
 {
     const struct target *t = &p->view->table->targets[i];
@@ -356,7 +356,8 @@ static void start_move(const struct planning *p, unsigned copies, uint32_t shard
                                  .new_target = move->incoming};
 }
 
-/* Whoever has its share now loses the mark; an overfull one whose slots went is looked at again. */
+/* Ends a balance: clears the mark of each target that has its share now. An overfull target is
+ * judged again in the next run. */
 static void end(struct planning *p)
 {
     const struct shard_table *table = p->view->table;

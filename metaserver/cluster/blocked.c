@@ -1,4 +1,4 @@
-/* The planner: which slots cannot move, why, and whom they wait for. */
+/* The planner: which slots cannot move, why, and which target they wait for. */
 #include "common/base/check.h"
 #include "metaserver/cluster/plan_private.h"
 #include "common/base/banned.h"
@@ -33,8 +33,8 @@ bool plan_is_there(const struct planning *p, uint32_t target)
     return s->standing == STANDING_WELL || s->standing == STANDING_SUSPECT || s->is_aside;
 }
 
-/* D18: while another copy of the shard is missing the drained one counts as good, and must not go:
- * the copies that shall be there without it come first. */
+/* The target of another slot that is not in sync, or 0. That repair comes first, or the drain could
+ * take away the last good copy (D18). */
 static uint32_t missing_copy(const struct shard *s, unsigned copies, unsigned drained)
 {
     for (unsigned i = 0; i < copies; i++)

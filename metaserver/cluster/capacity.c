@@ -1,5 +1,5 @@
-/* The planner: what disks tell of themselves. Weights follow capacities; a disk that is nearly full
- * receives nothing more, one that is all but full gives some away. */
+/* The planner: reacts to the sizes that disks report. Weights follow capacities. A full disk
+ * receives no more slots, and an overfull one gives some away. */
 #include "metaserver/cluster/balance.h"
 
 #include <stdlib.h>
@@ -17,7 +17,7 @@ enum {
     WEIGHT_MOST = RING_WEIGHT_MEAN * 100, /* 25,600 points: more would make the ring slow */
 };
 
-/* ---- who may take part ---- */
+/* ---- which targets may take part ---- */
 
 bool capacity_is_settled(const struct planning *p, uint32_t target)
 {
@@ -49,7 +49,7 @@ bool capacity_is_overfull(const struct planning *p, uint32_t target)
     const struct target_view *v = plan_view_of(p->view, target);
     if (!v)
         return false;
-    /* What has left is deleted by and by: it counts as gone, or ever more would follow it. */
+    /* Strays will be deleted soon, so they count as free. Otherwise ever more slots would leave. */
     struct wire_figures f = v->figures;
     f.bytes_used = f.bytes_used > f.stray_bytes ? f.bytes_used - f.stray_bytes : 0;
     f.inodes_free += f.stray_chunks;
@@ -91,7 +91,7 @@ static void weigh(const struct planning *p, struct weighing *w, bool is_formed)
         w->target[w->count++] = t;
     }
     placement_weights(w->capacities, w->count, w->wanted);
-    /* Before they are compared: what a weight cannot be it does not lack. */
+    /* Clamp before comparing, or a weight at its limit would always look wrong. */
     for (unsigned i = 0; i < w->count; i++)
         w->wanted[i] = clamp(w->wanted[i]);
 }
@@ -101,8 +101,8 @@ static uint64_t ratio_of(const struct weighing *w, unsigned i)
     return (uint64_t)w->wanted[i] * 1000 / w->target[i]->weight;
 }
 
-/* Only proportions count. So most targets keep their weight when one of another size joins: what
- * the typical one has is right, and the others are measured by it. */
+/* The median ratio of wanted to present weight. Only proportions matter, so weights are scaled by
+ * it. Most targets then keep theirs when a disk of another size joins. */
 static uint64_t typical_ratio(const struct weighing *w)
 {
     unsigned count = 0;
@@ -127,7 +127,7 @@ struct rec_target_weight *plan_weight_of(struct planning *p, const struct target
     return &plan->weights[plan->weight_count++];
 }
 
-/* Between the two limits it stays what it is. */
+/* Sets `full` above PERCENT_OVERFULL, and clears it below PERCENT_FULL. */
 static void mark_full(struct planning *p)
 {
     const struct shard_table *table = p->view->table;

@@ -1,4 +1,4 @@
-/* The arithmetic before a drain. */
+/* Estimates a drain, and checks whether it can succeed; see drain_plan.h. */
 #include "metaserver/cluster/drain_plan.h"
 
 #include <stdlib.h>
@@ -33,8 +33,8 @@ struct drain {
     uint64_t mean_bytes, mean_chunks; /* of a slot */
     uint64_t chunk_bytes;             /* of a chunk, on average */
     struct ring *ring;
-    uint64_t no_room_bytes;   /* those that may take them are full */
-    uint64_t no_target_bytes; /* nobody may take them, as things stand */
+    uint64_t no_room_bytes;   /* of slots whose possible receivers are all full */
+    uint64_t no_target_bytes; /* of slots that no target may take now */
     bool heed_room;
     uint64_t moving_bytes; /* of the slot that is being placed */
 };
@@ -184,11 +184,11 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     if (!p || !p->receives)
         return RING_CLOSED;
     if (d->heed_room && free_bytes(d, p) < d->moving_bytes)
-        return RING_BUSY; /* it waits for space, a nearer one would stay near */
+        return RING_BUSY; /* wait for space, rather than spread the copies less */
     return p->added_slots;
 }
 
-/* Whoever has a slot of the shard already, moves included, but not the one that leaves. */
+/* Lists the targets that have or will get a slot of the shard, except that of `leaving_slot`. */
 static unsigned list_taken(const struct shard *s, unsigned copies, unsigned leaving_slot,
                            const uint32_t *given, unsigned given_count,
                            uint32_t ret_taken[2 * CHAIN_VIEW_MAX])
@@ -292,7 +292,7 @@ static bool needs_servers(const struct drain *d, unsigned copies)
            (d->view->wanted & ~d->view->unused & 1u << copies) != 0;
 }
 
-/* One that takes nothing now, and will when it is back; 0 = none. */
+/* A target in maintenance, which could take slots when it is back; 0 = none. */
 static uint32_t find_maintained(const struct drain *d)
 {
     for (unsigned i = 0; i < d->table->target_count; i++)
@@ -311,7 +311,7 @@ static void check_space(struct drain *d, struct drain_plan *plan)
     place_all(d, false);
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         are_enough = are_enough && (!needs_servers(d, copies) || servers_for(d, copies) >= copies);
-    /* That there are too few is said once, by SERVERS and COPIES. */
+    /* A lack of servers is reported by the checks SERVERS and COPIES, not here again. */
     uint64_t unplaced = d->no_room_bytes + (are_enough ? d->no_target_bytes : 0);
     if (unplaced > 0 && have >= need)
         have = need > unplaced ? need - unplaced : 0;

@@ -1,6 +1,6 @@
-/* What it would mean to empty a set of targets: how much moves, and whether the others can take it.
- * Several targets are one plan: nothing counts as staying on another one of the set. Pure; one
- * thread at a time. Bytes are of one copy. */
+/* Estimates a drain before it starts: how much data moves, and whether the other targets can take
+ * it. The targets of a set are planned together, so none receives from another. Pure; one thread at
+ * a time. Bytes are of one copy. */
 #ifndef CAIRN_METASERVER_CLUSTER_DRAIN_PLAN_H
 #define CAIRN_METASERVER_CLUSTER_DRAIN_PLAN_H
 
@@ -8,16 +8,16 @@
 
 enum { DRAIN_CHECKS_MAX = COPIES_MAX + 5 };
 
-/* What targets hold that shall go. A slot that has begun to move counts until it is gone; one that
- * was given away because its target had died, until its data is at the new one. */
+/* The data that has yet to leave the drained targets. A moving slot counts until it is gone. A slot
+ * that was reassigned because its target died counts until the new target has its data. */
 struct drain_load {
     uint32_t slots;
     uint32_t moving; /* of these */
     uint64_t chunks, bytes;
 };
 
-/* Sizes are what the targets have said of themselves; of one that has not been heard, or is not up,
- * what as many slots hold on average at those that have. Unknown targets hold nothing. */
+/* Computes the load from the sizes that the targets report. For a target that is down or has not
+ * reported, it uses the average slot size of the others. Unknown targets hold nothing. */
 void drain_load(const struct cluster_view *view, const uint32_t *targets, unsigned target_count,
                 struct drain_load *ret_load);
 

@@ -1,5 +1,5 @@
-/* The planner: how much at a time. A shard that is nearly empty takes a round of messages and a
- * heartbeat or two, whatever it holds; with two at a time a drain of 256 of them would take
+/* The planner: limits on concurrent resyncs. A shard that is nearly empty takes a round of messages
+ * and a heartbeat or two, whatever it holds; with two at a time a drain of 256 of them would take
  * minutes. So large shards go few at a time (D25) and small ones as many as weigh the same. */
 #include "metaserver/cluster/plan_private.h"
 
@@ -7,16 +7,16 @@
 #include "common/base/banned.h"
 
 enum {
-    /* What a rate lets be under way at a time: enough that it is met while the next one is begun,
-     * little enough that a lower rate is soon felt. */
+    /* A rate-limited drain has this many seconds of work under way: enough to keep up the rate
+     * between moves, and little enough that a lower rate soon takes effect. */
     RATE_WINDOW_S = 10,
-    /* Much of the time that a slot of 16 MiB takes goes into flushing it and hearing of the next
-     * one; who lacks a copy shall have it soon. With 4 the disk did little more, and clients waited
-     * twice as long for it. */
+    /* Repairs are urgent, so more small ones run at a time. A slot of 16 MiB spends much of its
+     * time in flushes and in waiting for the next. With 4 the disk did little more, and clients
+     * waited twice as long. */
     REPAIR_FACTOR = 2,
 };
 
-/* `slot_bytes`: a slot that holds no less goes with as few others as the options say. */
+/* Raises the limit `most` in proportion as slots are smaller than `slot_bytes`, up to small_max. */
 static uint32_t at_a_time(const struct planning *p, uint32_t most, uint64_t slot_bytes)
 {
     uint64_t slots = p->options->small_max;

@@ -1,4 +1,4 @@
-/* May these disks be switched off now? */
+/* Checks that shards and metaservers stay available during maintenance; see maintenance.h. */
 #include "metaserver/cluster/maintenance.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* May these disks be switched off now? Pure; any thread that may read the table. */
+/* Decides whether the operator may switch off a set of disks now. Pure; any thread that may read
+ * the table. */
 #ifndef CAIRN_METASERVER_CLUSTER_MAINTENANCE_H
 #define CAIRN_METASERVER_CLUSTER_MAINTENANCE_H
 

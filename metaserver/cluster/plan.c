@@ -1,4 +1,5 @@
-/* The planner: who is dead, what is formed. */
+/* One run of the planner (plan.h): judges the targets, declares them dead, and forms or removes
+ * tables. It calls the other files for the rest. */
 #include "metaserver/cluster/plan_private.h"
 
 #include <stdlib.h>
@@ -63,7 +64,7 @@ struct standing_of *standing_of(const struct planning *p, uint32_t target)
     return &p->standings[t - p->view->table->targets];
 }
 
-/* ---- who is there ---- */
+/* ---- the standing of each target ---- */
 
 const struct target_view *plan_view_of(const struct cluster_view *view, uint32_t target)
 {
@@ -184,11 +185,11 @@ static void judge_all(const struct planning *p)
     free(syncing);
 }
 
-/* ---- who is dead ---- */
+/* ---- dead targets ---- */
 
-/* Where an expired target's last companions in sync are silent too, one of them may be as dead as
- * it is. Declared dead together both copies stay good; one after the other, the first would be
- * stale although it lacks nothing. */
+/* Delays declaring an expired target dead while the shard's other in-sync targets are silent, too.
+ * If they are declared dead together, all stay in sync. One after the other, the first would count
+ * as stale although it lacks nothing. */
 static void wait_for_suspects(const struct planning *p, unsigned copies, uint32_t shard)
 {
     struct chain_view chain = shard_table_chain(p->view->table, copies, shard);
@@ -235,9 +236,10 @@ static void plan_offline(const struct planning *p)
     }
 }
 
-/* ---- what is formed ---- */
+/* ---- forming and removing tables ---- */
 
-/* A drain does not wait: it would have to find places for slots that hold nothing. */
+/* Removes an unused table after unused_ms, or at once during a drain, which would otherwise have to
+ * move its empty slots. */
 static void plan_unform(const struct planning *p)
 {
     bool any_drained = false;
@@ -277,15 +279,16 @@ static void plan_form(const struct planning *p)
     }
 }
 
-/* A new leader has to wait for a heartbeat of each before it can say who is away. */
+/* True if a new leader still awaits the target's first heartbeat. It does not count as away. */
 static bool is_not_known_yet(const struct planning *p, const struct standing_of *s)
 {
     const struct target_view *seen = plan_view_of(p->view, s->target);
     return s->standing == STANDING_SUSPECT && !(seen && seen->heard);
 }
 
-/* More than a third of the targets that hold data or could: rather our own network than theirs. One
- * host is never a storm, however many of the disks are in it. */
+/* A storm: more than a third of the targets are away. The network is then the likely cause, and
+ * replacing them would copy everything in vain (D26). One host is never a storm, however many disks
+ * it has. */
 static void look_for_a_storm(const struct planning *p)
 {
     unsigned total = 0, vanished = 0;
@@ -341,7 +344,7 @@ void planner_run(struct planner *planner, const struct cluster_view *view,
     plan_form(&p);
     look_for_a_storm(&p);
     bool may_replace = !ret_plan->storm || options->ignore_storm;
-    /* Everyone gets one lease's time to be heard by a new leader before data moves. */
+    /* Each target gets one lease's time to be heard by a new leader before data moves. */
     uint64_t settled_ms = view->leader_since_ms + options->lease_ms + options->margin_ms;
     /* Targets that leave by this plan give their shards new epochs: replace in the next run. */
     bool steady = ret_plan->offline_count == 0 && ret_plan->failed_count == 0 &&

@@ -1,6 +1,7 @@
-/* What the leader should propose next for the shard table: form tables, declare targets dead, give
- * slots to other targets. A pure function of the replicated table, of what the leader has heard and
- * of the time; the leader runs it once a second, at wake_at_ms and after each change of the table.
+/* The planner decides what the leader should propose next for the shard table: form tables, declare
+ * targets dead, give slots to other targets. A pure function of the replicated table, of what the
+ * leader has heard and of the time; the leader runs it once a second, at wake_at_ms and after each
+ * change of the table.
  *
  * One thread at a time. Times are milliseconds of the leader's monotonic clock. */
 #ifndef CAIRN_METASERVER_CLUSTER_PLAN_H
@@ -8,30 +9,29 @@
 
 #include "common/ring/shard_table.h"
 
-/* What this leader knows of one target. A heartbeat counts when it carries the incarnation that the
- * table holds and the table says the target is up: only such a one is answered with a lease. So
- * does a registration. */
+/* What this leader knows of one target. A heartbeat counts, and renews the lease, only if the table
+ * has the target as up with the same incarnation. A registration counts, too. */
 struct target_view {
     uint32_t target;
     bool heard;          /* since this leader took over */
     uint64_t heard_ms;   /* when the last heartbeat that counts was received */
     uint32_t receptions; /* shards it says it is still receiving */
     bool failed;         /* its last heartbeat said that its disk has failed */
-    bool is_told;        /* what follows is known: a heartbeat of this process told it */
+    bool is_told;        /* `figures` is valid: this incarnation has reported them */
     struct wire_figures figures;
     uint64_t up_since_ms;  /* when it registered with this leader; 0: before that */
-    enum target_pace pace; /* SLOW or QUICK: as it was tried; UNKNOWN: it stays as it is */
+    enum target_pace pace; /* result of the leader's probe; UNKNOWN = no change */
     uint64_t aside_ms;     /* since when this leader sees it put aside; 0: it is not */
 };
 
-/* What its disk can still take. */
+/* Free bytes above the reserve; 0 if the disk has no free inodes. */
 uint64_t target_view_free(const struct target_view *v);
 
 /* What a running job wants of the moves of a target that it drains. A target that is DRAINING
  * without one is emptied as fast as the limits allow. */
 struct drain_view {
     uint32_t target;
-    uint32_t job;      /* of one job: one rate */
+    uint32_t job;      /* the targets of a job share its rate */
     bool is_paused;    /* no new moves */
     uint64_t rate_max; /* bytes a second; 0 = no limit */
 };
@@ -51,16 +51,16 @@ struct cluster_view {
 
 struct plan_options {
     uint32_t lease_ms;
-    uint32_t margin_ms;      /* for clocks that run at different speeds and late processing */
-    uint32_t suspect_ms;     /* silent for this long: likely dead, but its lease still counts */
-    uint32_t down_out_ms;    /* a slot is given away after its target was down for this long */
-    uint32_t receptions_max; /* resyncs a target receives at a time */
-    uint32_t sends_max;      /* of which a target is the source; not counted for a last copy */
-    uint32_t small_max;      /* both, for shards so small that ... */
-    uint64_t slot_bytes;     /* ... so many hold no more than receptions_max (sends_max) of this */
+    uint32_t margin_ms;        /* for clocks that run at different speeds and late processing */
+    uint32_t suspect_ms;       /* silent for this long: likely dead, but its lease still counts */
+    uint32_t down_out_ms;      /* a slot is given away after its target was down for this long */
+    uint32_t receptions_max;   /* resyncs a target receives at a time */
+    uint32_t sends_max;        /* of which a target is the source; not counted for a last copy */
+    uint32_t small_max;        /* both limits rise up to this for small shards */
+    uint64_t slot_bytes;       /* a shard is small if it holds less than this */
     uint32_t replacements_max; /* started by one plan; at most PLAN_REPLACEMENTS_MAX */
     uint32_t settle_ms;        /* a target that joined is filled after it was up for this long */
-    uint32_t stuck_ms; /* copies for a full disk of which none arrived for this long go elsewhere */
+    uint32_t stuck_ms; /* copies for a full disk go elsewhere after this long without progress */
     uint32_t initial_targets; /* the first table is formed when so many are up */
     unsigned copies_wanted;   /* bit n: a table with n copies is wanted */
     uint32_t unused_ms;       /* a table goes that was not used for this long */
@@ -75,13 +75,13 @@ struct plan_options plan_options_default(void);
 /* The same, but with more shards each is smaller, and more of them go at a time. */
 struct plan_options plan_options_for(uint32_t shard_count);
 
-/* Slots that must go and cannot now. What only waits for its turn is not blocked, nor is what an
- * operator has paused. While a plan is full (replacements_max) or declares targets dead not all are
- * looked at: the next one tells. */
+/* Slots that must move, but cannot now. Slots that only wait in the queue, or whose job is paused,
+ * are not blocked. The list is incomplete if the plan has reached replacements_max or declares
+ * targets dead. */
 struct plan_blocked {
-    uint32_t target; /* which shall be empty, or is gone */
+    uint32_t target; /* the drained or lost target that has them */
     enum job_reason reason;
-    uint32_t waits_for; /* a target; 0 = nobody in particular */
+    uint32_t waits_for; /* a target; 0 = none in particular */
     uint32_t slots;
 };
 
@@ -89,10 +89,10 @@ struct plan_blocked {
 struct plan {
     unsigned failed_count; /* target_failed each */
     uint32_t failed[TARGET_COUNT_MAX];
-    unsigned offline_count; /* one targets_offline: those that went together, together */
+    unsigned offline_count; /* one target_offline for all */
     struct rec_target_life offline[TARGET_COUNT_MAX];
-    unsigned aside_count; /* one target_aside: they are slow, or */
-    bool aside_is_over;   /* no longer */
+    unsigned aside_count; /* one target_aside */
+    bool aside_is_over;   /* it takes the targets back */
     uint32_t aside[TARGET_COUNT_MAX];
     unsigned weight_count; /* one target_weights */
     struct rec_target_weight weights[TARGET_COUNT_MAX];
@@ -110,10 +110,10 @@ struct plan {
     uint64_t wake_at_ms; /* when a lease, or down_out, may run out; UINT64_MAX = never */
 };
 
-/* Keeps between runs what takes tens of ms to make for 1,000 targets: the hash ring, which depends
- * on nothing but the table's targets, and the placement plan of a balance. That one is followed as
- * long as it fits the table; a planner that has none, of a new leader, plans the rest again, which
- * moves no more than was left (docs/internals/placement.md, "Balance"). */
+/* The planner's cache between runs: the hash ring, and the placement plan of a balance. They take
+ * tens of ms to build for 1,000 targets. The plan is followed while it fits the table. A new leader
+ * plans the rest again, which moves no more than was left (docs/internals/placement.md,
+ * "Balance"). */
 struct planner;
 
 struct planner *planner_create(void);

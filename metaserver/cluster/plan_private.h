@@ -1,4 +1,5 @@
-/* What the parts of the planner share. */
+/* Internal to the planner (plan.h): the state of one run, and the functions that its files
+ * share. */
 #ifndef CAIRN_METASERVER_CLUSTER_PLAN_PRIVATE_H
 #define CAIRN_METASERVER_CLUSTER_PLAN_PRIVATE_H
 
@@ -13,6 +14,7 @@ enum standing {
     STANDING_FAILED,
 };
 
+/* The health and load of one target in this run. */
 struct standing_of {
     uint32_t target;
     enum standing standing;
@@ -38,7 +40,7 @@ struct drain_of {
     uint32_t held_back; /* slots that wait because a drained target can send no more now */
 };
 
-/* Of one target at a time. */
+/* The most resyncs that one target takes part in at a time. */
 struct resync_limits {
     uint32_t receptions, sends;
 };
@@ -51,35 +53,35 @@ struct planning {
     struct plan *plan;
     struct drain_of *drains;
     uint64_t slot_bytes; /* a slot holds so much on average; UINT64_MAX = not known */
-    uint64_t room_bytes; /* one may need so much on the disk that receives it; not 0 */
+    uint64_t room_bytes; /* the space that receiving one slot may need; not 0 */
     struct resync_limits moves_max, repairs_max; /* for slots of this size */
 };
 
 struct balance;
 
-/* Of a full disk that is to receive slots. */
+/* The progress of a full disk that still has slots to receive. */
 struct filling {
     uint32_t target, in_sync;
-    uint64_t since_ms; /* one more came to be in sync, or the first was to */
+    uint64_t since_ms; /* when in_sync last rose, or this record was made */
 };
 
 struct planner {
     struct ring *ring; /* of all targets with weight; NULL before it is first needed */
     uint64_t ring_digest;
-    struct balance *balance;                  /* NULL while nobody is marked */
+    struct balance *balance;                  /* NULL while no target needs balancing */
     uint64_t unused_since_ms[COPIES_MAX + 1]; /* 0 = it is used */
     struct filling *fillings;
     unsigned filling_count;
 };
 
-/* It can be copied from. */
+/* True if the target can be the source of a resync. */
 bool plan_is_there(const struct planning *p, uint32_t target);
 /* The target is one of the table's. Valid for the length of the run. */
 __attribute__((returns_nonnull)) struct standing_of *standing_of(const struct planning *p,
                                                                  uint32_t target);
 /* NULL when nothing is known of it. */
 const struct target_view *plan_view_of(const struct cluster_view *view, uint32_t target);
-/* A table that has to be moved with the target that leaves; one that nobody uses goes first. */
+/* True if a drain must move the slots of this table. An unused table is removed instead. */
 static inline bool plan_counts_table(const struct cluster_view *view, unsigned copies)
 {
     return view->table->shards[copies] && !(view->unused & 1u << copies);
@@ -93,7 +95,7 @@ void plan_aside(const struct planning *p);
 /* ---- blocked.c ---- */
 void plan_note_blocked(const struct planning *p, uint32_t target, enum job_reason reason,
                        uint32_t waits_for, uint32_t slots);
-/* All slots that drains want to move, for the same reason. */
+/* Records all slots of drains that are not paused as blocked for `reason`. */
 void plan_block_drains(const struct planning *p, enum job_reason reason);
 /* Why the slot of a drained target cannot begin to move, the target being well or not: 0 when it
  * can, or has begun. */
@@ -101,7 +103,7 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
                                unsigned slot, uint32_t *ret_waits_for);
 
 /* ---- limits.c ---- */
-/* How many shards at a time: of slots so small, more; and more of those that lack a copy. */
+/* Sets the limits on concurrent resyncs: higher for small slots, and higher for repairs. */
 void plan_set_pace(struct planning *p);
 /* Whether the target keeps the reserve free with one slot more than it is receiving (D21). */
 bool plan_has_room(const struct planning *p, const struct standing_of *s);
@@ -109,11 +111,11 @@ bool plan_has_room(const struct planning *p, const struct standing_of *s);
 bool plan_may_drain(const struct planning *p, const struct drain_of *drain);
 
 /* ---- full_disk.c ---- */
-/* It is up, and has no more than its reserve free. */
+/* True if the target is well, and has almost no space above its reserve. */
 bool plan_is_full(const struct planning *p, uint32_t target);
-/* It is full, and none of the slots that it is to receive has arrived for stuck_ms: they will not.
- * They take no place among those under way, and are no reason to wait. One that has just returned
- * may well have all that it needs. */
+/* True if the target is full, and none of its incoming slots has got in sync for stuck_ms. Those
+ * resyncs then count for no limit, and nothing waits for them. Being full is not enough: a target
+ * that has just returned may already have the data. */
 bool plan_is_stuck(const struct planning *p, uint32_t target);
 /* `syncing`: slots that each target is to receive, by the table's order of targets. */
 void plan_note_fillings(const struct planning *p, const uint32_t *syncing);

@@ -8,10 +8,9 @@
 #include "metaserver/cluster/cluster_ring.h"
 #include "common/base/banned.h"
 
-/* Of a share of its shards a drained target is the source itself, and cannot send more at a time
- * than any other. If all others went ahead as fast as they can, the end of the drain would have the
- * pace of this one disk, and nobody could tell before how long that takes. So they keep step, but
- * for so many slots. */
+/* A drained target is itself the source for some of its shards, and its sends are limited. If the
+ * other sources ran ahead, this one disk would set the pace at the end, and the time left could not
+ * be estimated. So they wait when this many of its slots are held back. */
 enum { LEAD_MAX = 8 };
 
 struct lost_slot {
@@ -39,9 +38,10 @@ static bool is_out_of_time(const struct planning *p, const struct standing_of *s
     return p->view->now_ms >= s->silent_since_ms + p->options->down_out_ms;
 }
 
-/* A server that restarts is worth waiting for; a failed disk is not, nor is the last good one of
- * three or more copies a place to wait at. With two copies each missing one leaves one, so there
- * the wait is for all (docs/internals/placement.md). */
+/* True if the target's slot must be replaced now. A target that is down gets down_out to return.
+ * There is no wait for a failed or drained disk, nor if one good copy of three or more is left.
+ * With two copies the wait applies, or every restart would start a repair
+ * (docs/internals/placement.md). */
 static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned copies,
                     unsigned good)
 {
@@ -58,7 +58,8 @@ static bool needs_another(const struct planning *p, const struct slot *slot, uns
                           unsigned good)
 {
     const struct standing_of *s = standing_of(p, slot->target);
-    /* H5: it may have the only good copy, and is not asked any more once its slot is given away. */
+    /* H5: a witness may have the only good copy, and is not asked any more once its slot is given
+     * away. */
     if (slot->marks & SLOT_WITNESS)
         return slot->state == SLOT_OFFLINE &&
                (s->standing == STANDING_FAILED || (!s->is_maintained && is_out_of_time(p, s)));
@@ -194,7 +195,7 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     const struct asking *asking = arg;
     const struct planning *p = asking->p;
     const struct standing_of *s = standing_of(p, id);
-    /* One in maintenance may be gone in a minute: what it received would be stale. */
+    /* A target in maintenance may go down at any moment, and its new copy would be stale. */
     if (s->standing != STANDING_WELL || s->is_maintained)
         return RING_CLOSED;
     if (asking->full && !plan_has_room(p, s))
@@ -202,10 +203,10 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     return asking->now && s->receptions >= asking->receptions_max ? RING_BUSY : s->receptions;
 }
 
-/* -ERR_NO_SPACE: there are targets for it, all too full. A copy that is missing may stand nearer to
- * the others than it should rather than nowhere, but not on a full disk: that would refuse what it
- * is sent, and be of no use to those who write there either. One that is drained waits for free
- * space at its place, because it is still there, and goes where a balance would fill anyway. */
+/* Chooses the slot's new target. -ERR_NO_SPACE: all candidates are too full. A missing copy may go
+ * to a target that spreads the copies less well, but never to a full disk, which would refuse the
+ * data. A drained copy still exists, so it waits for space in the right place. It prefers the
+ * target that a balance would fill. */
 static int choose(const struct planning *p, const struct ring *ring, const struct lost_slot *lost,
                   const uint32_t *taken, unsigned taken_count, uint32_t *ret_target)
 {
@@ -237,7 +238,8 @@ static int choose(const struct planning *p, const struct ring *ring, const struc
     return status;
 }
 
-/* Nobody can take it now: one that could if it were there, or were not in maintenance. */
+/* For a slot that no target can take: a target that could, if it were up and not in maintenance. 0
+ * = none. */
 static uint32_t awaited(const struct planning *p, const uint32_t *taken, unsigned taken_count)
 {
     for (unsigned i = 0; i < p->view->table->target_count; i++) {

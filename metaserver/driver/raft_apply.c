@@ -4,8 +4,8 @@
 #include "common/base/log.h"
 #include "metaserver/driver/raft_driver_private.h"
 
-/* Completions must not step raft (proposals wait for the end of the iteration): entries would move.
- */
+/* Applies one batch, and completes its proposals. Their callbacks must not step Raft, or entries
+ * would move. They may propose: that waits for the end of the iteration. */
 static int apply_some(struct raft_driver *d, uint64_t first, uint64_t last)
 {
     uint64_t terms[RAFT_DRIVER_APPLY_MAX];
@@ -25,8 +25,8 @@ static int apply_some(struct raft_driver *d, uint64_t first, uint64_t last)
     return 0;
 }
 
-/* What is agreed stays in the log. The ballast is given up for it; the daemon makes it again when
- * there is free space. */
+/* The database has no space. The committed entries stay in the log, and a timer retries them. The
+ * ballast is released to make room; space.c restores it later. */
 static void stall(struct raft_driver *d)
 {
     if (!d->is_stalled)
@@ -67,14 +67,14 @@ void raft_driver_on_apply_timer(void *arg)
 
 enum { FOLLOWER_APPLY_MAX = 256, FOLLOWER_APPLY_MS = 20 };
 
-/* Nobody waits for what a follower applies: it gathers entries into larger transactions. Whoever
- * stops being one applies the rest before anything else. */
+/* No client waits for what a follower applies, so it gathers entries into larger transactions. A
+ * node that stops being a follower applies the rest first. */
 void raft_driver_apply(struct raft_driver *d, uint64_t upto)
 {
     if (upto > d->apply_wanted)
         d->apply_wanted = upto;
     if (d->is_stalled || d->apply_wanted == d->applied_index)
-        return; /* the timer's business, or nobody's */
+        return; /* the timer retries, or nothing is to do */
     if (d->role != RAFT_FOLLOWER || d->apply_wanted >= d->applied_index + FOLLOWER_APPLY_MAX)
         raft_driver_apply_wanted(d);
     else if (!loop_timer_is_running(&d->apply_timer))

@@ -48,7 +48,7 @@ static void refuse_new(struct raft_driver *d, int status)
     }
 }
 
-/* Those that were over a limit when they came. */
+/* Fails the proposals that exceeded a limit when they came. */
 static void refuse_excess(struct raft_driver *d)
 {
     LIST_EACH(node, &d->new_proposals)
@@ -95,7 +95,7 @@ static void propose_batch(struct raft_driver *d)
         count++;
     }
     raft_status_get(d->raft, &before);
-    /* Known before the step, because a single node may apply within it. */
+    /* Indexes are assigned before the step, because a sole voter may apply within it. */
     for (unsigned i = 0; i < count; i++) {
         struct list *node = d->new_proposals.next;
         struct proposal *p = CONTAINER_OF(node, struct proposal, node);
@@ -123,7 +123,7 @@ int raft_driver_change(struct raft_driver *d, enum raft_change_kind kind, uint32
     event.change.id = id;
     event.change.address = address;
     if (!list_empty(&d->new_proposals))
-        on_defer(d); /* they come first, as always */
+        on_defer(d); /* earlier proposals go first */
     raft_status_get(d->raft, &before);
     struct proposal *p = xcalloc(1, sizeof *p);
     *p = (struct proposal){
@@ -143,7 +143,7 @@ static void on_defer(void *arg)
 {
     struct raft_driver *d = arg;
     refuse_excess(d);
-    /* A batch that raft refuses has its answers; those behind it must not wait for another. */
+    /* Goes on after a refused batch, or the remaining proposals would wait for a new one. */
     while (!list_empty(&d->new_proposals)) {
         if (d->role != RAFT_LEADER) {
             refuse_new(d, -ERR_NOT_LEADER);
@@ -163,7 +163,8 @@ void raft_driver_complete(struct raft_driver *d, uint64_t index, uint64_t term)
         proposal_end(d, p, p->term == term ? 0 : -ERR_CLOSED, index);
 }
 
-/* Leadership is gone: what raft had is open, its callers ask the next leader with the same id. */
+/* The leadership has ended. The outcome of the proposals that Raft has is unknown (-ERR_CLOSED).
+ * Their clients resend them to the next leader. */
 static void release_proposals(struct raft_driver *d)
 {
     size_t cursor = 0;
@@ -187,9 +188,9 @@ static void read_end(struct waiting_read *r, int status)
     done(arg, status);
 }
 
-/* A leader whose database has no free space answers from what it has applied. That is not stale:
- * all entries before its own term are in, and of a later one only this leader could have told the
- * outcome; it did not, or the entry is in. */
+/* True if a read at `index` may be served. A leader whose database is full may serve from what it
+ * has applied, if that includes all earlier terms and all entries that it has answered. No client
+ * can know of a later entry, so the read is not stale. */
 static bool is_current(const struct raft_driver *d, uint64_t index)
 {
     return index <= d->applied_index ||
@@ -211,7 +212,7 @@ void raft_driver_serve_reads(struct raft_driver *d)
     }
 }
 
-/* Only marks them: callbacks may step raft, and then the update is void. */
+/* Only marks the confirmed reads. Their callbacks may step Raft, which would invalidate `u`. */
 static void take_reads(struct raft_driver *d, const struct raft_update *u)
 {
     for (unsigned i = 0; i < u->reads.count; i++) {
@@ -228,8 +229,8 @@ static void take_reads(struct raft_driver *d, const struct raft_update *u)
     }
 }
 
-/* What the leader knows besides the state machine is gone: not even a read that was confirmed and
- * waits for its index is answered from here. */
+/* Fails all reads, also confirmed ones that wait for their index. They need the leader's
+ * unreplicated state, which ends with the term. */
 static void release_reads(struct raft_driver *d, int status)
 {
     while (!list_empty(&d->reads))
@@ -395,7 +396,7 @@ int raft_driver_create(const struct raft_driver_options *options, struct raft_dr
     loop_defer_init(&d->defer, options->loop, on_defer, d);
     raft_writer_start(d);
     d->slow = work_pool_create(options->loop, 1, 64);
-    *ret_driver = d; /* a sole voter leads before the start ends, and is asked for things */
+    *ret_driver = d; /* a sole voter leads, and calls the ops, during the start */
     status = start(d, why);
     d->options.config = NULL;
     if (status == 0)
@@ -407,7 +408,7 @@ int raft_driver_create(const struct raft_driver_options *options, struct raft_dr
 
 void raft_driver_destroy(struct raft_driver *d)
 {
-    d->is_stopping = true; /* raft hears and says nothing more */
+    d->is_stopping = true; /* Raft gets no more events */
     raft_fetch_cancel(d);
     work_pool_destroy(d->slow);
     raft_serve_close(d, true);
@@ -424,7 +425,7 @@ void raft_driver_destroy(struct raft_driver *d)
     free(d);
 }
 
-/* ---- small questions ---- */
+/* ---- accessors and small commands ---- */
 
 const struct raft_entry *raft_driver_entry(struct raft_driver *d, uint64_t index)
 {
@@ -489,8 +490,8 @@ bool raft_driver_hears(const struct raft_driver *d, uint32_t id)
     return false;
 }
 
-/* One that was removed hears of no leader any more, but may be all that a client knows: it names
- * one of those that stayed. */
+/* The address of some voter if this node was removed; else "". A removed node hears of no leader,
+ * but may be the only metaserver that a client knows. */
 static const char *successor_address(const struct raft_driver *d)
 {
     const struct raft_config *config = raft_driver_config(d);

@@ -1,10 +1,11 @@
-/* The only caller of raft_step in production: gives it events, carries out its duties in order.
+/* The Raft driver, the only caller of raft_step in production. It feeds Raft its events, and
+ * carries out its duties in order.
  *
- * Lives on the metaserver's loop. The log is written by one worker, many entries per fdatasync:
- * while one batch is being synced the next one gathers. Proposals of one loop iteration become one
- * raft event. Messages to other metaservers are one-way frames; a lost one is raft's business.
- *
- * A failed write of log or vote ends the process (R19): nothing may be said any more. */
+ * Runs on the metaserver's loop. One worker writes the log, many entries per fdatasync: the next
+ * batch gathers while one is synced. The proposals of one loop iteration become one Raft event.
+ * Messages to other metaservers are one-way frames, and Raft copes with lost ones. A failed write
+ * of log or vote ends the process, because a retry could seem to succeed with the data lost
+ * (R19). */
 #ifndef CAIRN_METASERVER_DRIVER_RAFT_DRIVER_H
 #define CAIRN_METASERVER_DRIVER_RAFT_DRIVER_H
 
@@ -29,16 +30,16 @@ struct raft_driver_ops {
     int (*apply)(void *arg, uint64_t first, uint64_t last);
     /* role, leader or term changed. */
     void (*role_changed)(void *arg, enum raft_role role, uint32_t leader, uint64_t term);
-    /* A checkpoint (index, term) of another node is in the checkpoint store: make a state of it,
-     * beside the one in use, and say which configuration it holds. Called on a worker, so it
-     * touches nothing of the loop's. -ERR_CORRUPT: the checkpoint was damaged and is removed. */
+    /* A peer's checkpoint (index, term) has arrived in the checkpoint store. Build a state from it,
+     * beside the one in use, and return its configuration. Called on a worker, so it must not touch
+     * the loop's state. -ERR_CORRUPT: the checkpoint was damaged and is removed. */
     int (*load)(void *arg, uint64_t index, uint64_t term, struct raft_config *ret_config,
                 struct err_text *why);
-    /* Take that state into use. */
+    /* Switch to the state that `load` has built. */
     void (*install)(void *arg, uint64_t index, uint64_t term);
     /* The newest checkpoint turned out damaged when it was to be sent, and is removed. */
     void (*checkpoint_lost)(void *arg);
-    /* The next start is without `joining`: durable when it returns 0. */
+    /* Record durably that the next start is without `joining`. An error ends the process. */
     int (*joined)(void *arg);
     /* The disk failed, and the process ends when this returns. */
     void (*disk_failed)(void *arg);
@@ -65,52 +66,55 @@ struct raft_driver_options {
     void *arg;
 };
 
-/* Starts raft with the log's entries. *ret_driver is set before the first of the ops
- * is called, which may be from inside; NULL on failure. -ERR_FAULTY_LOG and others with `why`. */
+/* Starts Raft with the log's entries. The ops may be called during this call, so *ret_driver is set
+ * first. It is NULL after a failed start. Errors, such as -ERR_FAULTY_LOG, come with `why`. */
 int raft_driver_create(const struct raft_driver_options *options, struct raft_driver **ret_driver,
                        struct err_text *why);
-/* Waits for writes under way. Waiting proposals and reads end with -ERR_CANCELLED. */
+/* Waits for the running write. Pending proposals end with -ERR_CLOSED or -ERR_NOT_LEADER, and
+ * pending reads with -ERR_CANCELLED. */
 void raft_driver_destroy(struct raft_driver *d);
 
-/* The outcome of a proposal. status 0: it was applied at `index`, and the callback comes before the
- * next ops.apply. Otherwise nothing happened (-ERR_NOT_LEADER, -ERR_BUSY, -ERR_NO_SPACE, ...), or
- * -ERR_CLOSED (open: another leader may still commit it). */
+/* The outcome of a proposal. 0: it was applied at `index`, and the callback comes before the next
+ * ops.apply. -ERR_CLOSED: unknown, because another leader may still commit it. Any other error
+ * (-ERR_NOT_LEADER, -ERR_BUSY, -ERR_NO_SPACE, ...): it has no effect. */
 typedef void raft_proposal_fn(void *arg, int status, uint64_t index);
 
-/* Proposes `payload`, bytes of take_buf, at the end of this iteration. Every outcome through the
- * callback, never from inside. */
+/* Proposes `payload`, which lies in take_buf, at the end of this iteration. `done` gets every
+ * outcome, but never during this call. */
 void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct slice payload,
                          raft_proposal_fn *done, void *arg);
 /* For ops.apply: the entry, valid during ops.apply. */
 const struct raft_entry *raft_driver_entry(struct raft_driver *d, uint64_t index);
-/* Of the entry at `index`; 0 when it is not in memory (any more). */
+/* The term of the entry at `index`; 0 if the entry is not in memory. */
 uint64_t raft_driver_term_at(const struct raft_driver *d, uint64_t index);
-/* The state machine had no free space and is that of `index` again, whatever ops.apply said before:
- * the entries behind it come again. Until then nothing is read that could contradict an answer. */
+/* The state machine has rolled back to `index` for lack of space, although ops.apply may have
+ * succeeded. The driver applies the later entries again. Until then it allows no read that could
+ * contradict a reply. */
 void raft_driver_take_back(struct raft_driver *d, uint64_t index);
-/* Entries whose outcome was told were taken back and are not applied again yet. */
+/* True while entries whose proposals were answered are rolled back. */
 bool raft_driver_is_behind_answers(const struct raft_driver *d);
-/* Committed entries wait for free space in the database. */
+/* True while committed entries wait for free space in the database. */
 bool raft_driver_is_stalled(const struct raft_driver *d);
 
 /* A linearizable read: `done` with 0 once the state machine holds everything that was committed
  * when the read came; or -ERR_NOT_LEADER, -ERR_BUSY. At once when the lease is valid. */
 typedef void raft_read_fn(void *arg, int status);
 void raft_driver_read(struct raft_driver *d, raft_read_fn *done, void *arg);
-/* Nobody else leads now, for sure: the lease is valid. */
+/* True if this node has a valid leader lease, so that no other node leads. */
 bool raft_driver_leads(struct raft_driver *d);
-/* True when the state machine may answer reads right now; ask again after the reply is built (R16).
- */
+/* True if the state machine may answer reads right now. Check again after the reply is built: the
+ * lease may have expired meanwhile (R16). */
 bool raft_driver_may_read(struct raft_driver *d);
 
 bool raft_driver_is_leader(const struct raft_driver *d);
 /* The configuration in force; valid until the next event. */
 const struct raft_config *raft_driver_config(const struct raft_driver *d);
-/* What a checkpoint of the applied `index` must hold: its size in bytes, or as raft_config_at. */
+/* Encodes the configuration at the applied `index`, for a checkpoint. Returns its size in bytes, or
+ * an error of raft_config_at. */
 int raft_driver_config_at(const struct raft_driver *d, uint64_t index,
                           uint8_t ret_bytes[RAFT_CONFIG_BYTES_MAX]);
-/* Leader: asks for a change; errors as of RAFT_EV_CHANGE at once, then nothing is called.
- * Otherwise `done` as of a proposal, perhaps from inside. */
+/* Leader: proposes a change of the members. Returns the errors of RAFT_EV_CHANGE, and then does not
+ * call `done`. Otherwise `done` gets the outcome, perhaps during this call. */
 int raft_driver_change(struct raft_driver *d, enum raft_change_kind kind, uint32_t id,
                        struct slice address, raft_proposal_fn *done, void *arg);
 /* "" while unknown. */
@@ -118,17 +122,19 @@ const char *raft_driver_leader_address(const struct raft_driver *d);
 void raft_driver_status(const struct raft_driver *d, struct raft_status *ret_status);
 /* Leader: the follower has answered within the last election timeout. */
 bool raft_driver_hears(const struct raft_driver *d, uint32_t id);
-/* Leader: most voters, this node among them and `without` not, have answered within `ms`. */
+/* Leader: true if a majority of the voters other than `without` has answered within `ms`. This node
+ * counts as answering. */
 bool raft_driver_most_answer(const struct raft_driver *d, uint32_t without, uint64_t ms);
-/* "" for a stranger. */
+/* "" for an unknown node. */
 const char *raft_driver_peer_address(const struct raft_driver *d, uint32_t id);
 
-/* A checkpoint at an applied index is durable: forget the log behind the older of the two kept. */
+/* Reports that the checkpoint `newest` is durable. Trims the log on disk up to `trim_index`, that
+ * of the older of the two kept checkpoints. */
 void raft_driver_compact(struct raft_driver *d, struct checkpoint_id newest, uint64_t trim_index);
 /* Hands leadership to the most advanced follower, if any: before a clean stop. */
 void raft_driver_transfer(struct raft_driver *d);
-/* Hands it to this one; whether it takes it shows as a change of role. -ERR_NOT_LEADER,
- * -ERR_INVALID for a stranger or itself, -ERR_BUSY while a transfer is under way. */
+/* Hands leadership to node `id`. Success shows later, as a change of role. -ERR_NOT_LEADER;
+ * -ERR_INVALID for a stranger or this node; -ERR_BUSY while a transfer is under way. */
 int raft_driver_transfer_to(struct raft_driver *d, uint32_t id);
 /* Sends a one-way frame to every other metaserver that is connected. */
 void raft_driver_tell_peers(struct raft_driver *d, uint16_t code, struct slice body);

@@ -35,7 +35,7 @@ struct proposal {
     struct buf *buf;
     struct slice payload;
     uint64_t index, term; /* 0 until raft took it */
-    int refusal;          /* not 0: it came over a limit */
+    int refusal;          /* not 0: it exceeded a limit, and gets this error */
     raft_proposal_fn *done;
     void *arg;
 };
@@ -50,13 +50,13 @@ struct waiting_read {
     void *arg;
 };
 
-/* A member, or a stranger: one who wrote without being in our configuration. */
+/* A member, or a *stranger*: a node that sent a message, and is not in our configuration. */
 struct meta_peer {
     uint32_t id;
     char *address;
     struct rpc_peer *rpc; /* NULL for ourselves */
     bool is_member;
-    uint64_t heard; /* grows with each message of a stranger: the one silent longest gives way */
+    uint64_t heard; /* stranger_count at its last message; the lowest is evicted */
 };
 
 struct snapshot_fetch_state;
@@ -86,10 +86,10 @@ struct raft_driver {
     bool is_writing, is_resetting, is_stopping;
     bool is_write_running;         /* write_work was submitted and is not done */
     bool is_waiting_for_room;      /* `writing` could not be written and is tried again */
-    struct loop_timer space_timer; /* that, or the spare segment */
+    struct loop_timer space_timer; /* retries that write, or the spare segment */
     struct work spare_work;
     bool spare_running;
-    uint64_t spare_at_ms; /* one that failed is not made again before */
+    uint64_t spare_at_ms; /* earliest retry after a failure */
 
     struct list new_proposals; /* not given to raft yet */
     struct map by_index;       /* proposals that raft has, by index */
@@ -98,7 +98,7 @@ struct raft_driver {
     uint64_t next_read_id;
 
     uint64_t election_ms;
-    uint64_t applied_index, apply_wanted; /* what is left between them waits: see apply */
+    uint64_t applied_index, apply_wanted; /* the entries in between wait: raft_apply.c */
     uint64_t answered_index; /* the last entry whose outcome was told: not above applied_index but
                               * after raft_driver_take_back */
     uint64_t reign_index;    /* leader: its first entry, the no-op of the term */
@@ -114,16 +114,18 @@ struct raft_driver {
     uint64_t fetch_at_ms;
 };
 
-/* Steps raft and carries out the update. The event's refusal is returned, nothing else. */
+/* Steps Raft and carries out the update. An error means that the event was refused. */
 int raft_driver_step(struct raft_driver *d, const struct raft_event *event);
 struct raft_event raft_driver_event(enum raft_event_kind kind);
 
 /* raft_driver.c */
-/* Answers the own proposal that this entry was, if it was one. */
+/* Completes this node's proposal at an applied index, if there is one. */
 void raft_driver_complete(struct raft_driver *d, uint64_t index, uint64_t term);
+/* Completes the confirmed reads whose index is applied. */
 void raft_driver_serve_reads(struct raft_driver *d);
 
 /* raft_apply.c */
+/* Applies the entries up to `upto`. A follower may delay that, to gather more. */
 void raft_driver_apply(struct raft_driver *d, uint64_t upto);
 void raft_driver_apply_wanted(struct raft_driver *d); /* now, all that is wanted */
 void raft_driver_on_apply_timer(void *arg);
@@ -133,14 +135,14 @@ void raft_driver_set_applied(struct raft_driver *d, uint64_t index);
 /* raft_writer.c */
 void raft_writer_start(struct raft_driver *d);
 void raft_writer_stop(struct raft_driver *d); /* waits for the write under way */
-/* Takes over what the update says is to be written. */
+/* Queues the update's entries for writing, with references of its own. */
 void raft_writer_add(struct raft_driver *d, const struct raft_update *u);
-/* Empties the log. Writes still queued concern the log that is going away and are dropped; the one
- * under way ends first. Not from inside the end of a write. */
+/* Empties the log. Waits for the running write, and drops the queued ones. Do not call it from a
+ * write's completion. */
 void raft_writer_reset(struct raft_driver *d, uint64_t index, uint64_t term);
 /* Space was low: look again soon. */
 void raft_writer_retry_space(struct raft_driver *d);
-/* The disk failed: nothing may be said any more (R19). */
+/* Ends the process after a disk failure, so that no unwritten change is acknowledged (R19). */
 __attribute__((noreturn)) void raft_driver_die(const struct raft_driver *d, const char *what,
                                                int status);
 
@@ -152,19 +154,20 @@ int raft_driver_decode(struct slice body, struct raft_message *ret_message,
                        struct raft_entry **ret_entries, struct slice *ret_address);
 void raft_driver_release_entries(struct raft_entry *entries, unsigned count);
 
-/* raft_serve.c: closes what nobody asks for, or all that is not in use */
+/* raft_serve.c: closes idle checkpoints; with `all`, every one that no worker is reading. */
 void raft_serve_close(struct raft_driver *d, bool all);
 /* raft_peers.c: connections to members and strangers */
 void raft_peers_follow(struct raft_driver *d); /* the configuration changed */
 /* A message came from `id`, which says that it is found at `address`. */
 void raft_peers_learn(struct raft_driver *d, uint32_t id, struct slice address);
 void raft_peers_release(struct raft_driver *d);
-/* NULL: unknown, or ourselves. */
+/* The connection to a node. NULL for an unknown node, and for this one. */
 struct rpc_peer *raft_peers_find(const struct raft_driver *d, uint32_t id);
 
 /* raft_fetch.c */
-/* Whom a checkpoint is being fetched from, 0 = nobody. */
+/* The node that a checkpoint is being fetched from; 0 = none. */
 uint32_t raft_fetch_from(const struct raft_driver *d);
+/* Fetches and installs a checkpoint, and reports the outcome to Raft. No other fetch may run. */
 void raft_fetch_start(struct raft_driver *d, uint32_t from, uint64_t index, uint64_t term);
 void raft_fetch_cancel(struct raft_driver *d);
 

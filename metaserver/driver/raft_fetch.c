@@ -1,9 +1,9 @@
-/* Fetching a checkpoint from the leader, when the log alone does not lead to its state any more.
+/* Fetches a checkpoint from the leader, when the leader no longer has the log that this node needs.
  *
- * It goes piece by piece over a connection of its own, so that heartbeats and entries never wait
- * behind it (R24), and no faster than `snapshot_rate`. Each piece is written by a worker before the
- * next is asked for, so memory stays bounded. When the connection breaks, or a piece is late, it
- * goes on where it was, as long as the same node leads. */
+ * The pieces use their own connection, so that heartbeats and entries never wait behind them (R24),
+ * and come no faster than `snapshot_rate`. A worker writes each piece before the next is requested,
+ * so memory stays bounded. After a broken connection or a late piece the fetch resumes, unless
+ * another node leads. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -104,7 +104,7 @@ static void piece_run(struct work *work)
         f->receiver = NULL;
         f->status = checkpoint_receiver_finish(receiver, &f->why);
     }
-    /* It exists when it was fetched before, and the process died before it was loaded. */
+    /* -ERR_EXISTS: an earlier process fetched this checkpoint, and died before it loaded it. */
     const struct raft_driver_options *o = &f->driver->options;
     if (f->status == -ERR_EXISTS || (f->is_last && f->status == 0)) {
         f->is_last = true;
@@ -128,12 +128,13 @@ static void piece_done(struct work *work)
     } else {
         f->progress_ms = loop_now_ms();
         if (now_us > f->next_us + size * 1000000 / f->driver->options.snapshot_rate)
-            f->next_us = now_us; /* slower than it may be anyway */
+            f->next_us = now_us; /* below the rate limit: save up no burst */
         loop_timer_start_ms(&f->timer, f->next_us > now_us ? (f->next_us - now_us) / 1000 : 0);
     }
 }
 
-/* The network's failures pass; what the leader says about its checkpoint stands. */
+/* True if a failed piece is worth a retry. Network errors and -ERR_BUSY are transient. Any other
+ * error from the leader is final. */
 static bool may_go_on(const struct snapshot_fetch_state *f, const struct rpc_reply *reply)
 {
     const struct raft_driver *d = f->driver;

@@ -57,8 +57,8 @@ static struct meta_peer *open_peer(struct raft_driver *d, uint32_t id, struct sl
     return peer;
 }
 
-/* A member that left, and one whose address is another now (it was removed and added). The one that
- * a checkpoint comes from stays until that ends. */
+/* Closes the connections to members that have left or have a new address, and opens those to new
+ * members. The peer that a checkpoint is being fetched from stays. */
 void raft_peers_follow(struct raft_driver *d)
 {
     const struct raft_config *config = raft_driver_config(d);

@@ -1,7 +1,7 @@
-/* Giving pieces of a checkpoint to another metaserver, or to a backup.
+/* Serves pieces of a checkpoint to another metaserver, or to a backup.
  *
- * A checkpoint that somebody fetches stays open until it was not asked for a while: newer ones may
- * push it out meanwhile, and a receiver that had to start again each time would never end (R24). */
+ * A checkpoint stays open until it has been idle for IDLE_MS. Newer checkpoints may replace it on
+ * disk meanwhile, and a receiver that had to start over each time would never finish (R24). */
 #include <stdlib.h>
 
 #include "common/base/log.h"
@@ -16,7 +16,7 @@ struct serving {
     struct rpc_request *request;
     struct work work;
     struct msg_snapshot_fetch ask;
-    struct served_checkpoint *served; /* in use: nobody else takes it */
+    struct served_checkpoint *served; /* pinned by its use_count */
     struct buf *piece;
     size_t size;
     uint64_t total;
@@ -91,7 +91,7 @@ static void serve_done(struct work *work)
     free(s);
 }
 
-/* The place that holds it or may hold it from now on; NULL while all are in use for others. */
+/* The entry of `served` for this checkpoint, or else the oldest idle one. NULL if all are busy. */
 static struct served_checkpoint *served_find(struct raft_driver *d, struct checkpoint_id id)
 {
     struct served_checkpoint *oldest = NULL;

@@ -1,4 +1,4 @@
-/* Raft messages on the wire. */
+/* Encodes and sends Raft's messages, and passes received ones to Raft. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -51,7 +51,7 @@ void raft_driver_send(struct raft_driver *d, const struct raft_messages *message
         bytes_clear(&body);
         encode_message(m, own[0] ? own : d->options.address, &body);
         struct rpc_call_options call = {.code = MSG_raft_message, .body = bytes_slice(&body)};
-        /* Not delivered is like lost on the way: raft sends again. */
+        /* A failed send is like a lost message: Raft sends again. */
         (void)rpc_peer_send(to, &call);
     }
     bytes_release(&body);
@@ -122,8 +122,8 @@ int raft_driver_decode(struct slice body, struct raft_message *ret_message,
     return 0;
 }
 
-/* Staying would look as if a copy more were there, and nobody would learn what only this directory
- * still has. */
+/* Ends a node whose leader lacks committed entries. If it kept running it would pass for a good
+ * member, and the operator would not learn that only this directory has those entries. */
 _Noreturn static void end_beside(const struct raft_driver *d, uint32_t leader)
 {
     log_error("meta.other_history",
@@ -142,7 +142,7 @@ void raft_driver_on_message(struct raft_driver *d, struct rpc_request *take_requ
     struct slice address;
     int status = raft_driver_decode(take_request->body, &message, &entries, &address);
     if (status == 0 && message.from != take_request->remote->identity.node)
-        status = -ERR_PROTOCOL; /* nobody speaks for another node */
+        status = -ERR_PROTOCOL; /* no node may speak for another */
     if (status == 0) {
         raft_peers_learn(d, message.from, address);
         event.recv = &message;

@@ -112,7 +112,7 @@ static void write_run(struct work *work)
         status = append_item(d->options.log, &d->writing.items[i]);
     d->write_status = status == 0 ? log_store_sync(d->options.log) : status;
     if (d->write_status == -ERR_NO_SPACE)
-        (void)log_store_ballast_release(d->options.log); /* for the next try; back at a start */
+        (void)log_store_ballast_release(d->options.log); /* makes room for the next try */
 }
 
 static void write_submit(struct raft_driver *d)
@@ -133,8 +133,8 @@ static void write_next(struct raft_driver *d)
     write_submit(d);
 }
 
-/* The same batch is tried again until there is free space: appending it again replaces what was
- * taken of it. A leader lets another one lead meanwhile. */
+/* Retries the same batch until there is free space. Appending it again replaces any part that was
+ * written. A leader steps down meanwhile. */
 static void wait_for_room(struct raft_driver *d)
 {
     struct raft_event event = raft_driver_event(RAFT_EV_STEP_DOWN);
@@ -160,7 +160,7 @@ static void write_done(struct work *work)
     struct raft_driver *d = CONTAINER_OF(work, struct raft_driver, write_work);
     struct raft_event event = raft_driver_event(RAFT_EV_PERSISTED);
     d->is_write_running = false;
-    if (d->is_resetting || d->is_stopping) { /* nobody waits for it any more */
+    if (d->is_resetting || d->is_stopping) { /* Raft no longer needs the result */
         batch_clear(&d->writing);
         d->is_writing = false;
         return;

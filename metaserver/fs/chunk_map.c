@@ -87,7 +87,8 @@ void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot
         return;
     now = *slot;
     now.blocks = slot->blocks < CHUNK_BLOCK_COUNT ? slot->blocks : CHUNK_BLOCK_COUNT;
-    /* Only a truncate lowers it. What lies behind the file's end is not kept by a move. */
+    /* Only a truncate lowers the length. It stops at the file's end, because a move copies no bytes
+     * beyond that. */
     uint32_t part = chunk_part(i, slot->index);
     now.length = slot->length > old.length ? slot->length : old.length;
     now.length = now.length < part ? now.length : part;
@@ -173,7 +174,7 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     }
     struct slice key, value;
     struct row_key from = key_of_chunk(i->number, first);
-    /* The total spares small files the search. */
+    /* chunk_total saves the search for a file that has only chunk 0. */
     int status = i->chunk_total > count && i->chunk_total > (i->first_generation ? 1u : 0u)
                      ? row_seek(v, from, CHUNK_PREFIX, &key, &value)
                      : -ERR_NO_ENTRY;
@@ -234,9 +235,9 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     bool is_cut = size <= i->size;
     if (size < i->size || i->chunk_total > 0)
         is_cut |= chunks_drop(o, i, chunks_of(size));
-    /* What is still on its way to a dropped chunk stays outside (D12), and so do new chunks
-     * that somebody wrote and never committed. By a lower generation a client knows a chunk
-     * that may have bytes behind the file's end (D9). */
+    /* The new generation keeps out late writes to dropped chunks (D12), and new chunks that a
+     * writer never committed. A client also knows by it that an older chunk may have bytes beyond
+     * the file's end (D9). */
     if (is_cut)
         i->chunk_generation++;
     inode_set_size(o, i, size);

@@ -1,7 +1,8 @@
-/* The policy of the cluster: rows by name, their mirror in memory, the command and the question.
+/* The policy of the cluster (config.tbl): its rows, their mirror in memory, the command and the
+ * query.
  *
- * A row keeps what the value means and how it was written: the first decides, so that no later
- * version of the parser can read an old row in another way. */
+ * A row keeps the parsed value and its text. Only the value counts, so that a later parser cannot
+ * change the meaning of an old row. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/conf.h"
@@ -107,7 +108,7 @@ static void put(struct fs *fs, struct row_key key, const struct config_value *v)
     bytes_release(&row);
 }
 
-/* ---- the command and the question ---- */
+/* ---- the command and the query ---- */
 
 /* Rows are only appended, so those of a level are the first ones. */
 static unsigned count_at_level(const struct fs *fs)

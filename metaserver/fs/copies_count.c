@@ -1,4 +1,4 @@
-/* How much there is of each number of copies, and the end of a table of which there is nothing
+/* Counts the users of each number of replicas, and removes a shard table that has none
  * (docs/internals/replicas.md, "Tables"). */
 #include "metaserver/fs/state.h"
 
@@ -34,7 +34,8 @@ void copies_set(struct fs *fs, struct inode *i, uint8_t copies)
     copies_count_inode(fs, i, 1);
 }
 
-/* Its file has the number only at the end, when its chunks are in that table already. */
+/* A job uses the table before any inode does: a file gets the number only after its chunks were
+ * copied there. */
 static bool is_wanted_by_a_job(const struct fs *fs, unsigned copies)
 {
     for (unsigned i = 0; i < fs->jobs.count; i++) {
@@ -58,7 +59,8 @@ unsigned fs_copies_unused(const struct fs *fs)
     return unused;
 }
 
-/* Its epochs must not come again. What a job that was cancelled has copied into it goes with it. */
+/* Removes an unused shard table, with any chunks that a cancelled job has copied into it. If it is
+ * formed again, it starts with unused epochs, so that late messages fail. */
 int op_shards_unform(struct op *o, const struct msg_shards_unform *m)
 {
     struct fs_state *s = &o->fs->state;

@@ -1,4 +1,4 @@
-/* Walking a tree for a job of copies. */
+/* Walks a tree for a job that changes replicas; see copies_walk.h. */
 #include "metaserver/fs/copies_walk.h"
 
 #include <stdlib.h>
@@ -44,7 +44,8 @@ int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret)
     return status;
 }
 
-/* True: it is not right yet. A directory is gone into in any case, if it may be changed. */
+/* True if the inode needs the change. A recursive job also enters a directory that needs none,
+ * unless it is another user's. */
 static bool look_at(struct copies_walk *w, const struct inode *i, struct copies_item *ret)
 {
     bool is_right = i->copies == w->wanted.copies, is_directory = S_ISDIR(i->mode);
@@ -60,7 +61,7 @@ static bool look_at(struct copies_walk *w, const struct inode *i, struct copies_
     return !is_right;
 }
 
-/* The directory on top is still where the walk came to it. */
+/* True if the current directory is still in the parent from which the walk entered it. */
 static bool is_in_place(const struct copies_walk *w, struct fs_view *view)
 {
     struct inode i;
@@ -95,7 +96,7 @@ static int begin(struct copies_walk *w, struct fs_view *view, struct copies_item
     if (status)
         return status == -ERR_NO_ENTRY ? 0 : status; /* it was removed: nothing is left to do */
     if (root.nlink == 0)
-        return 0; /* somebody has it open still */
+        return 0; /* an orphan, or in the trash */
     return look_at(w, &root, ret);
 }
 
@@ -108,7 +109,7 @@ int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *look
         status = begin(w, view, ret);
     while (status == 0 && w->depth > 0 && *looks > 0) {
         (*looks)--;
-        /* Elsewhere it may belong to nobody who asked. */
+        /* A directory that was moved may lie outside the job's tree now. */
         if (!is_in_place(w, view)) {
             w->is_disturbed = true;
             w->depth--;

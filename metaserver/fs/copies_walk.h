@@ -1,7 +1,9 @@
-/* What of a tree has another number of copies than it shall have: the leader's cursor for a job of
- * copies, in memory only. A new leader walks again and passes over what is right already.
+/* The leader's cursor for a job that changes replicas. It finds the inodes of a tree whose number
+ * of replicas is not yet the wanted one. The cursor is in memory only: a new leader walks again,
+ * and skips what is done.
  *
- * Depth first; of each directory on the way to where it stands it keeps the place. One thread. */
+ * The walk is depth first, and keeps its position in each directory on the current path. One
+ * thread. */
 #ifndef CAIRN_METASERVER_FS_COPIES_WALK_H
 #define CAIRN_METASERVER_FS_COPIES_WALK_H
 
@@ -16,23 +18,23 @@ struct copies_item {
 struct copies_walk {
     struct job_copies wanted;
     struct copies_level {
-        uint64_t inode, cookie; /* a directory, and its entry that was looked at last */
+        uint64_t inode, cookie; /* a directory, and the last entry visited in it */
     } * levels;
     unsigned depth, capacity;
     bool is_begun, is_over;
-    bool is_disturbed; /* something may have been missed: a directory went elsewhere meanwhile */
+    bool is_disturbed; /* inodes may have been missed: a directory moved, or a read failed */
     uint64_t refused;  /* other users' files and directories; these are not looked into */
 };
 
 void copies_walk_begin(struct copies_walk *w, const struct job_copies *wanted);
 void copies_walk_release(struct copies_walk *w);
-/* Goes on, looking at *looks names at most, which are taken off. 1: *ret is not right yet; 0: all
- * looks are used up, or the walk is over; the errors of the store. A directory comes before what is
- * in it: what is made in it after it was changed is right by itself. */
+/* Continues the walk. Visits at most *looks entries, and subtracts them. Returns 1 if *ret needs
+ * the change, 0 if the looks are used up or the walk is over, or an error of the store. A directory
+ * comes before its entries, so that new files in it inherit the wanted number. */
 int copies_walk_next(struct copies_walk *w, struct fs_view *view, unsigned *looks,
                      struct copies_item *ret);
 
-/* One of them as it is now; -ERR_NO_ENTRY. */
+/* Reads the current state of one inode; -ERR_NO_ENTRY. */
 int copies_look(struct fs_view *view, uint64_t inode, struct copies_item *ret);
 
 #endif

@@ -26,11 +26,12 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     int status = inode_get(v, id->inode, &i);
     if (status == -ERR_NO_ENTRY && session != 0 && window_get(v, session, &w) == 0 &&
         number_of_inode(id->inode) > w.number) {
-        *ret_dead = false; /* its client has not told of the file yet (L11) */
+        *ret_dead = false; /* a private file that the leader does not know yet (L11) */
         return 0;
     }
     if (status == -ERR_NO_ENTRY) {
-        /* A number that was not given out yet is of another state than this one (D4, D14). */
+        /* A number that was never issued may belong to newer metadata than this, so its chunks stay
+         * (D4, D14). */
         status = state_read(v, &s);
         if (status == 0)
             *ret_dead = inode_was_given(&s, id->inode) || is_export_gone(v, &s, id->inode);

@@ -12,8 +12,8 @@
 
 enum { COLLISIONS_MAX = 256, DENTRY_FIXED_SIZE = 9, DENTRY_PREFIX = 9 };
 
-/* SHA-1; part of the format. S26: names that are equal in a simpler hash, such as FNV-1a, can be
- * reckoned in a second. */
+/* SHA-1; part of the format. With a simpler hash, such as FNV-1a, a user could compute collisions
+ * in a second, and make creates fail (S26). */
 static uint64_t first_cookie(struct slice name)
 {
     uint8_t digest[SHA1_SIZE];

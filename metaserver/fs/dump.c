@@ -195,7 +195,7 @@ static bool is_orphan(struct fs_view *v, uint64_t number, const struct fs_dump_r
     return inode_get(v, number, &i) == 0 && !is_dumped(&i, rows);
 }
 
-/* True of a row if it is of all later ones of the inode in that table, too. */
+/* If this is true of a row, it is true of the inode's later rows in that table, too. */
 static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dump_rows *rows)
 {
     uint64_t owner = fs_dump_owner(key);

@@ -158,7 +158,7 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret)
 
 int reply_entry(struct op *o, const struct inode *i)
 {
-    bool is_dropped = o->block != 0; /* the replies to many changes go nowhere */
+    bool is_dropped = o->block != 0; /* changes in a batch get no reply of their own */
     struct msg_meta_entry_r reply = {.attr = is_dropped ? inode_attr(i) : quota_attr(o->view, i),
                                      .index = o->index};
     encode_meta_entry_r(o->reply, &reply);

@@ -1,17 +1,17 @@
 /* The replicated state machine: the namespace, sessions with their answers, deleted chunks, the
  * shard table, jobs and the policy of the cluster (job.h), held in an ordered store.
  *
- * A log entry is a command: an envelope (who leads says the time and who holds inodes open) around
- * the request as the client sent it. Live and replay run the same fs_apply, which has no clock and
- * no chance and cannot fail except as a recorded result. The applied (index, term) is committed
- * with the rows it stands for (R11).
+ * A log entry is a command: an envelope (the leader's time, and the sessions that have an inode
+ * open) around the request as the client sent it. Live and replay run the same fs_apply, which has
+ * no clock and no randomness, and cannot fail except as a recorded result. The applied (index,
+ * term) is committed with the rows it stands for (R11).
  *
  * Threads: all calls that take `struct fs *` alone belong to one thread (the loop). Queries take a
  * view; with kv_lmdb each thread may have its own, begun and ended by the loop, for all queries but
  * shard_table and config_get, which read mirrors in memory.
  *
- * What is not here, because it is the leader's volatile state: who has which inode open, leases,
- * heartbeats, bytes used on targets. */
+ * What is not here, because it is the leader's volatile state: open files, leases, heartbeats,
+ * bytes used on targets. */
 #ifndef CAIRN_METASERVER_FS_FS_H
 #define CAIRN_METASERVER_FS_FS_H
 
@@ -91,10 +91,10 @@ uint16_t fs_level_in(struct kv *kv);
 struct fs_command {
     uint16_t code;   /* of ops.tbl */
     int64_t time_ns; /* of the leader that proposed it */
-    uint64_t victim; /* the inode that `holders` is about, FS_VICTIM_NONE when the name was free, 0
-                        = not looked at. When a file loses its last link and it is another one,
-                        because the leader had no space and saw an older state, the result is
-                        -ERR_BUSY, nothing is done or remembered, and the caller asks again */
+    /* The inode that `holders` refers to; FS_VICTIM_NONE = the name was free, 0 = not looked up. A
+     * leader without space may have seen an older state, so that another file would lose its last
+     * link. Then the result is -ERR_BUSY, nothing is changed or stored, and the client retries. */
+    uint64_t victim;
     uint64_t private_from; /* of meta_many: smaller inodes are not private any more */
     struct slice holders;  /* little-endian u64 sessions that hold open what loses its last link */
     struct slice body;     /* as received */
@@ -106,14 +106,14 @@ int fs_command_decode(struct slice envelope, struct fs_command *ret); /* -ERR_PR
 bool fs_is_command(uint16_t code);                                    /* belongs in the log */
 bool fs_is_query(uint16_t code);
 bool fs_has_caller(uint16_t code); /* a command whose body begins with session and sequence */
-/* With so little free space on the disks of the metaservers. */
+/* True if the leader refuses this command at this level of free space on the metaservers. */
 bool fs_is_refused_at(uint16_t code, enum space_level level);
 
 struct fs_result {
     int status;        /* 0 or negated err: what the reply frame carries */
     uint16_t code;     /* of the reply: error_r with an error */
     struct slice body; /* encoded reply; valid until the next call with this fs */
-    uint64_t session;  /* whom to answer; 0 = no client request */
+    uint64_t session;  /* that gets the reply; 0 = no client request */
     uint64_t sequence;
     bool repeated;      /* the stored answer of an earlier entry; nothing was done */
     bool table_changed; /* the shard table has a new version */
@@ -126,12 +126,12 @@ struct fs_result {
     uint32_t freed_count;
     uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
-    uint64_t unlocked_inode;  /* less of it is locked now than before, or may be; 0 = none */
+    uint64_t unlocked_inode;  /* locks on it may have been released; 0 = none */
     uint64_t session_ended;   /* session closed or expired by this entry, 0 = none */
-    uint64_t block;           /* `session` gives out these inode numbers now; 0 = as before */
+    uint64_t block;           /* the new block of inode numbers of `session`; 0 = unchanged */
     bool sessions_changed;    /* some began or ended */
-    bool session_lost;        /* some ended without a goodbye: what they write may be on its way */
-    struct uuid client_ended; /* it was taken away, and its sessions with it; all zero = none */
+    bool session_lost;        /* a session ended without closing: its writes may be in flight */
+    struct uuid client_ended; /* this client was removed, with its sessions; all zero = none */
 };
 
 /* A batch is one write transaction of the store. Between begin and commit: fs_apply and fs_skip
@@ -165,7 +165,7 @@ int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct 
 
 /* The newest (index, hash) for a state_hash command; false before the first interval is over. */
 bool fs_last_hash(const struct fs *fs, uint64_t *ret_index, uint64_t *ret_hash);
-/* That of one of the last FS_HASHES_KEPT intervals; false for any other index. */
+/* The hash of one of the last FS_HASHES_KEPT intervals; false for any other index. */
 bool fs_hash_at(const struct fs *fs, uint64_t index, uint64_t *ret_hash);
 
 /* ---- queries ---- */
@@ -228,8 +228,8 @@ struct fs_session {
     struct uuid owner;          /* of session_open */
     uint8_t rights;             /* enum client_rights */
     uint64_t root;              /* the one export that it may use; 0 = all */
-    char name[256], mount[256]; /* cut for people */
-    bool keeps;                 /* remembers what it is leased */
+    char name[256], mount[256]; /* for display; may be truncated */
+    bool keeps;                 /* the client caches under metadata leases */
 };
 /* The first session with id > after; -ERR_NO_ENTRY. */
 int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret);
@@ -240,12 +240,12 @@ struct fs_client {
     char name[FS_CLIENT_NAME_MAX + 1];
     uint8_t rights;                    /* enum client_rights */
     uint64_t root;                     /* the one export that it may use; 0 = all */
-    char path[FS_CLIENT_PATH_MAX + 1]; /* as that was called; "" */
+    char path[FS_CLIENT_PATH_MAX + 1]; /* of the export when the client was added, or "" */
     uint32_t sessions;
     int64_t added_ns, seen_ns; /* seen: a session began or ended; 0 = never */
 };
 int fs_find_client(struct fs_view *view, const struct uuid *id, struct fs_client *ret);
-/* The first behind `after`, or of all with NULL; -ERR_NO_ENTRY. */
+/* The first client with id > after, or the very first with NULL; -ERR_NO_ENTRY. */
 int fs_next_client(struct fs_view *view, const struct uuid *after, struct fs_client *ret);
 /* The block of inode numbers (block_of_inode) that the session gives out by itself; 0 = none. */
 uint64_t fs_block_of(struct fs_view *view, uint64_t session);
@@ -256,7 +256,7 @@ int fs_next_hold(struct fs_view *view, uint64_t session, uint64_t after, uint64_
 uint64_t fs_trash_keep_ms(const struct fs *fs);
 /* When the first entry of the trash was removed; -ERR_NO_ENTRY. */
 int fs_trash_oldest(struct fs_view *view, int64_t *ret_time_ns);
-/* An entry of the trash, for the choice of what gives way. */
+/* An entry of the trash, as the leader needs it to choose what to evict. */
 struct fs_trashed {
     uint64_t row;
     uint64_t account; /* whose share of the trash it takes */
@@ -285,10 +285,9 @@ struct fs_lock {
                                .type = (m)->type,     \
                                .first = (m)->first,   \
                                .last = (m)->last}})
-/* A lock of another owner that is in the way, and of those the one that begins first;
- * -ERR_NO_ENTRY. */
+/* Finds the conflicting lock of another owner that has the lowest offset; -ERR_NO_ENTRY. */
 int fs_find_lock(struct fs_view *view, const struct fs_lock *wanted, struct fs_lock *ret);
-/* The same of one that is not taken yet. */
+/* True if the two locks conflict. Neither needs to be held yet. */
 bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other);
 
 struct fs_garbage {
@@ -302,9 +301,9 @@ int fs_next_garbage(struct fs_view *view, uint64_t after, struct fs_garbage *ret
 int fs_next_chunk(struct fs_view *view, uint64_t inode, uint32_t from, struct chunk_id *ret);
 /* Whether a chunk belongs to a file: 0, -ERR_NO_ENTRY for dead or not (yet) committed. */
 int fs_find_chunk(struct fs_view *view, const struct chunk_id *id);
-/* Whether no file has the chunk nor ever will, whatever is still to be committed. `session`: whose
- * block the file's number is in, or 0. The errors of the store, -ERR_UNAVAILABLE before the cluster
- * is formed. */
+/* A chunk is dead if no file has it, and no later commit can add it. `session` owns the block of
+ * inode numbers that the file's number is in, or is 0. Returns the errors of the store, or
+ * -ERR_UNAVAILABLE before the cluster is formed. */
 int fs_chunk_is_dead(struct fs_view *view, const struct chunk_id *id, uint64_t session,
                      bool *ret_dead);
 /* The log index of the last change of contents of the chunk's file. -ERR_NO_ENTRY: no file has this
@@ -317,11 +316,11 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 /* The shard table as of the last applied entry; valid until the next batch. */
 const struct shard_table *fs_shard_table(const struct fs *fs);
 
-/* Bit n: a table with n copies is wanted: the cluster's own number, and each that a file or
- * directory was given since its table was given up last. */
+/* Bit n: the shard table for n replicas is wanted. That is the cluster's default, and each number
+ * that was put to use since its table was last removed. */
 unsigned fs_copies_wanted(const struct fs *fs);
-/* Those of them, without the cluster's own, that no file, no directory and no deleted chunk has,
- * and that no job is about to give to any. None while deletes are held. */
+/* The wanted tables that can be removed: no file, directory, deleted chunk or running job uses
+ * them. Never the cluster's default, and none while deletes are held. */
 unsigned fs_copies_unused(const struct fs *fs);
 
 /* ---- snapshots: the whole state in one piece: (index, term), rows, the driver's config ---- */

@@ -154,7 +154,7 @@ int fs_check_view(struct fs_view *view, const struct fs_check_options *options,
     if (status == -ERR_LIMIT && counts.is_broken_off)
         return 0;
     if (status == -ERR_CORRUPT && counts.findings > 0)
-        return 0; /* damage that was told keeps the walk from going on */
+        return 0; /* the damage that stopped the walk is among the findings */
     return status;
 }
 

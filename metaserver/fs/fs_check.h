@@ -33,8 +33,8 @@ struct fs_check_counts {
     bool is_broken_off; /* findings_max was reached: there may be more */
 };
 
-/* 0: walked, and ret->findings says what was found. -ERR_CANCELLED, -ERR_VERSION, -ERR_IO: not
- * walked. Any thread; the view is used by nobody else meanwhile. */
+/* Checks the view. 0: ret->findings counts the faults. -ERR_CANCELLED, -ERR_VERSION, -ERR_IO: the
+ * check did not finish. Any thread, but no other may use the view meanwhile. */
 int fs_check_view(struct fs_view *view, const struct fs_check_options *options,
                   struct fs_check_counts *ret);
 

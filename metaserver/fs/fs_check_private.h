@@ -1,4 +1,4 @@
-/* What the files of the check share. */
+/* Internal to fs_check*.c: the state of one check (fs_check.h), and its passes. */
 #ifndef CAIRN_METASERVER_FS_FS_CHECK_PRIVATE_H
 #define CAIRN_METASERVER_FS_FS_CHECK_PRIVATE_H
 
@@ -51,11 +51,11 @@ static inline uint64_t mark_of(uint64_t number)
     return (mixed ^ mixed >> 29) * 0xbf58476d1ce4e5b9u;
 }
 
-/* Counts and tells it. 0, or -ERR_LIMIT when the walk shall end. */
+/* Counts and reports a finding. Returns 0, or -ERR_LIMIT when the walk must end. */
 int walk_wrong(struct walk *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 #define WRONG(w, ...) walk_wrong((w), __VA_ARGS__)
 
-/* Not 0 ends the walk. The view's own cursor is free for it. */
+/* Called for each row. A result other than 0 ends the walk. It may use the view's cursor. */
 typedef int row_fn(struct walk *w, struct slice key, struct slice value);
 /* All rows of `from`'s table from that key on whose first number is at most `last`. */
 int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn);

@@ -145,7 +145,7 @@ static int see_charge(struct walk *w, struct slice key, struct slice value)
 
 int walk_quotas(struct walk *w)
 {
-    if (w->counts->findings > 0) /* the way up may be a ring */
+    if (w->counts->findings > 0) /* the chain of parents may have a cycle */
         return 0;
     int status = walk_rows(w, key_of_table('g'), UINT64_MAX, see_quota);
     if (status == 0)

@@ -130,7 +130,7 @@ static void unpack_trash(struct inode *i, const uint8_t *p)
     i->trash.setting = p[24];
 }
 
-/* 0 = it has nothing to say. */
+/* Returns the size; 0 = the record needs no such part. */
 static size_t pack_trash(const struct inode *i, uint8_t *p)
 {
     const struct inode_trash *t = &i->trash;
@@ -261,9 +261,9 @@ struct wire_attr inode_attr(const struct inode *i)
     };
 }
 
-/* Metadata that was put back to an older state gives out numbers a second time, and the disks still
- * have chunks of the files that had them since. Time has passed: where generations begin with it, a
- * new file does not find those chunks in the places where nothing was written to it. */
+/* Generations start at the current time in seconds. Metadata that went back to an older state
+ * issues inode numbers again, while the disks still have chunks with these numbers. With a fixed
+ * start, a new file would show their bytes where it has not written. */
 uint32_t first_generation(const struct op *o)
 {
     int64_t now_s = o->now_ns / 1000000000;
@@ -287,9 +287,9 @@ static bool meets_full_disk(const struct shard_table *t, uint8_t copies, uint64_
     return s && is_full(t, s->move.incoming);
 }
 
-/* The place of a chunk follows from the file's number, so of the next numbers that one is taken
- * with which the file can become largest, as far as is looked. When no first chunk fits, no number
- * is wasted: then it is for the chunkserver to refuse. */
+/* Picks an inode number. It decides where the file's chunks lie, so this takes, of the next few,
+ * the one that lets the file grow furthest before it meets a full disk. If no first chunk fits, it
+ * takes the next number, and the chunkserver refuses the write. */
 static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
 {
     struct fs_state *s = &o->fs->state;
@@ -343,7 +343,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
         if (S_ISDIR(mode))
             i.mode |= S_ISGID;
     }
-    /* Nobody makes a file that runs with the rights of a group that is not his own. */
+    /* A caller outside the group must not create a program that runs with the group's rights. */
     if (!S_ISDIR(mode) && (i.mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) &&
         !caller_keeps_sgid(caller, &i))
         i.mode &= ~(uint32_t)S_ISGID;
@@ -369,18 +369,18 @@ void inode_changed(struct op *o, struct inode *i)
 void inode_relocated(struct op *o, struct inode *i)
 {
     inode_changed(o, i);
-    i->data_version = o->index; /* who kept the chunk map fetches it again */
+    i->data_version = o->index; /* clients refetch their cached chunk maps */
     i->moved_generation = ++i->chunk_generation;
     i->moving_copies = 0;
 }
 
 void inode_contents_changed(struct op *o, struct inode *i)
 {
-    i->moving_copies = 0; /* what was copied so far is old */
+    i->moving_copies = 0; /* cancels a move: its copies are stale */
     inode_changed(o, i);
     i->mtime_ns = i->ctime_ns;
     i->data_version = o->index;
-    if (S_ISREG(i->mode)) /* who changes a program does not get its rights */
+    if (S_ISREG(i->mode)) /* a writer must not gain the program's capabilities */
         capability_drop(o, i);
 }
 
@@ -422,7 +422,7 @@ int inode_check_victim(const struct op *o, const struct inode *i)
     return is_last && !o->check_only && o->victim != 0 && o->victim != i->number ? -ERR_BUSY : 0;
 }
 
-/* True if there is one. */
+/* Gives each live session in o->holders a hold. True if there is any. */
 static bool put_holds(struct op *o, const struct inode *i)
 {
     unsigned holds = 0;
@@ -503,7 +503,7 @@ int inode_access(struct fs_view *v, const struct inode *i, const struct wire_cal
 {
     if (c->flags & CALLER_CHECKED)
         return 0;
-    if (c->uid == 0) /* root only lacks the right to execute what nobody may execute */
+    if (c->uid == 0) /* root may do all but execute a file that has no execute bit */
         return (want & MAY_EXECUTE) && !S_ISDIR(i->mode) && !(i->mode & 0111) ? -ERR_ACCESS : 0;
     /* Where the group has no right at all, the kernel looks at no ACL either. */
     if (c->uid != i->uid && (i->extras & ATTR_HAS_ACL) && (i->mode & 0070))

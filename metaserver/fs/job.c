@@ -169,8 +169,8 @@ struct job *job_of(struct fs *fs, uint32_t number)
 
 /* ---- changes ---- */
 
-/* The highest number is never dropped: when it has ended, only those that ran beside it end after
- * it, fewer than JOBS_ENDED_KEPT. So the next one follows from the list. */
+/* The next number follows from the list, because the newest job is never dropped. Only jobs that
+ * ran beside it can end later, and they are fewer than JOBS_ENDED_KEPT. */
 struct job *job_add(struct fs *fs)
 {
     struct job_list *jobs = &fs->jobs;
@@ -181,7 +181,8 @@ struct job *job_add(struct fs *fs)
     return j;
 }
 
-/* Later than all others, whatever the leaders' clocks say (R25). */
+/* An end time after that of all ended jobs, even if the clock went back (R25). The order decides
+ * which job is dropped first. */
 static int64_t time_of_end(const struct fs *fs, const struct job *j, int64_t now_ns)
 {
     int64_t end = now_ns > j->started_ns ? now_ns : j->started_ns;
@@ -224,8 +225,8 @@ void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_
 
 /* ---- what is done ---- */
 
-/* A target is in one running drain at most, and a shard notes whom its slot has left in one change
- * only: so nothing counts twice, whatever is repeated, late, called off and begun again. */
+/* No slot counts twice, even if commands are repeated or late. A target is in at most one running
+ * drain, and s->left is valid for only one epoch of the shard. */
 void jobs_count_left(struct fs *fs, const struct shard *s)
 {
     if (s->left.epoch != s->epoch)

@@ -35,9 +35,8 @@ struct job {
     unsigned target_count;
     uint32_t
         targets[JOB_TARGETS_MAX]; /* ascending; one that was removed since is not in the table */
-    uint64_t
-        drained_before; /* bit i: targets[i] was empty, and shall stay so if this is cancelled */
-    uint64_t rate_max;  /* bytes a second; 0 = no limit of its own */
+    uint64_t drained_before; /* bit i: targets[i] was DRAINING before, and stays so on cancel */
+    uint64_t rate_max;       /* bytes a second; 0 = no limit of its own */
     char by[JOB_TEXT_MAX];
     int64_t started_ns, ended_ns; /* wall clock of the leader, for people; ended_ns 0 = running */
     uint32_t slots_done;          /* these three only grow; of JOB_COPIES: files */
@@ -46,9 +45,9 @@ struct job {
         uint64_t inode;
         uint8_t copies;
         bool is_recursive;
-        uint32_t uid;     /* who asked: what is another user's stays as it is, unless 0 */
-        uint64_t refused; /* so many were; known at its end, as the next one */
-        uint64_t lost;    /* files that stay as they are because nobody has all their bytes */
+        uint32_t uid;     /* the job changes only this user's inodes; 0 = all */
+        uint64_t refused; /* other users' inodes skipped; set at the end, like `lost` */
+        uint64_t lost;    /* files left unchanged because they have lost bytes */
         char path[JOB_PATH_MAX];
     } of_copies;
 };
@@ -70,13 +69,15 @@ const struct job *fs_job_draining(const struct fs *fs, uint32_t target);
  * or a move of its targets, and no slot that was theirs still waits for its data elsewhere. */
 bool fs_job_is_empty(const struct fs *fs, const struct job *job);
 
-/* A running job that wants another number of copies for some of the same files: the two would undo
- * each other's work for ever. NULL. Files do not know where they are: two about a directory and one
- * file in it are not noticed, and the directory's has the last word. */
+/* Returns a running job that wants another number of replicas for some of the same files, or NULL.
+ * The two would undo each other's work for ever. A file does not record its directory, so a
+ * conflict between the jobs of a file and of its directory is not detected. The directory's job
+ * then wins. */
 struct fs_view;
 const struct job *fs_job_at_odds(const struct fs *fs, struct fs_view *view,
                                  const struct job_copies *wanted);
-/* What a file with chunks counts for, when its chunks are copied. */
+/* The bytes that moving a file adds to its job's progress: the size, but at most what its chunks
+ * can hold. */
 uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total);
 
 enum config_key {

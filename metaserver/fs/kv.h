@@ -1,11 +1,11 @@
 /* The ordered key-value store under the state machine: one tree of byte keys.
  *
  * Two implementations: kv_lmdb.c (production) and kv_mem.c (simulator, tests). One thread writes;
- * with LMDB each other thread may read through a snapshot of its own. A view is what one reads
- * from: the open write transaction (kv_writer) or a snapshot.
+ * with LMDB each other thread may read through a snapshot of its own. Reads go through a view: the
+ * open write transaction (kv_writer) or a snapshot.
  *
- * Slices that get and the cursor return point into the store: they stay valid until the next put
- * or delete of the same view, or until the view ends. Errors: -ERR_NO_ENTRY for an absent key,
+ * Slices that get and the cursor return point into the store: they stay valid until the next put or
+ * delete of the same view, or until the view ends. Errors: -ERR_NO_ENTRY for an absent key,
  * -ERR_NO_SPACE and -ERR_IO from the disk; after one of the latter the batch must be aborted.
  * -ERR_CORRUPT where the disk gave back something else than it was given: no row is returned, or
  * called absent, on the word of a damaged page. */
@@ -75,7 +75,7 @@ struct kv *kv_mem_create(void);
  * -ERR_IO, -ERR_CORRUPT, and -ERR_VERSION for a file of another form. */
 int kv_lmdb_open(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 /* For inspection: only views and cursors, nothing is written, not even a lock file. So the caller
- * sees to it that nobody writes meanwhile. map_bytes: at least the size of the file. */
+ * must ensure that no process writes meanwhile. map_bytes: at least the size of the file. */
 int kv_lmdb_open_read(const char *dir, uint64_t map_bytes, struct kv **ret_kv);
 
 /* `end` is called, and must not return, where any store would give -ERR_CORRUPT, or LMDB would

@@ -1,4 +1,5 @@
-/* The ordered store in one LMDB file, which is not believed (R31; docs/internals/database.md).
+/* The ordered store in one LMDB file, whose pages may be damaged and are not trusted (R31;
+ * docs/internals/database.md).
  *
  * The file has two trees, which vouch for each other (kv_lmdb_pair.h). They share only the page
  * that names their roots. That page has a stamp: the number of the transaction that wrote it. */
@@ -99,7 +100,8 @@ static int error_of(int code)
     }
 }
 
-/* Of an open file. Only wrong sizes, flags and page numbers in it bring these errnos. */
+/* As error_of, once the file is open. Then only damaged sizes, flags and page numbers cause these
+ * errnos. */
 static int use_error_of(int code)
 {
     bool is_absurd =
@@ -138,8 +140,9 @@ static int stamp_write(const struct lmdb *s, MDB_txn *txn)
     return mdb_put(txn, s->top, &k, &v, 0);
 }
 
-/* Two trees agree, too, if both are older ones, or if LMDB finds neither and takes them for empty.
- * A transaction reads their roots once, for its first cursors. This comes after that. */
+/* Checks the top page. The trees would also agree if both were old, or if LMDB found neither and
+ * took them for empty. Call it after opening the transaction's first cursors, which read the
+ * roots. */
 static int top_check(const struct lmdb *s, MDB_txn *txn, uint64_t wanted, uint64_t least)
 {
     MDB_val k = val_of(slice_str(STAMP_KEY)), v;
@@ -389,7 +392,7 @@ static int lmdb_previous(struct kv_cursor *cursor, struct slice *ret_key, struct
     return cursor_move(cursor, slice_of(NULL, 0), MDB_PREV, ret_key, ret_value);
 }
 
-/* Whoever compares it with the rows finds a wrong number. */
+/* The number is not verified here. A caller that counts the rows notices a wrong one. */
 static uint64_t lmdb_row_count(struct kv_view *view)
 {
     MDB_stat stat = {0};
@@ -431,7 +434,8 @@ static const struct kv_ops lmdb_ops = {
 
 /* ---- opening ---- */
 
-/* A file that nobody has written to gets the trees. One of 0.3.0 has its rows at the top. */
+/* Opens both trees, or creates them in a new file. A file of 0.3.0 has its rows in the top tree,
+ * and is refused. */
 static int open_trees(struct lmdb *s, unsigned flags)
 {
     enum { TOP_ROWS = 3 };

@@ -63,8 +63,8 @@ int pair_find(struct pair *p, struct slice key, struct slice *ret_value)
     return code;
 }
 
-/* A large value has pages of its own, and their number stands before it. LMDB makes a list of so
- * many when it frees them: gigabytes, if a high bit is wrong. */
+/* False if the value's page count is damaged. A large value has pages of its own, with their count
+ * before it. To free them LMDB builds a list of that length: gigabytes, if a high bit is wrong. */
 static bool may_be_freed(struct slice value)
 {
     enum { PAGE_MIN = 4096, PAGE_HEADER = 16 };

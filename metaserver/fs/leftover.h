@@ -35,7 +35,7 @@ int fence_get(struct fs_view *v, uint64_t inode, struct fence *ret); /* -ERR_NO_
 /* The index from which the file's rows K are no slots; UINT32_MAX without a fence. */
 uint32_t fence_index(struct fs_view *v, uint64_t inode);
 /* Drops the rows K from `first` on: into the garbage table, or behind the fence. True if one of
- * them was a slot. The caller puts the inode, of this and the next. */
+ * them was a slot. After this and fence_make_room, the caller must call inode_put. */
 bool fence_drop(struct op *o, struct inode *i, uint32_t first);
 /* Moves the fence beyond `index`. -ERR_BUSY: it has moved, but not so far yet. */
 int fence_make_room(struct op *o, struct inode *i, uint32_t index);

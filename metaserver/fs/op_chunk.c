@@ -77,8 +77,8 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     }
     take_slots(o, &i, m);
     inode_contents_changed(o, &i);
-    /* The writer goes by our clock, as he heard it; should he be ahead, what is touched next must
-     * not be older. */
+    /* The writer estimates the leader's clock. A time that is ahead is ignored, or a file that is
+     * touched next would look older. */
     if (m->mtime_ns != INT64_MIN && m->mtime_ns < i.mtime_ns)
         i.mtime_ns = m->mtime_ns;
     inode_put(o->fs, &i);
@@ -141,7 +141,7 @@ int query_meta_open(struct query *q, const struct msg_meta_open *m)
     return status ? status : answer_open(q, &i);
 }
 
-/* The caller had the right to open it. */
+/* Checks no rights: they were checked at open. */
 int query_meta_claim(struct query *q, const struct msg_meta_claim *m)
 {
     struct inode i;
@@ -221,7 +221,7 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
         status = -ERR_NO_ENTRY;
     if (status)
         return status;
-    /* The chunks that a mover makes are nobody's yet, and not garbage. */
+    /* The new chunks of a move are in no slot yet, but are not garbage. */
     if (i.moving_copies && id->generation == i.chunk_generation - 1)
         return 0;
     status = chunk_get(v, &i, id->index, &slot);

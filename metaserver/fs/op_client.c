@@ -1,5 +1,5 @@
-/* Clients: hosts with a key of their own. A row says what such a key opens; without one it opens
- * nothing. */
+/* Clients: hosts with a key of their own. A client's row P holds the rights of its key. A key
+ * without a row has none. */
 #include "metaserver/fs/state.h"
 
 #include <string.h>
@@ -85,7 +85,7 @@ void client_count(struct op *o, const struct uuid *owner, int by)
 
 /* ---- commands ---- */
 
-/* They stand in tables, logs and command lines (S22). */
+/* Names appear in tables, logs and command lines, so they must not hold terminal codes (S22). */
 static bool is_name(struct slice name)
 {
     for (size_t i = 0; i < name.size; i++) {

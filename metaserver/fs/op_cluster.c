@@ -1,4 +1,5 @@
-/* The cluster's first command, and the comparison of state hashes (R28). */
+/* Commands on the whole cluster: founding it, raising its level, and comparing state hashes to find
+ * a metaserver that has diverged (R28). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"

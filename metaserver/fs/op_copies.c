@@ -1,5 +1,5 @@
-/* How many copies: which tables are wanted, and setting the number where nothing has to be copied
- * (docs/internals/replicas.md). */
+/* Numbers of replicas: records which shard tables are wanted, and changes inodes that have no
+ * chunks to copy. op_copies_job.c handles the others (docs/internals/replicas.md). */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -56,7 +56,7 @@ static int owned_get(struct fs_view *v, uint64_t number, const struct wire_calle
 void copies_change(struct op *o, struct inode *i, uint8_t copies)
 {
     copies_set(o->fs, i, copies);
-    /* What a writer made in the other table and has not committed must not get in. */
+    /* A writer's uncommitted chunks are in the old table, so their commit must fail. */
     if (S_ISREG(i->mode))
         inode_relocated(o, i);
     else

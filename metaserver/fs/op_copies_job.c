@@ -1,6 +1,11 @@
-/* Another number of copies for a whole tree: what its job changes, one command after the other
- * (docs/internals/replicas.md). The leader proposes what it saw; here stands what must hold when it
- * is applied. */
+/* The commands of a job that changes the replicas of a file or tree (docs/internals/replicas.md).
+ *
+ * Inodes without chunks change at once (copies_change). A file with chunks *moves* to another shard
+ * table: copies_begin reserves a generation, chunkservers copy the chunks under it, and copies_end
+ * switches the file to them. copies_drop abandons a move.
+ *
+ * The leader proposes these commands (metaserver/chunkservers/copies.c). The file may change before
+ * they are applied, so each checks its conditions again. */
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
@@ -33,12 +38,13 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
 void job_begin_copies(struct op *o, const struct job_copies *c)
 {
     struct inode i;
-    copies_use(o->fs, c->copies); /* and it stays as long as the job runs: fs_copies_unused */
+    copies_use(o->fs, c->copies); /* fs_copies_unused keeps the table while the job runs */
     if (inode_get(o->view, c->inode, &i) == 0 && S_ISDIR(i.mode) && i.copies != c->copies)
         copies_change(o, &i, c->copies);
 }
 
-/* NULL, and why, when it is no job of copies or has ended. */
+/* Returns the running or paused JOB_COPIES with this number. Else NULL, and the error is in
+ * *ret_status. */
 static struct job *running_job(struct op *o, uint32_t number, int *ret_status)
 {
     struct job *j = job_of(o->fs, number);
@@ -46,7 +52,7 @@ static struct job *running_job(struct op *o, uint32_t number, int *ret_status)
     return j && j->kind == JOB_COPIES && job_is_running(j) ? j : NULL;
 }
 
-/* A file or directory that the job may change. */
+/* Reads the inode, and checks that it is a file or directory that the job's user may change. */
 static int inode_for(struct op *o, const struct job *j, uint64_t inode, struct inode *ret_inode)
 {
     int status = inode_get(o->view, inode, ret_inode);
@@ -57,7 +63,8 @@ static int inode_for(struct op *o, const struct job *j, uint64_t inode, struct i
     return j->of_copies.uid == 0 || j->of_copies.uid == ret_inode->uid ? 0 : -ERR_PERMISSION;
 }
 
-/* A file that the job has still to change; NULL, and why, when there is none. */
+/* Returns the running job, and reads a regular file that it has yet to change. Else NULL, and the
+ * error is in *ret_status. */
 static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
                                 struct inode *ret_inode, int *ret_status)
 {
@@ -70,7 +77,8 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     return *ret_status == 0 ? j : NULL;
 }
 
-/* What has changed its nature since the leader looked is passed over: the next walk finds it. */
+/* Changes directories and files without chunks. Skips an inode that no longer qualifies. If a file
+ * has got chunks meanwhile, the next walk finds it. */
 int op_copies_change(struct op *o, const struct msg_copies_change *m)
 {
     struct rec_inode_ref ref;
@@ -95,8 +103,8 @@ int op_copies_change(struct op *o, const struct msg_copies_change *m)
     return reply_done(o);
 }
 
-/* What was made for a move that is given up. With a table that has gone since went all that was in
- * it. */
+/* Queues the new chunks of an abandoned move for deletion. If their table was removed meanwhile,
+ * they have gone with it. */
 static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                         uint32_t generation)
 {
@@ -104,6 +112,8 @@ static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8
         chunks_forget(o, i, end, copies, generation);
 }
 
+/* Begins a move. -ERR_FILE_OPEN: the file has changed since the leader read it, or has leftovers.
+ * The leader tries again later. */
 int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
 {
     struct inode i;
@@ -119,15 +129,17 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return -ERR_FILE_OPEN;
     if (fence_index(o->view, i.number) != UINT32_MAX) /* its dropped chunks are in the old table */
         return -ERR_FILE_OPEN;
-    /* S35: one entry rewrites all slots at the end. Only a forged file has more. */
+    /* copies_end rewrites all slots in one entry, which must not outlast the watchdog (S35). Only a
+     * forged file has more chunks than this. */
     if (fs_level(o->fs) >= LEVEL_LEFTOVERS && i.chunk_total > FILE_CHUNKS_MAX)
         return -ERR_FILE_TOO_BIG;
     if (o->check_only)
         return 0;
-    /* Of a leader that is gone, and perhaps of another job. */
+    /* An earlier leader, or another job, has left a move unfinished. */
     if (i.moving_copies)
         forget_made(o, &i, UINT32_MAX, i.moving_copies, i.chunk_generation - 1);
-    /* One for the new chunks and one for everybody else: an id is never made twice. */
+    /* Writers use the new generation, and the move uses the one below it. So they never create the
+     * same chunk id. */
     i.chunk_generation += FS_MOVE_STEP;
     i.moving_copies = j->of_copies.copies;
     i.version = o->index; /* so that no late answer brings the old generation back to a client */
@@ -135,8 +147,8 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
     return reply_done(o);
 }
 
-/* Late, when the move has ended well after all, or another one has begun, it changes nothing about
- * that. */
+/* Abandons a move: queues its new chunks for deletion. If the move has completed meanwhile, or a
+ * newer one has begun, that one is not affected. */
 int op_copies_drop(struct op *o, const struct msg_copies_drop *m)
 {
     struct inode i;
@@ -161,6 +173,8 @@ uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total)
     return size < most ? size : most;
 }
 
+/* Completes a move: points all slots to the new chunks, and sets the number of replicas.
+ * -ERR_FILE_OPEN: the move was cancelled or the file has changed, so the copies may be stale. */
 int op_copies_end(struct op *o, const struct msg_copies_end *m)
 {
     struct inode i;
@@ -173,7 +187,7 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
         return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;
-    chunks_replace(o, &i, m->generation); /* garbage of the old table */
+    chunks_replace(o, &i, m->generation); /* before copies_set: garbage of the old table */
     copies_set(o->fs, &i, j->of_copies.copies);
     i.chunk_generation += FS_MOVE_STEP - 1;
     inode_relocated(o, &i);

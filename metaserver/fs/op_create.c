@@ -6,7 +6,7 @@
 
 enum { MODE_BITS = 07777 };
 
-/* What a check finds out for its apply. */
+/* Where a new name goes: found by place_check, used by place_fill. */
 struct place {
     struct inode parent;
     uint64_t cookie;
@@ -50,8 +50,9 @@ static unsigned wanted_access(uint32_t flags)
            (flags & OPEN_EXECUTE ? MAY_EXECUTE : 0);
 }
 
-/* L31: the caller's kernel took the name for free, and has not checked this file. Where groups or
- * capabilities would decide, it is told to look again. */
+/* Checks access to a file that a create has found. The caller's kernel thought that the name was
+ * free, so it has not checked (L31). If the mode alone does not allow it, -ERR_STALE_HANDLE makes
+ * the kernel look again. */
 static int unseen_check(const struct inode *i, const struct wire_caller *c, unsigned want)
 {
     unsigned of_all = i->extras & ATTR_HAS_ACL ? 0 : i->mode & i->mode >> 3;
@@ -84,13 +85,13 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
 static int open_existing(struct op *o, const struct msg_meta_create *m, struct inode *i)
 {
     if ((m->flags & OPEN_WRITE) && i->moving_copies) {
-        i->moving_copies = 0; /* its mover would miss what is written now */
+        i->moving_copies = 0; /* cancels the move, which would miss the coming writes */
         inode_put(o->fs, i);
     }
     return reply_open(o->view, &o->fs->state, i, false, o->index, o->reply);
 }
 
-/* An orphan from the beginning. The leader counts the open when it sends the answer. */
+/* O_TMPFILE: creates an orphan. The leader records the open when it sends the reply. */
 static int create_nameless(struct op *o, const struct msg_meta_create *m)
 {
     struct inode dir;
@@ -160,7 +161,7 @@ int op_meta_mknod(struct op *o, const struct msg_meta_mknod *m)
     if (type == 0 || type == INODE_SYMLINK)
         return -ERR_INVALID;
     bool device = type == INODE_CHARACTER || type == INODE_BLOCK;
-    /* Device 0 is none: by it the layers of images mark what is gone, and anybody may. */
+    /* Character device 0 is a whiteout of overlayfs. Any user may create one. */
     bool is_whiteout = type == INODE_CHARACTER && m->rdev == 0;
     if (device && !is_whiteout && !caller_is_allowed(&m->caller))
         return -ERR_PERMISSION;
@@ -234,7 +235,7 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.trash.setting = old.trash.setting;
         sums_name_removed(o, &old, (struct name_place){parent, p.cookie});
         quota_dir_restored(o, old.number, i.number);
-        if (old.trash.entries > 0) /* they stay outside the export */
+        if (old.trash.entries > 0) /* its removed names stay outside the export */
             trash_add(o, &old, &p.parent, name, &(struct remover){.uid = root.uid});
         inode_drop_link(o, &old);
     } else {

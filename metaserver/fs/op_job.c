@@ -1,5 +1,5 @@
-/* Jobs: begin, change, end. What the leader refuses by arithmetic is refused before these are
- * proposed; here stands what must hold whatever the leader knew. */
+/* The commands that start, change and end jobs (job.h). The leader checks whether a job can succeed
+ * before it proposes. The checks here must hold even if its knowledge was stale. */
 #include "metaserver/fs/state.h"
 
 #include <stdlib.h>
@@ -14,7 +14,7 @@ static int compare_ids(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Ascending, each once. */
+/* Reads the request's targets into `ret`, sorted and without duplicates. */
 static int read_targets(const struct op *o, const struct msg_job_start *m, struct job *ret)
 {
     struct rec_target_ref ref;
@@ -58,7 +58,7 @@ static bool is_within(struct fs_view *v, uint64_t inode, uint64_t above)
 static bool are_at_odds(struct fs_view *v, const struct job_copies *a, const struct job_copies *b)
 {
     if (a->copies == b->copies || (a->uid != 0 && b->uid != 0 && a->uid != b->uid))
-        return false; /* of two users neither touches what is the other's */
+        return false; /* jobs of different users change different inodes */
     return a->inode == b->inode || (a->is_recursive && is_within(v, b->inode, a->inode)) ||
            (b->is_recursive && is_within(v, a->inode, b->inode));
 }
@@ -81,8 +81,8 @@ static bool are_same(const struct job *a, const struct job *b)
            x->copies == y->copies && x->is_recursive == y->is_recursive && x->uid == y->uid;
 }
 
-/* Users keep out neither the administrator, whose jobs have places of their own, nor each other: a
- * user has at most as many as he leaves free. */
+/* True if another job may start. Root has a limit of its own, so users cannot block it. A user must
+ * have fewer jobs than there are free places, so that some stay for other users. */
 static bool has_place(const struct fs *fs, const struct job *wanted)
 {
     unsigned admins = 0, users = 0, own = 0;
@@ -90,7 +90,7 @@ static bool has_place(const struct fs *fs, const struct job *wanted)
         const struct job *j = &fs->jobs.list[i];
         if (!job_is_running(j))
             continue;
-        admins += j->of_copies.uid == 0; /* so it is of drains */
+        admins += j->of_copies.uid == 0; /* drains have uid 0, too */
         users += j->of_copies.uid != 0;
         own += j->of_copies.uid == wanted->of_copies.uid;
     }
@@ -208,8 +208,8 @@ int op_job_set(struct op *o, const struct msg_job_set *m)
     return reply_done(o);
 }
 
-/* D18: between the leader's look and this entry a slot may have come back, or its replacement may
- * have died. A repeated one finds the job ended. */
+/* Checks a drain again: since the leader looked, a slot may have come back, or its replacement may
+ * have died. The operator could then remove the last good copy (D18). A repeat changes nothing. */
 int op_job_end(struct op *o, const struct msg_job_end *m)
 {
     struct job *j = job_of(o->fs, m->job);

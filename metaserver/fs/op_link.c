@@ -1,4 +1,4 @@
-/* link, unlink, rmdir. */
+/* The commands link, unlink and rmdir. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash.h"
 
@@ -21,7 +21,7 @@ static int link_check(struct fs_view *v, const struct msg_meta_link *m, struct i
     if (status)
         return status;
     if (S_ISDIR(i->mode))
-        return i->nlink > 0 ? -ERR_PERMISSION : -ERR_NO_ENTRY; /* T1 */
+        return i->nlink > 0 ? -ERR_PERMISSION : -ERR_NO_ENTRY; /* T1: it is in the trash */
     if (export_of(m->inode) != export_of(m->parent))
         return -ERR_CROSS_DEVICE;
     if (i->nlink == 0 && !hold_may_link(v, m->caller.session, i->number))
@@ -51,7 +51,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
     return reply_entry(o, &i);
 }
 
-/* The name, its inode and its directory, and the right to remove it. */
+/* Looks up a name with its inode and directory, and checks the caller's right to remove it. */
 static int victim_check(const struct op *o, uint64_t parent, struct slice name,
                         const struct wire_caller *c, struct inode *dir, struct inode *i,
                         uint64_t *ret_cookie)

@@ -28,7 +28,7 @@ bool locks_are_sane(struct slice row)
     return true;
 }
 
-/* ---- who is in the way ---- */
+/* ---- conflicts ---- */
 
 static bool is_in_the_way(const struct fs_lock *wanted, uint64_t session, const struct rec_lock *l)
 {
@@ -88,8 +88,8 @@ static void put_part(struct bytes *row, struct rec_lock l, uint64_t first, uint6
     put_rec_lock(row, &l);
 }
 
-/* The row with `taken` in place of what its owner had in that range. What touches it and is of the
- * same type becomes one with it. Returns the number of locks. */
+/* Builds the row in which `taken` replaces its owner's locks in that range. Adjacent locks of the
+ * same owner and type are merged. Returns the number of locks. */
 static unsigned replace(struct slice row, const struct rec_lock *taken, struct bytes *ret_row)
 {
     struct rec_lock l, whole = *taken;

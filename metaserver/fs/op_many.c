@@ -21,7 +21,7 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
         return status;
     bool is_free = w.number != 0 && block_of_inode(number) == block_of_inode(w.number) &&
                    plain > w.number && export_of(number) == export_of(parent);
-    if (!is_free) /* the client goes on with the number that it has chosen */
+    if (!is_free) /* in a batch the client already uses this number */
         return o->block != 0 ? -ERR_INVALID : 0;
     if (o->check_only)
         return 0;
@@ -32,8 +32,8 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
     return 0;
 }
 
-/* Who asks again and again could use up all numbers: half of them are for files that are made
- * without this. */
+/* Reserves a block of inode numbers for the session. Blocks come only from the lower half, or a
+ * client that keeps asking could use up all numbers. */
 int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
 {
     struct fs_state *s = &o->fs->state;

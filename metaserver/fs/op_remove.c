@@ -79,14 +79,14 @@ static int read_targets(const struct fs *fs, const struct msg_target_remove *m,
             return -ERR_NO_ENTRY;
         }
         if (!m->data_loss && fs_job_draining(fs, ref.target))
-            return -ERR_REFUSED; /* it ends by itself when the target is empty */
+            return -ERR_REFUSED; /* the drain ends by itself when the target is empty */
         ret_targets[count++] = ref.target;
     }
     *ret_count = count;
     return 0;
 }
 
-/* All of them or none. */
+/* Removes all the targets, or none. */
 int op_target_remove(struct op *o, const struct msg_target_remove *m)
 {
     uint32_t targets[JOB_TARGETS_MAX];

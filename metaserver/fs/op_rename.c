@@ -38,7 +38,7 @@ static int side_check(struct fs_view *v, uint64_t parent, struct slice name,
     return inode_get(v, d.inode, &s->inode);
 }
 
-/* 0 when `inode` is not `above` and not under it. */
+/* Returns `otherwise` if directory `number` is `above` or lies below it; else 0 or an error. */
 static int not_under(struct fs_view *v, uint64_t above, uint64_t number, int otherwise)
 {
     struct inode i;
@@ -96,7 +96,7 @@ static int rename_check(const struct op *o, const struct msg_meta_rename *m, str
     if (export_of(m->parent) != export_of(m->new_parent))
         return -ERR_CROSS_DEVICE; /* its number, and those of all below, would have to change */
     if (quota_check_border(v, m->parent, m->new_parent) != 0)
-        return -ERR_CROSS_DEVICE; /* clients know the quotas of all below */
+        return -ERR_CROSS_DEVICE; /* clients cache which quota each inode is under */
     r->same_directory = m->parent == m->new_parent;
     if (!r->from.exists || (exchange && !r->to.exists))
         return -ERR_NO_ENTRY;
@@ -165,7 +165,7 @@ static void exchange_apply(struct op *o, struct rename *r, const struct msg_meta
     put_directories(o, r, gain, -gain);
 }
 
-/* By it overlayfs hides the name in its lower layers. */
+/* Leaves a whiteout at the old name. With it overlayfs hides that name in its lower layers. */
 static void put_whiteout(struct op *o, const struct side *from, const struct msg_meta_rename *m)
 {
     struct inode i = inode_make(o, &from->dir, S_IFCHR, 0, &m->caller);
@@ -186,7 +186,8 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     dentry_put(o->fs, m->new_parent, r->to.cookie, moved->number, moved->mode, m->new_name);
     put_moved(o, &r->from, &r->to);
     if (r->to.exists) {
-        struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir; /* the one that is put */
+        /* The one stored below. */
+        struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir;
         to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
         sums_name_removed(o, &r->to.inode, place_of(&r->to));
         trash_add(o, &r->to.inode, dir, m->new_name,
@@ -196,7 +197,8 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     put_directories(o, r, -link, to_links);
 }
 
-/* L9: two clients that move directories at once could move them into each other. */
+/* True if a write-behind batch may hold this rename. Never for a directory: two mounts could move
+ * directories into each other (L9). */
 static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename *m,
                                const struct rename *r)
 {

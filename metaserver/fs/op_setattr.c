@@ -38,8 +38,8 @@ static int size_check(struct fs_view *v, const struct inode *i, const struct msg
     return i->nlink == 0 ? -ERR_STALE_HANDLE : inode_access(v, i, &m->caller, MAY_WRITE);
 }
 
-/* It only takes away what is not there: anybody may ask for that, with chown(-1, -1) for example.
- */
+/* True if the request only clears set-id bits that are not set. Any user may do that, for example
+ * with chown(-1, -1). */
 static bool changes_nothing(const struct inode *i, const struct msg_meta_setattr *m)
 {
     return m->valid == SETATTR_KILL_SUID && set_id_rights(i, &m->caller) == 0;
@@ -116,8 +116,8 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
     return reply_entry(o, &i);
 }
 
-/* Neither ctime nor version: nothing has changed. Whoever set times, or wrote, after the read has
- * the last word. */
+/* Sets the atime of files that were read; ctime and version stay. Skips a file that has changed
+ * since the read, so that a later utimens wins. */
 int op_meta_read_times(struct op *o, const struct msg_meta_read_times *m)
 {
     struct rec_read_time r;

@@ -92,7 +92,8 @@ static void put_shard(struct fs *fs, unsigned copies, uint32_t number, const str
     row_put(fs, key_of_shard(copies, number), slice_of(row, size));
 }
 
-/* Call it before the shard's row is replaced. Health then asks for a check of all files. */
+/* Writes NOTE_FORGOT if the shard's forgot_epoch has changed. Health then asks for a check of all
+ * files. Call it before the shard's row is replaced. */
 static void note_forgetting(struct op *o, unsigned copies, uint32_t number, const struct shard *s)
 {
     struct slice row;
@@ -206,9 +207,9 @@ uint64_t epoch_min(uint64_t term)
     return term << EPOCH_TERM_SHIFT;
 }
 
-/* D4: the disk has chunks under a number that this metadata has not given to it. Its chunks would
- * be taken for strays, or for those of new files. One that was removed had a number that is free.
- */
+/* D4: true if the disk has chunks under a number that this metadata has not given to it. Its chunks
+ * would be taken for strays, or for those of new files. A removed target passes: its number was
+ * issued, and is free now. */
 static bool is_of_other_history(const struct shard_table *t, const struct msg_target_register *m)
 {
     const struct target *holder = shard_table_target(t, m->target);
@@ -333,7 +334,7 @@ int op_target_disks(struct op *o, const struct msg_target_disks *m)
     return table_done(o, changed);
 }
 
-/* All of them or none. */
+/* Accepts all the targets, or none. */
 int op_target_accept(struct op *o, const struct msg_target_accept *m)
 {
     struct rec_target_ref ref;
@@ -410,7 +411,8 @@ void admin_set(struct op *o, const uint32_t *targets, unsigned count, enum targe
         table_save(o);
 }
 
-/* All of them or none. A target that a running job drains is that job's: cancel it. */
+/* Changes all the targets, or none. While a job drains a target, the operator must cancel that job
+ * first. */
 int op_target_admin(struct op *o, const struct msg_target_admin *m)
 {
     struct rec_target_ref ref;

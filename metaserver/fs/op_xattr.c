@@ -1,4 +1,4 @@
-/* Extended attributes: who may read and set them.
+/* Extended attributes: reading and setting them, and the rights needed.
  *
  *   user.      by the permissions of the file; only files and directories have them
  *   trusted.   root's; others do not even see them
@@ -60,8 +60,8 @@ int query_meta_xattrs(struct query *q, const struct msg_meta_xattrs *m)
 
 /* ---- the right to set ---- */
 
-/* Before anybody writes to a program, or gives it to somebody else, his kernel takes its
- * capabilities away in his name. Were it refused, the write would fail. */
+/* Before a write or a chown, the kernel removes the file's capabilities in the caller's name. If
+ * that were refused, the write would fail. */
 static bool may_drop_capability(struct fs_view *v, const struct inode *i,
                                 const struct msg_meta_set_xattr *m)
 {
@@ -120,7 +120,7 @@ static int take_acl(struct inode *i, const struct msg_meta_set_xattr *m, struct 
     return 0;
 }
 
-/* The row to be, and the mode with an ACL. */
+/* Builds the new row. An access ACL also changes i->mode. */
 static int change(struct fs_view *v, struct inode *i, const struct msg_meta_set_xattr *m,
                   struct bytes *ret_row)
 {
@@ -131,7 +131,8 @@ static int change(struct fs_view *v, struct inode *i, const struct msg_meta_set_
     if (status)
         return status;
     bool exists = xattr_find(row, m->name, &old);
-    /* No ACL is also one. And two who begin to write at once both take the capabilities away. */
+    /* Removing a missing ACL succeeds. So does removing missing capabilities, because two
+     * concurrent writers both do it. */
     bool may_miss = is_acl || is_called(m->name, XATTR_CAPABILITY);
     if (!exists && ((removes && !may_miss) || (m->flags & XATTR_REPLACE_ONLY)))
         return -ERR_NO_DATA;

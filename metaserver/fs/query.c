@@ -24,7 +24,8 @@ int fs_find_name(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
     return status;
 }
 
-/* "." of any inode: a file server opens by number what it knew before, for whom it does not say. */
+/* Looks up "." of any inode, and checks no rights. A file server reopens a handle this way, without
+ * naming the user. */
 static int lookup_itself(struct query *q, const struct msg_meta_lookup *m)
 {
     struct inode i;
@@ -138,8 +139,8 @@ int query_meta_readdir(struct query *q, const struct msg_meta_readdir *m)
     struct bytes list = {0};
     struct msg_meta_readdir_r reply = {0};
     size_t bytes_max = m->bytes_max < FS_READDIR_BYTES_MAX ? m->bytes_max : FS_READDIR_BYTES_MAX;
-    /* The right to read was checked at open. One that is gone is no error to who walks a tree:
-     * ENOENT, not ESTALE. */
+    /* The right to read was checked at open. A removed directory gives ENOENT, not ESTALE: programs
+     * that walk a tree tolerate only that. */
     int status = directory_get(q->view, m->inode, &dir);
     if (status == 0)
         status = list_entries(q, m, bytes_max, &reply, &list);

@@ -49,14 +49,15 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].state != TARGET_OUT)
             removed_forget(fs, &t->targets[i].uuid);
-    /* One that no file of the backup uses goes like any other, when deletes are held no more. */
+    /* Keep all tables. Those that the backup does not use are removed after hold_deletes ends. */
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++)
         if (t->shards[copies])
             copies_use(fs, (uint8_t)copies);
     table_save(o);
 }
 
-/* They went on in the lost history. The table says which targets are being drained. */
+/* The backup's jobs are stale: they went on in the lost history. The table says which targets are
+ * being drained. */
 static void cancel_jobs(struct op *o)
 {
     struct job_list *jobs = &o->fs->jobs;
@@ -80,7 +81,8 @@ static void end_sessions(struct op *o)
     o->fs->state.session_next = o->index;
 }
 
-/* So the chunks of files that were made since count as dead, and no new file meets them. */
+/* Skips the inode and export numbers that the disks have seen. Chunks of files created after the
+ * backup then count as dead, and no new file meets them. */
 static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
 {
     uint64_t inode = smaller(seen->inode_number + 1, s->inode_next + INODE_STEP_MAX);
@@ -89,7 +91,8 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
     s->export_next = (uint32_t)larger(s->export_next, export_id);
 }
 
-/* In whole steps: so the same backup can be restored again after a move. */
+/* Raises a generation above `least` by a multiple of FS_MOVE_STEP, so that the same backup can be
+ * restored again after a move. */
 static uint32_t raised(uint32_t generation, uint32_t least)
 {
     uint64_t steps = (larger(generation, least) - generation) / FS_MOVE_STEP + 1;

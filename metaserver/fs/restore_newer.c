@@ -1,5 +1,5 @@
-/* Files whose chunks are newer than the backup. One was written in place, or it was moved and has
- * its bytes under other chunk ids (docs/internals/backup.md, "Files with newer chunks"). */
+/* Files whose chunks are newer than the backup. Such a file was written in place, or it was moved
+ * and has its bytes under other chunk ids (docs/internals/backup.md, "Files with newer chunks"). */
 #include <stdlib.h>
 
 #include "metaserver/fs/restore.h"
@@ -22,7 +22,7 @@ static int by_slot(const void *left, const void *right)
                                       : ORDER(a->id.index, b->id.index);
 }
 
-/* All that one move of a file has made are neighbours. Its last move comes first. */
+/* Groups the chunks by file and move. A file's last move comes first. */
 static int by_move(const void *left, const void *right)
 {
     const struct fs_found *a = left, *b = right;
@@ -101,8 +101,8 @@ int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
 
 /* ---- which files take them ---- */
 
-/* D4: true if there is one for each slot, and the file's own are not all there. A move that was
- * under way has deleted nothing. */
+/* True if the move has a chunk for each slot, and some of the backup's chunks are missing (D4). An
+ * unfinished move has deleted none, so it does not count. */
 static bool replaces(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     bool is_needed = false;

@@ -1,4 +1,5 @@
-/* Sessions: who they are, the answers they may ask for again (R22), the orphans they hold. */
+/* Sessions: their rows, their holds on orphans, and their stored replies, which keep a resent
+ * request from running twice (R22). */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash.h"
 

@@ -41,7 +41,8 @@ static bool is_ascending(struct slice before, struct slice key)
     return order < 0 || (order == 0 && before.size < key.size);
 }
 
-/* What fs_load_add would refuse must not become a checkpoint: the log is cut off behind it. */
+/* Checks the next row. A checkpoint that fs_load_add would refuse must not be written, because the
+ * log before it will be trimmed. */
 static bool is_next(struct fs_snapshot *s, struct slice key, struct slice value)
 {
     if (s->rows_left == 0 || key.size > KV_KEY_SIZE_MAX || value.size > KV_VALUE_SIZE_MAX ||

@@ -1,4 +1,5 @@
-/* Inside the state machine: rows and their keys, records, what an operation works with.
+/* Internal interface of the state machine (fs.h): its rows, their structs, and the helpers that
+ * the operations share. Functions that change rows run inside a batch, on the loop.
  *
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
  *   A session sequence     the stored answer: u16 status, u16 code, body
@@ -6,20 +7,19 @@
  *   C name                 policy: u64 value, str as it was written
  *   D parent cookie        u64 inode, u8 type, name
  *   E inode                extended attributes: records xattr, one behind the other
- *   F inode session    what the session has locked in the file: records lock, at least one
+ *   F inode session        what the session has locked in the file: records lock, at least one
  *   G seq                  a deleted chunk: u64 inode, u32 index, u32 generation, u8 copies
  *   H session inode        the session holds this orphan; empty, or u8 1: it may give it a name
  *   I inode session        the session has this orphan open, so a quota is charged; empty
  *   J number               struct job
- *   K inode index          u32 generation of a chunk, u16 blocks of it that have data if it is not
- *                          full; chunk 0 stands in the inode record
+ *   K inode index          a chunk slot: u32 generation; unless the chunk is full, also u16 blocks
+ *                          with data, u32 length. The slot of chunk 0 is in the inode
  *   L inode                the target of a symbolic link
  *   M                      struct fs_state
- *   N copies               files with so many copies are wanted: their table is formed, and goes
- *                          when nothing has the number any more; empty
- *   O inode session        the same as H from the other side; empty
+ *   N copies               the shard table for this number of replicas is wanted; empty
+ *   O inode session        reverse index of H; empty
  *   P uuid                 struct fs_client: a host with a key of its own
- *   Q session inode    the same as F from the other side; empty
+ *   Q session inode        reverse index of F; empty
  *   R copies shard         u64 epoch, u64 changed_version, slots
  *   S session              uuid, uuid owner, str name, str mount, u8 rights, u8 keeps, u64 root
  *   T target               a target of the shard table
@@ -29,17 +29,19 @@
  *                          within a batch also u64 its sequence, u8 changes done
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
- *   a session              it has ended, and has left rows (leftover.h); empty
+ *   a session              an ended session with leftovers (leftover.h); empty
  *   b inode directory      u32 spare names: those there besides the one by which the inode counts
  *   c session directory    credit of that quota: u64 bytes, u64 files
  *   d inode                struct fence (leftover.h)
  *   e                      struct sums_state
  *   f directory            struct sums
  *   g directory            struct quota_row
- *   h directory            the same of a directory in the trash; not in force
- *   i inode                struct inode; the last table, so that the newest inodes are appended to
- * the tree and its pages are full (94 bytes per file less). Where several clients have numbers in
- * advance, that is true of the newest block only: of the others the pages are half full. */
+ *   h directory            struct quota_row of a directory in the trash; not in force
+ *   i inode                struct inode
+ *
+ * Inodes are the last table, so new ones are appended to the tree and fill its pages. That saves 94
+ * bytes per file. If several clients have blocks of inode numbers, it works only for the newest
+ * block; the pages of the others stay half full. */
 #ifndef CAIRN_METASERVER_FS_STATE_H
 #define CAIRN_METASERVER_FS_STATE_H
 
@@ -56,14 +58,14 @@ struct fs_hash {
     uint64_t index, hash;
 };
 
-/* Of one number of copies; in M. */
+/* The use of one number of replicas; part of row M. */
 struct copies_state {
     uint64_t count;        /* files, directories and deleted chunks that have it */
     uint64_t wanted_index; /* of the last command that wanted its table */
-    uint64_t unformed;     /* struct shard_table's */
+    uint64_t unformed;     /* saved from struct shard_table */
 };
 
-/* Of the trash; in M from level 2 on. */
+/* The counters of the trash; part of row M from level 2 on. */
 struct trash_state {
     uint64_t last_row;
     uint64_t names;                     /* rows V */
@@ -71,36 +73,36 @@ struct trash_state {
     int64_t early_ns;
 };
 
-/* The row M: read at open, written with each batch. */
+/* Row M, the global counters. It is read at open, and written with each batch. */
 struct fs_state {
-    uint16_t level; /* an operation writes what a later level has brought only from that level on */
+    uint16_t level; /* of the cluster; operations write nothing of a later level */
     uint64_t applied_index, applied_term;
     struct uuid cluster;
-    uint8_t copies; /* 0 = cluster_init was not applied yet */
+    uint8_t copies; /* default replicas; 0 = cluster_init was not applied yet */
     uint32_t shard_count, initial_targets;
     uint64_t table_version;
-    uint64_t inode_next;  /* without the number of an export; */
-    uint32_t export_next; /* that of the next one */
+    uint64_t inode_next;  /* the next inode number, without the export prefix */
+    uint32_t export_next; /* the number of the next export */
     uint64_t session_next, garbage_next;
     uint64_t file_count, directory_count, file_bytes, garbage_count, orphan_count;
     uint32_t session_count;
-    uint64_t expired_index; /* the entry by which a session expired last; 0 = none has */
+    uint64_t expired_index; /* log index of the last session expiry; 0 = none */
     uint64_t hash;
     struct fs_hash hashes[FS_HASHES_KEPT]; /* newest at hash_count - 1, modulo FS_HASHES_KEPT */
     uint64_t hash_count;
-    uint32_t target_next; /* struct shard_table's */
+    uint32_t target_next; /* saved from struct shard_table */
     struct copies_state by_copies[COPIES_MAX + 1];
     struct trash_state trash;
     uint8_t copies_used; /* not in M: bit n for each row N */
 };
 
-/* The rows J. */
+/* The mirror of the rows J: their copy in memory. */
 struct job_list {
     unsigned count;
     struct job list[JOBS_MAX];
 };
 
-/* The rows C. */
+/* The mirror of the rows C. */
 struct config_values {
     struct config_value {
         uint64_t value;
@@ -108,6 +110,7 @@ struct config_values {
     } values[CONFIG_COUNT];
 };
 
+/* Read access to the rows: a snapshot, or the open write transaction. */
 struct fs_view {
     struct kv_view *kv;
     struct kv_cursor *cursor; /* opened at first use */
@@ -118,7 +121,7 @@ struct fs {
     uint32_t magic;
     struct kv *kv;
     bool in_batch;
-    bool mirrors_touched; /* in this batch: table, jobs or config */
+    bool mirrors_touched; /* this batch has changed `table`, `jobs` or `config` */
     struct fs_view writer;
     struct fs_state state, committed;
     struct shard_table table;
@@ -129,7 +132,7 @@ struct fs {
     unsigned pending_count;
 };
 
-/* What one command works with. Reads go to `view`; nothing is written while check_only. */
+/* The context of one command. Reads go to `view`. With check_only, nothing may be written. */
 struct op {
     struct fs *fs;
     struct fs_view *view;
@@ -138,21 +141,22 @@ struct op {
     uint64_t victim;
     struct slice holders;
     bool check_only;
-    uint16_t new_export; /* not 0: the directory that is being made is this export */
+    uint16_t new_export; /* not 0: the new directory is the root of this export */
     /* Not 0: the inode that is being made gets this number, which the client has chosen. */
     uint64_t number;
-    uint32_t generation; /* of its chunks */
-    /* Not 0: it is one of many changes, which may touch only inodes of this block of numbers, from
-     * this one on. */
+    uint32_t generation; /* the chunk generation that goes with `number` */
+    /* `block` is not 0 in a write-behind batch (meta_many). Its changes may touch only private
+     * inodes: those in this block of numbers, from `private_from` on. */
     uint64_t block, private_from;
-    uint64_t paid_dir, paid_quota; /* where the last of them has paid; 0 = none has */
+    uint64_t paid_dir, paid_quota; /* cache: the directory last charged (0 = none), its quota */
     uint32_t removed_rows;         /* counted by leftover_spend */
     uint32_t climbed_levels;       /* counted by op_many.c */
-    uint32_t depth;                /* of its deepest new directory, after sums_flush */
+    uint32_t depth;                /* of the deepest new directory; valid after sums_flush */
     struct fs_result *result;
     struct bytes *reply;
 };
 
+/* The context of one query. The reply is appended to `out`. */
 struct query {
     struct fs *fs;
     struct fs_view *view;
@@ -174,18 +178,21 @@ struct row_key key_of_shard(unsigned copies, uint32_t shard);
 struct row_key key_of_copies(unsigned copies);
 uint64_t key_u64(struct slice key, size_t at); /* 0 when the key is too short */
 
-/* 0, -ERR_NO_ENTRY or the store's error, which also becomes view->failure. */
+/* Reads a row; the value points into the store (kv.h). Returns 0, -ERR_NO_ENTRY, or an error of the
+ * store, which also becomes v->failure. */
 int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value);
 /* The first row >= key whose key begins with the first prefix_size bytes of `key`. */
 int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
              struct slice *ret_value);
+/* Continues a row_seek. A view has one cursor, so no other seek may come in between. */
 int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
              struct slice *ret_value);
-/* Also mix the change into the state hash. An error of the store becomes writer.failure. */
+/* Both mix the change into the state hash. An error of the store becomes fs->writer.failure, which
+ * fails the batch. */
 void row_put(struct fs *fs, struct row_key key, struct slice value);
 void row_remove(struct fs *fs, struct row_key key);
 void state_mix(struct fs_state *s, const void *data, size_t size);
-/* An error becomes view->failure, unless there is one. Returns `status`. */
+/* Records the first error other than -ERR_NO_ENTRY in v->failure. Returns `status`. */
 int view_fail(struct fs_view *v, int status);
 void view_drop_cursor(struct fs_view *v);
 
@@ -199,10 +206,10 @@ void state_write(struct fs *fs);
 struct inode_trash {
     uint32_t names;    /* rows V that lead to it; they keep it alive */
     uint32_t restores; /* as in struct wire_attr */
-    uint64_t bytes;    /* of a file with nlink 0: what it counts for in struct trash_state */
-    uint64_t entries;  /* of a directory, as the next two: rows V of names that stood in it */
-    uint64_t row;      /* the one that leads to it, or 0 */
-    uint8_t setting;   /* enum trash_setting */
+    uint64_t bytes;    /* files with nlink 0: the share in trash_state.bytes */
+    uint64_t entries;  /* directories: rows V of names that were removed from it */
+    uint64_t row;      /* directories: its own row V, or 0 */
+    uint8_t setting;   /* directories: enum trash_setting */
 };
 
 struct inode {
@@ -218,12 +225,12 @@ struct inode {
     uint32_t rdev;       /* devices */
     uint32_t chunk_generation, chunk_total; /* files */
     uint32_t first_generation;              /* of chunk 0; 0 = a hole */
-    uint32_t first_blocks;                  /* of chunk 0 that have data */
+    uint32_t first_blocks;                  /* blocks with data in chunk 0 */
     uint32_t first_length;                  /* of chunk 0, as in rec_chunk_slot */
-    uint64_t blocks;                        /* the same of all chunks */
-    uint32_t moved_generation; /* chunk_generation when it last got other copies; 0 = never */
-    /* Of the chunks that a job has begun to make; 0 = none, or something was written since
-     * (docs/internals/replicas.md). */
+    uint64_t blocks;                        /* blocks with data in all chunks */
+    uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
+    /* The number of replicas that a job is moving the file to (op_copies_job.c). 0 = no move, or a
+     * write has cancelled it. */
     uint8_t moving_copies;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
     struct inode_trash trash;
@@ -242,50 +249,57 @@ static inline struct totals totals_of_orphan(const struct inode *i)
     return (struct totals){.orphans = {S_ISREG(i->mode) ? i->size : 0, 1}};
 }
 enum inode_type inode_type(uint32_t mode); /* 0 for a mode without a known type */
-/* A new inode of `mode` in `parent`: number, owner, group, set-gid and ACL inheritance. */
+/* Builds and counts a new inode in `parent`: number, owner, group, inherited set-gid bit and ACLs.
+ * The caller must call inode_put. */
 struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode, uint32_t umask,
                         const struct wire_caller *caller);
-/* Of the chunks of files that are made now. */
+/* The chunk generation of a file that is created now. */
 uint32_t first_generation(const struct op *o);
-/* Its number was given to a file, which may be gone. */
+/* True if this inode number has been issued. The inode need not exist. */
 bool inode_was_given(const struct fs_state *s, uint64_t number);
-/* Its chunks are elsewhere now: contents and mtime stay, chunk maps and their writers are stale. */
+/* Records that the file's chunks are in another shard table now. Contents and mtime stay. Cached
+ * chunk maps become stale, and commits of earlier writes are refused. */
 void inode_relocated(struct op *o, struct inode *i);
-/* The leader's time, never before the inode's last change (R25). */
+/* The time for a change: the leader's, but never before the inode's ctime, because the wall clock
+ * can be set back (R25). */
 int64_t inode_stamp(const struct op *o, const struct inode *i);
-void inode_changed(struct op *o, struct inode *i);          /* ctime, version */
-void inode_contents_changed(struct op *o, struct inode *i); /* and mtime, data_version */
-/* Of a regular file, with all that counts its bytes. */
+void inode_changed(struct op *o, struct inode *i); /* updates ctime and version */
+/* Also updates mtime and data_version, cancels a move, and drops the file's capabilities. */
+void inode_contents_changed(struct op *o, struct inode *i);
+/* Sets the size of a regular file, and updates the sums and the cluster's byte count. */
 void inode_set_size(struct op *o, struct inode *i, uint64_t size);
 /* -ERR_BUSY when the file would lose its last link and o->holders is about another inode. */
 int inode_check_victim(const struct op *o, const struct inode *i);
-/* One name less. Without a name it is freed, unless the trash or a session of o->holders needs it.
- */
+/* Lowers nlink and stores the inode. After the last name it frees the inode, unless the trash or a
+ * session in o->holders keeps it. */
 void inode_drop_link(struct op *o, struct inode *i);
+/* Removes the inode and its rows. Its chunks become garbage: they are queued for deletion. */
 void inode_free(struct op *o, struct inode *i);
 
 enum { MAY_EXECUTE = 1, MAY_WRITE = 2, MAY_READ = 4 };
-/* It has the capability that a call needs: it is root, or its kernel has checked. */
+/* True if the caller has the capability that a call needs: it is root, or its kernel has
+ * checked. */
 static inline bool caller_is_allowed(const struct wire_caller *c)
 {
     return c->uid == 0 || (c->flags & CALLER_CHECKED);
 }
-/* L33: the kernel's word does not count for these two. It may have seen an earlier owner or group.
- */
+/* True for the owner and for root. This and caller_keeps_sgid do not trust the kernel's check of a
+ * file: it may have seen an earlier owner or group (L33). */
 static inline bool caller_owns(const struct wire_caller *c, const struct inode *i)
 {
     return c->uid == 0 || c->uid == i->uid;
 }
-/* The caller may give the inode a set-gid bit. That of a directory gives no rights. */
+/* True if the caller may give the inode a set-gid bit. On a directory the bit grants no rights. */
 bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i);
 bool caller_in_group(const struct wire_caller *c, uint32_t gid);
 /* The set-id bits that a write or a change of owner by the caller takes from a file. A set-gid bit
- * without group execution is no right; it stays with who is in the group. */
+ * without group execution grants no right, and stays if the caller is root or in the group. */
 uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c);
-/* As the kernel decides; 0 if it has. -ERR_ACCESS, or the store's error with an ACL. */
+/* Checks the MAY_ bits in `want` by the rules of Linux, unless the caller's kernel has checked.
+ * Returns 0, -ERR_ACCESS, or an error from reading the ACL. */
 int inode_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
                  unsigned want);
-/* -ERR_NOT_DIR; -ERR_NO_ENTRY, also for one that is in the trash. */
+/* Reads a directory's inode. -ERR_NOT_DIR; -ERR_NO_ENTRY, also if it is in the trash. */
 int directory_get(struct fs_view *v, uint64_t number, struct inode *ret);
 /* Write and search permission in a directory whose entries change. */
 int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c);
@@ -295,15 +309,16 @@ int directory_writable(struct fs_view *v, const struct inode *dir, const struct 
 int sticky_check(const struct inode *dir, const struct inode *i, const struct wire_caller *c,
                  enum caller_flags seen);
 
-/* ---- numbers that clients give out (op_many.c) ---- */
+/* ---- metadata write-behind (op_many.c) ---- */
 
-/* The caller's session has this number, and has not used it or a later one: inode_make takes it. A
- * change that comes by itself may be late: then it gets the next number of all, as with 0. */
+/* Accepts an inode number that the client has chosen, for the next inode_make. It must lie in the
+ * session's block and the parent's export, above all that the session has used. Otherwise a batch
+ * gets -ERR_INVALID. A single request may just be late, so inode_make then picks a number. */
 int number_use(struct op *o, uint64_t number, uint64_t parent);
-/* For one of many changes nobody was asked to forget anything: it may touch only what its session
- * has made and others were not told of. */
+/* False if a write-behind batch names an inode that is not private to its session. The leader
+ * recalls no leases for a batch, so other mounts would keep stale caches. */
 bool may_touch(const struct op *o, uint64_t inode);
-/* Runs one command, without the answers that are kept for repeats. */
+/* Runs one command, without looking up or storing its reply in the session. */
 int op_run(struct op *o, uint16_t code, struct slice body);
 
 /* ---- files with chunks that are newer than a backup (restore_newer.c) ---- */
@@ -311,26 +326,26 @@ int op_run(struct op *o, uint16_t code, struct slice body);
 struct fs_found;
 struct fs_restored;
 void restore_sort_newer(struct fs_found *chunks, size_t count);
-/* Of sorted chunks, at least one: brings the file of the first in line with its chunks, and counts
- * it. Returns how many chunks it has. */
+/* Updates the file of chunks[0] to match its newer chunks, and counts it in `restored`. `chunks` is
+ * sorted and not empty. Returns how many of them belong to that file. */
 size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
                            struct fs_restored *restored);
 
 /* ---- chunk slots (chunk_map.c) ---- */
 
-/* -ERR_NO_ENTRY: a hole. */
+/* Reads the slot of one chunk. -ERR_NO_ENTRY: it is a hole. */
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret);
 /* Bytes of that chunk that lie before the end of the file. */
 uint32_t chunk_part(const struct inode *i, uint32_t index);
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the index */
-/* A row K; not of chunk 0. */
+/* Writes a row K. Not for chunk 0, whose slot is in the inode. */
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
 /* The first row K with index >= from, also behind a fence; -ERR_NO_ENTRY. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
 /* Removes a row K, and makes its chunk garbage. The counts of the inode are the caller's duty. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
-/* What a writer tells: a new chunk, if `may_add`, and how many of its blocks have data. A chunk of
- * another generation is passed over. */
+/* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
+ * with `may_add`. Ignores a chunk of another generation. */
 void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot, bool may_add);
 /* Blocks of 4 KiB up to `size`. */
 uint64_t blocks_of(uint64_t size);
@@ -340,60 +355,62 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first);
 /* The slots from `first` on, at most count_max, appended to `list` as records. */
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
                 struct bytes *list, uint32_t *ret_count, bool *ret_end);
-/* The size changes: whole chunks behind it go and cannot reappear (D12). */
+/* Truncates or extends a file, and drops the chunks beyond the new end. Unless the file only grows,
+ * its generation rises, so that a late write cannot bring them back (D12). */
 void file_resize(struct op *o, struct inode *i, uint64_t size);
 
-/* Of each slot below `end` a chunk of this generation was made, or may have been, in the table with
- * so many copies: garbage, but for those that a slot has. Of a large file, inventories find the
- * rest. */
+/* Queues the new chunks of an abandoned move for deletion: for each slot below `end`, the chunk of
+ * `generation` in the table `copies`, unless the slot uses that generation. It may stop after
+ * LEFTOVER_COMMIT_ROWS; the targets' inventories find the rest. */
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                    uint32_t generation);
 /* All slots get `generation`; the chunks they named become garbage. */
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation);
 
-/* ---- numbers of copies (op_copies.c) ---- */
+/* ---- numbers of replicas (op_copies.c) ---- */
 
+/* Marks the shard table for this number as wanted, so that the planner forms it. */
 void copies_use(struct fs *fs, uint8_t copies);
+/* Reads the rows N into a mask like fs_state.copies_used. */
 int copies_read(struct fs_view *v, uint8_t *ret_used);
-/* A directory, or a file without chunks. */
+/* Sets the replicas of a directory, or of a file without chunks, and stores the inode. */
 void copies_change(struct op *o, struct inode *i, uint8_t copies);
 
-/* ---- what has them (copies_count.c) ---- */
+/* ---- the users of each shard table (copies_count.c) ---- */
 
 bool inode_needs_table(uint32_t mode);
-/* It comes into being (1) or goes (-1). */
+/* `by` is 1 for a new inode or deleted chunk, and -1 for one that goes. */
 void copies_count_inode(struct fs *fs, const struct inode *i, int by);
 void copies_count_garbage(struct fs *fs, uint8_t copies, int by);
-/* An inode that is counted gets another number, whose table is wanted. */
+/* Sets i->copies of a counted inode, moves its count, and marks the new table as wanted. */
 void copies_set(struct fs *fs, struct inode *i, uint8_t copies);
 
 /* ---- extended attributes (xattr.c) ---- */
 
-/* A row E: records xattr. Functions of a row alone take an empty one, too. */
+/* Finds one attribute in a row E. Here and below, an empty `row` means no attributes. */
 bool xattr_find(struct slice row, struct slice name, struct slice *ret_value);
-/* The row with another value of one attribute, or with NULL without it. False: over the limits. */
+/* Builds the row with one attribute set, or removed if `value` is NULL. False: over the limits. */
 bool xattrs_change(struct slice row, struct slice name, const struct slice *value,
                    struct bytes *ret_row);
 bool xattrs_are_sane(struct slice row);  /* whole records, within the limits, at least one */
-uint8_t xattrs_extras(struct slice row); /* what its inode says of it */
-/* Reads nothing for an inode that has none: the row is empty then. */
+uint8_t xattrs_extras(struct slice row); /* the value of inode.extras for this row */
+/* Reads the inode's row E. The row is empty if the inode has no attributes. */
 int xattrs_get(struct fs_view *v, const struct inode *i, struct slice *ret_row);
-/* The caller puts the inode, of this and the next. */
+/* Writes or removes the row, and sets i->extras. The caller must call inode_put. */
 void xattrs_put(struct fs *fs, struct inode *i, struct slice row);
-/* The capabilities of a program, if it has any. */
+/* Removes the file's capabilities, if it has any. The caller must call inode_put. */
 void capability_drop(struct op *o, struct inode *i);
 
 /* ---- POSIX ACLs (acl.c) ---- */
 
-/* An ACL in the kernel's binary form is taken apart: the permissions that it gives as a mode, and
- * the entries that no mode can hold, in its order: named users, the owning group, named groups. Of
- * an ACL that says no more than a mode, nothing is left. False when it is none. */
+/* Splits an ACL in the kernel's binary form into mode bits and the rest: named users, the owning
+ * group, named groups. The rest is empty if the mode says it all. False: the ACL is invalid. */
 bool acl_split(struct slice acl, uint32_t *ret_mode, struct bytes *ret_rest);
-/* And put together again. */
+/* The reverse of acl_split, for a rest that is not empty. */
 void acl_join(uint32_t mode, struct slice rest, struct bytes *ret_acl);
-/* The value in a row E of one of enum attr_extras; of other kinds, any is. */
+/* Validates a stored ACL. `extra` is its bit of enum attr_extras; other attributes always pass. */
 bool acl_is_sane(uint8_t extra, struct slice value);
-/* For somebody who does not own the inode. */
+/* As inode_access, by the inode's ACL. Only for a caller that is not the owner. */
 int acl_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
                unsigned want);
 /* What a new inode gets from its directory: ACLs, or else a mode cut by the umask. The caller puts
@@ -410,7 +427,8 @@ struct dentry {
 };
 int dentry_unpack(struct slice key, struct slice value, struct dentry *ret);
 int dentry_find(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret);
-/* Where a new name would go; -ERR_NO_SPACE when 256 names of one directory share a hash. */
+/* Finds the cookie for a new name. -ERR_EXISTS; -ERR_NO_SPACE when 256 names of the directory share
+ * its hash. */
 int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t *ret_cookie);
 void dentry_put(struct fs *fs, uint64_t parent, uint64_t cookie, uint64_t inode, uint32_t mode,
                 struct slice name);
@@ -425,14 +443,16 @@ int name_check(struct slice name); /* -ERR_INVALID, -ERR_NAME_TOO_LONG */
 
 /* ---- sessions (session.c) ---- */
 
-/* 0 = do it, 1 = repeated: *ret_answer holds the stored row; -ERR_NO_SESSION, -ERR_INVALID,
- * -ERR_LIMIT. */
+/* Checks a request's session and sequence. 0: run it. 1: it is a repeat, and *ret_answer is the
+ * stored reply. Else -ERR_NO_SESSION, -ERR_INVALID or -ERR_LIMIT. */
 int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *ret_answer);
+/* Stores a reply, so that a resent request does not run twice (R22). */
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
                       struct slice body);
 bool session_exists(struct fs_view *v, uint64_t session);
+/* Row W: the part of a session that changes with its requests. */
 struct window {
-    uint64_t lowest; /* sequence that is unanswered */
+    uint64_t lowest; /* the lowest sequence whose reply the client still awaits */
     /* The last inode number that the client has used of its block, or the one before the first of
      * them; 0 = it has no block. */
     uint64_t number;
@@ -446,14 +466,15 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret); /* -ERR
 void window_put(struct fs *fs, uint64_t session, const struct window *w);
 void answer_drop(struct op *o, uint64_t session, uint64_t sequence);
 void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest);
-/* With all that it holds. */
+/* Ends a session, and releases its holds, locks, credit and replies. Some may become leftovers. */
 void session_end(struct op *o, uint64_t session);
 /* Takes back one hold; frees the inode when it was the last, and the trash does not have it. */
 void hold_drop(struct op *o, uint64_t session, uint64_t inode);
-/* may_link: the file was made without a name, and this session may give it one. */
+/* Adds a hold, by which a session keeps an orphan alive. `may_link`: the file was created without a
+ * name, and this session may give it one. */
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link);
 bool hold_may_link(struct fs_view *v, uint64_t session, uint64_t inode);
-/* An orphan gets a name: nobody needs to hold it any more. */
+/* Removes all holds of an orphan that gets a name. */
 void holds_forget(struct op *o, uint64_t inode);
 bool is_held(struct fs_view *v, uint64_t inode); /* by any session */
 bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode);
@@ -461,18 +482,18 @@ bool hold_exists(struct fs_view *v, uint64_t session, uint64_t inode);
 /* ---- locks (op_lock.c) ---- */
 
 bool locks_are_sane(struct slice row);
-/* All that the session has in this file. */
+/* Removes all locks of the session on this file. */
 void locks_drop(struct op *o, uint64_t session, uint64_t inode);
 
 /* ---- clients (op_client.c) ---- */
 
-/* Whether the owner of a new session may have one, and with which rights. -ERR_REFUSED: its client
- * was taken away; -ERR_LIMIT. */
+/* Checks that `owner` may open another session; *ret has its rights. -ERR_REFUSED: the client was
+ * removed. -ERR_LIMIT: it has too many sessions. */
 int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *ret);
-/* It has one session more, or less. */
+/* Adds `by` to the client's session count, and updates seen_ns. */
 void client_count(struct op *o, const struct uuid *owner, int by);
 
-/* The export of this name; one that is missing or empty becomes one, with its old owner and
+/* Finds or creates the export of this name. An empty directory becomes one, and keeps its owner and
  * mode. Nothing is done while check_only. -ERR_REFUSED: `parent` lies in an export itself;
  * -ERR_NOT_EMPTY, -ERR_NOT_DIR, -ERR_NO_ENTRY, -ERR_LIMIT (op_create.c). */
 int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode);
@@ -482,21 +503,21 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
 /* Replaces `table` by what the rows say; it may be all zero. */
 int table_load(struct shard_table *table, const struct fs_state *s, struct fs_view *v);
 int target_unpack(struct slice value, struct target *ret);
-/* Above every epoch of earlier terms. */
+/* The lowest new shard epoch for this term. It is above every epoch of earlier terms. */
 uint64_t epoch_min(uint64_t term);
-/* NULL also when it was removed. */
+/* Returns the target, or NULL if it is unknown or was removed. */
 const struct target *target_known(const struct fs *fs, uint32_t id);
-/* Writes what this command changed in the mirror, and what it counts for. */
+/* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o);
 /* Drops the rows of a table that the mirror has given up, and saves the rest. */
 void table_forget(struct op *o, unsigned copies);
-/* A removed process may not come back; a later one of the same target is a new target.
- * -ERR_REFUSED. */
+/* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the
+ * same disk may register as a new target. */
 int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation);
 void removed_forget(struct fs *fs, const struct uuid *uuid);
-/* Drops those that no shard holds any more. */
+/* Drops the removed targets that no shard refers to any more. */
 void removed_drop(struct fs *fs);
-/* What a job wants of these targets, which are known. */
+/* Sets the administrative state of a job's targets. They must be known. */
 void admin_set(struct op *o, const uint32_t *targets, unsigned count, enum target_admin admin);
 
 /* ---- jobs (job.c) ---- */
@@ -507,18 +528,19 @@ int job_unpack(struct slice key, struct slice value, struct job *ret);
 bool jobs_are_equal(const struct job_list *a, const struct job_list *b);
 void job_put(struct fs *fs, const struct job *j);
 bool job_has_target(const struct job *j, uint32_t target);
-struct job *job_of(struct fs *fs, uint32_t number); /* NULL */
-/* A new one at the end of the list, with its number; there is room. */
+struct job *job_of(struct fs *fs, uint32_t number); /* NULL = none */
+/* Appends a job with the next number. The caller has checked that the list has room. */
 struct job *job_add(struct fs *fs);
-/* It ends; one that ended long ago is forgotten, so `j` may be another one afterwards. */
+/* Ends a job. This may drop an old job and shift the list, so `j` is invalid afterwards. */
 void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_ns);
 
-/* What a job_start of JOB_COPIES asks for, checked (op_copies_job.c). */
+/* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_copies_job.c). */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret);
-/* What is made in its directory from now on is right. */
+/* Marks the job's table as wanted, and changes its top directory, so that new files inherit the new
+ * number. */
 void job_begin_copies(struct op *o, const struct job_copies *c);
 
-/* Adds what the change of a shard by this command made leave its target. */
+/* If the shard's last change took a slot from a draining target, adds it to that job's progress. */
 void jobs_count_left(struct fs *fs, const struct shard *s);
 
 /* ---- policy (config.c) ---- */
@@ -532,6 +554,7 @@ void note_put(struct fs *fs, const struct rec_note *note);
 
 /* ---- replies ---- */
 
+/* Each encodes a reply, and returns the status for the operation to return. */
 int reply_entry(struct op *o, const struct inode *i);
 int reply_done(struct op *o);
 int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,

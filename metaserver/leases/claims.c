@@ -10,7 +10,7 @@
 
 #include "common/base/banned.h"
 
-enum { CLAIMS_MAGIC = 0x636c6169, LEADER = 0 /* a session number that nobody has */ };
+enum { CLAIMS_MAGIC = 0x636c6169, LEADER = 0 /* no client has this session number */ };
 
 struct claims {
     uint32_t magic;
@@ -174,7 +174,7 @@ static void ask(struct claims *c, struct hold *h, uint64_t now_ms)
         return;
     h->asked_ms = now_ms;
     list_append(&c->recalls, &h->recall);
-    list_remove(&h->of_session); /* what is asked for stands in front: see claims_wanted_since */
+    list_remove(&h->of_session); /* recalled holds go first: see claims_wanted_since */
     list_prepend(&h->holder->holds, &h->of_session);
 }
 
@@ -225,7 +225,7 @@ static void grant(struct claims *c, struct held_file *f, struct claim *claim, ui
     ask(c, h, now_ms);
 }
 
-/* Grants what comes next, and asks for what is in the way of the one behind. */
+/* Grants the file's waiting requests in order, and recalls what blocks the first remaining one. */
 static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
 {
     while (!list_empty(&f->waiting)) {
@@ -240,8 +240,8 @@ static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
     tidy(c, f);
 }
 
-/* The session has asked before: nobody hears that answer any more. Returns its place in the line,
- * which is before that node. */
+/* Ends an older request of the session, whose reply the client no longer awaits. Returns the node
+ * before which the new request goes, so that it keeps the place in the queue. */
 static struct list *give_up_older(struct claims *c, struct held_file *f, uint64_t session)
 {
     struct list *place = &f->waiting;
@@ -394,7 +394,8 @@ bool claims_has_writer(const struct claims *c, uint64_t inode)
     return f && in_its_way(f) != 0;
 }
 
-/* It does not wait in the line: for a job nobody's session ends. */
+/* The leader never queues a request. A waiting request can end a slow holder's session, and a job
+ * must not cause that. */
 int claims_reserve(struct claims *c, uint64_t inode, uint64_t now_ms)
 {
     struct held_file *f = file_of(c, inode);
@@ -459,7 +460,7 @@ bool claims_awaits_unknown(const struct claims *c, uint64_t session)
     return false;
 }
 
-/* It may have the files open all the same. */
+/* Revokes the session's read delegations. The files still count as open. */
 static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
 {
     struct holder *own = map_get(&c->sessions, session);
@@ -480,7 +481,7 @@ static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
 
 void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
 {
-    LIST_EACH(node, &c->answers) /* what was granted, but not said yet */
+    LIST_EACH(node, &c->answers) /* grants whose replies have not left yet */
     {
         struct claim *claim = CONTAINER_OF(node, struct claim, node);
         if (claim->session == session)

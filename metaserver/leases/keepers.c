@@ -1,5 +1,5 @@
-/* Who keeps which inode. A value of the map is one keeper with the lowest bit set, or the address
- * of a list of several. */
+/* The holders of each inode's leases (keepers.h). A value of the map is one keeper with the lowest
+ * bit set, or the address of a list of several. */
 #include "metaserver/leases/keepers.h"
 
 #include <stdlib.h>
@@ -69,7 +69,7 @@ static void count_less(struct keepers *k, unsigned removed, bool is_dead)
         k->dead -= removed < k->dead ? removed : k->dead;
 }
 
-/* Only the living stay. */
+/* Removes forgotten keepers from the list. */
 static void sift(struct keepers *k, struct several *s)
 {
     unsigned kept = 0;
@@ -176,7 +176,7 @@ void *keepers_next(struct keepers *k, uint64_t inode, uint32_t own, unsigned *pl
     return NULL;
 }
 
-/* True when nobody is left. */
+/* Removes forgotten keepers from a map value. True if none is left; a list is then freed. */
 static bool clean_one(struct keepers *k, void *value)
 {
     if (!is_one(value)) {

@@ -13,42 +13,42 @@
 enum {
     LEASES_MAGIC = 0x6c656173,
     SPOT_BITS = 16,
-    RECALLS_TOLD_MAX = 65536, /* with one answer; the others follow with the next */
-    RECALLS_KEPT = 1024,      /* places for them that an idle session keeps */
-    IDLE_MAX = 250,           /* a client sends them every 20 ms, for 400 ms at most */
-    OBEY_MS = 10000,    /* nor can it stretch that by few keep-alives, or few recalls in each */
-    CLEAN_TICK = 16384, /* places of the table: some 0.1 ms */
+    RECALLS_TOLD_MAX = 65536, /* recalls in one reply; the rest follow in the next */
+    RECALLS_KEPT = 1024,      /* capacity that an empty list of recalls keeps */
+    IDLE_MAX = 250,           /* keep-alives without progress; a good client sends about 20 */
+    OBEY_MS = 10000,          /* time to complete the recalls that were sent (S30) */
+    CLEAN_TICK = 16384,       /* places of the table: some 0.1 ms */
     CLEAN_LEASE = 64,
 };
 
 /* The pending recalls of a session. `inodes` is sent as it is. */
 struct recalls {
     struct rec_recall *inodes;
-    struct leases_change **changes; /* each waits for it; NULL: nobody does */
+    struct leases_change **changes; /* the change that waits for each recall, or NULL */
     unsigned count, capacity;
 };
 
 struct holder {
     uint64_t session;
     uint64_t connection, number; /* `number` belongs to this connection; 0 = none yet */
-    bool is_said;                /* the client has said it: it keeps nothing older */
-    bool is_unknown;             /* what it keeps was leased by another leader */
-    uint64_t heard_ms;           /* the last keep-alive that was in order */
-    uint32_t keeper;             /* its entries; 0 = none */
+    bool is_said;                /* the client has echoed `number`, and caches nothing older */
+    bool is_unknown;             /* it may have leases of an earlier leader */
+    uint64_t heard_ms;           /* its last valid keep-alive */
+    uint32_t keeper;             /* its number in `keepers`; 0 = none */
     uint64_t count;
     struct recalls recalls;
-    uint32_t recalls_done, recalls_told; /* so many before `recalls`; so many in all answers */
-    unsigned idle;                       /* keep-alives by which none of them was done */
-    uint32_t recalls_due;                /* so many are to be done */
-    uint64_t due_ms;                     /* by then; 0 = none are */
+    uint32_t recalls_done, recalls_told; /* counts of recalls: completed; sent */
+    unsigned idle;                       /* keep-alives in a row that completed no recall */
+    uint32_t recalls_due;                /* recalls_done must reach this */
+    uint64_t due_ms;                     /* by this time; 0 = none is due */
     struct list asked;
 };
 
-/* Changes of the inodes that share this spot. Another one's changes cost an answer that is not
- * leased, nothing else. */
+/* Tracks the changes of all inodes that hash to one spot. A collision only costs a reply its
+ * lease. */
 struct spot {
-    uint64_t session; /* whose changes they are, or the last was; 0 = of several */
-    uint64_t ended;   /* the moment when the last one did */
+    uint64_t session; /* of the pending changes, or the last; 0 = several */
+    uint64_t ended;   /* `moment` when the last change ended */
     uint64_t quiet_ms;
     uint32_t count; /* waiting or under way */
 };
@@ -60,7 +60,7 @@ struct leases {
     struct map names;   /* name -> the last change of it */
     struct keepers keepers;
     unsigned unknown_count;
-    uint64_t largest; /* the session that was asked for all it keeps; 0 = none */
+    uint64_t largest; /* the session that make_room last renumbered; 0 = none */
     struct list early, ready, asked;
     struct spot *spots;
 };
@@ -70,7 +70,7 @@ struct leases *leases_create(uint64_t number, uint64_t max)
     struct leases *l = xcalloc(1, sizeof *l);
     l->magic = LEASES_MAGIC;
     l->number = number;
-    l->moment = number + 1; /* a moment of another term is before all of this one */
+    l->moment = number + 1; /* above all moments of earlier terms */
     l->max = max;
     map_init(&l->holders, number);
     map_init(&l->names, number);
@@ -139,7 +139,7 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
         list_append(&l->asked, &h->asked);
 }
 
-/* The client has carried out the first `count` of them. */
+/* The client has completed its first `count` recalls. */
 static void carried_out(struct leases *l, struct holder *h, unsigned count)
 {
     struct recalls *r = &h->recalls;
@@ -166,7 +166,8 @@ static void carried_out(struct leases *l, struct holder *h, unsigned count)
 
 /* ---- a new leader ---- */
 
-/* L2: who has not told yet may keep anything; but who asks for a change learns of it. */
+/* True if the change must wait because a session may have any lease of an earlier leader (L2). The
+ * requester's own session does not count: it learns of the change from the reply. */
 static bool is_early(const struct leases *l, const struct leases_change *change)
 {
     const struct holder *own = l->unknown_count == 1 ? find(l, change->session) : NULL;
@@ -193,7 +194,7 @@ static void told(struct leases *l, struct holder *h)
 
 /* ---- sessions ---- */
 
-/* It keeps nothing any more. */
+/* The session caches nothing any more. Drops its leases, and completes its recalls. */
 static void start_anew(struct leases *l, struct holder *h)
 {
     if (h->keeper)
@@ -229,7 +230,7 @@ void leases_session_ended(struct leases *l, uint64_t session)
     holder_destroy(h);
 }
 
-/* Until the client says it, all that it had counts as kept. */
+/* Offers a new lease number. The old leases count until the client echoes it. */
 static void offer(struct leases *l, struct holder *h, uint64_t connection)
 {
     if (h->number != 0 && !h->is_said && h->connection == connection)
@@ -239,7 +240,8 @@ static void offer(struct leases *l, struct holder *h, uint64_t connection)
     h->is_said = false;
 }
 
-/* S30. `done`: of the recalls that it was told and had not done. */
+/* True if the client has not completed its recalls within OBEY_MS. Else it could block others for
+ * ever by obeying them one by one (S30). `done`: the recalls that this keep-alive completes. */
 static bool is_overdue(struct holder *h, uint32_t done, uint64_t now_ms)
 {
     if (h->due_ms != 0 && done < h->recalls_due - h->recalls_done)
@@ -268,7 +270,8 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
     uint32_t told = h->recalls_told - h->recalls_done;
     uint32_t done = alive->recalls_done - h->recalls_done;
     h->idle = told > 0 && done == 0 ? h->idle + 1 : 0;
-    /* L3: with an older number of recalls it is none of ours; or the client does not obey. */
+    /* Offers a new lease number if the keep-alive has a wrong one, its count of completed recalls
+     * is impossible (L3), or the client does not obey. Such a keep-alive renews nothing. */
     if (!is_offered || done > told || h->idle > IDLE_MAX || is_overdue(h, done, now_ms)) {
         offer(l, h, connection);
         return true;
@@ -455,7 +458,8 @@ uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connect
     return find_keeper(l, session, connection) ? l->moment : 0;
 }
 
-/* L15: what was read may be from before a change, and leave behind the recall. */
+/* True if the reply may carry a lease on the inode. A reply that was read before a change, and left
+ * after its recall, would stay in the client's cache for ever (L15). */
 static bool is_settled(const struct leases *l, uint64_t inode, const struct leases_answer *a,
                        uint64_t now_ms)
 {

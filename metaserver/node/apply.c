@@ -1,18 +1,16 @@
-/* Applying committed entries, and when their transaction of the database ends.
+/* Applies committed log entries to the state, and decides when the database transaction ends.
  *
- * The log is what makes an entry durable; the database's commit, some ten page writes, only makes
- * it visible to views. So a leader's answers to a batch leave first, and the commit follows behind
- * them in the same iteration of the loop: a client that waits for one answer before it asks again
- * does not wait for the page writes.
+ * The log makes an entry durable. The database's commit, about ten page writes, only makes it
+ * visible to views. So the leader sends the replies to a batch first, and commits later in the same
+ * iteration of the loop. A client then does not wait for the page writes.
  *
- * Whoever reads the state goes through meta_view, or meta_commit before others read, and these
- * commit first what was applied. So no request that came after an answer can see a state from
- * before it. A process that dies in between has the entries in its log and applies them again (R11:
- * the applied index is part of the transaction).
+ * Every reader of the state goes through meta_view or meta_commit, which commit first. So a request
+ * that came after a reply never sees the state from before it. A process that dies in between
+ * applies the entries again from its log: the applied index is part of the transaction (R11).
  *
- * Without free space (R21) the open transaction is lost as a whole, and its entries come again:
- * they are in the log. While space is short, answers wait for the commit; where it ran out all the
- * same behind an answer, raft_driver_may_read is false until the entry is applied again. */
+ * Without free space the whole open transaction is lost, and its entries are applied again later
+ * (R21). So while space is short, replies wait for the commit. If space still runs out after a
+ * reply, raft_driver_may_read is false until that entry is applied again. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -24,7 +22,8 @@
 
 /* ---- the transaction ---- */
 
-/* The state is that of the last commit. */
+/* Handles a failed transaction. The state is back at the last commit. Any error but lack of space
+ * ends the process. */
 static int lose(struct metaserver *m, int status)
 {
     m->uncommitted = 0;
@@ -61,8 +60,8 @@ struct fs_view *meta_view(struct metaserver *m)
     return m->view;
 }
 
-/* The connections' hooks were scheduled in the same round as this one, some behind it; in the next
- * round they have sent. */
+/* Commits in the second round of deferred calls. The connections send their replies in the first
+ * round, some of them after this hook. */
 static void on_commit_hook(void *arg)
 {
     struct metaserver *m = arg;
@@ -126,7 +125,7 @@ static int apply_entry(struct metaserver *m, uint64_t index)
         exit(3);
     }
     if (status != 0)
-        return status; /* the result is of a disk that failed, not of the command */
+        return status; /* the database has failed, not the command */
     if (!result.repeated)
         meta_note_status(m, result.status);
     if (result.diverged)
@@ -155,7 +154,7 @@ int meta_apply(void *arg, uint64_t first, uint64_t last)
     }
     if (status != 0)
         return lose(m, status);
-    /* Nobody waits for a follower, and its batches are large: see raft_apply.c. */
+    /* No client waits for a follower, and its batches are large: see raft_apply.c. */
     if (!m->is_leader || m->uncommitted >= RAFT_DRIVER_APPLY_MAX || !is_room_sure(m))
         return meta_commit(m);
     m->is_answer_sent = false;

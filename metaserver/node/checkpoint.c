@@ -1,4 +1,5 @@
-/* Checkpoints: the state streamed from a read snapshot by a worker, never blocking the loop. */
+/* Writes checkpoints, and trims the log after each. A worker streams the state from a read
+ * snapshot, so the loop never blocks. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,7 @@ struct checkpointer {
     struct work work;
     bool is_running;
     bool is_forced;         /* the newest one was found damaged */
-    unsigned waiting_count; /* requests for one */
+    unsigned waiting_count; /* requests that wait for a checkpoint */
     struct {
         struct rpc_request *request;
         uint64_t index; /* what was applied when it came */
@@ -56,7 +57,7 @@ static int produce(void *arg, struct checkpoint_writer *writer)
         bytes_clear(&part);
         status = fs_snapshot_next(c->snapshot, PART_SIZE, &part);
         if (status == -ERR_CORRUPT)
-            meta_end_by_damage(); /* while there are a good checkpoint and its log */
+            meta_end_by_damage(); /* now, while a good checkpoint and its log remain */
         more = status > 0;
         if (atomic_load(&c->is_cancelled))
             status = -ERR_CANCELLED;
@@ -79,7 +80,7 @@ static void run(struct work *work)
     c->snapshot = NULL;
 }
 
-/* ---- requests for one ---- */
+/* ---- requests for a checkpoint ---- */
 
 static void reply_written(struct metaserver *m, struct rpc_request *take_request, bool is_written)
 {
@@ -97,7 +98,7 @@ static void reply_written(struct metaserver *m, struct rpc_request *take_request
     bytes_release(&out);
 }
 
-/* status 0: those that the newest one satisfies; otherwise all, with the error. */
+/* With status 0, replies to the requests that the newest checkpoint covers. Else fails all. */
 static void answer_waiting(struct checkpointer *c, int status, const char *why)
 {
     unsigned kept = 0;
@@ -129,7 +130,7 @@ void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_requ
     }
 }
 
-/* ---- the end of one ---- */
+/* ---- the end of a checkpoint ---- */
 
 static void done(struct work *work)
 {
@@ -164,7 +165,7 @@ static void done(struct work *work)
     m->checkpoint = c->id;
     int count = checkpoint_store_list(m->checkpoints, infos);
     c->size_bytes = count > 0 ? infos[0].size_bytes : 0;
-    /* The older of the two kept must still be followed by its log. */
+    /* Two checkpoints are kept. The older one is of use only with all the log after it. */
     uint64_t trim = count >= 2 ? infos[1].id.index : 0;
     log_info("checkpoint.done", "index=%llu ms=%u bytes=%llu", (unsigned long long)c->id.index,
              c->took_ms, (unsigned long long)c->size_bytes);
@@ -175,7 +176,7 @@ static void done(struct work *work)
     answer_waiting(c, 0, "");
 }
 
-/* The age of one that an earlier process wrote, by its file's time. */
+/* Finds size and age of the newest checkpoint of an earlier process. */
 static void find_written(struct checkpointer *c)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
@@ -253,8 +254,8 @@ void checkpointer_tick(struct metaserver *m)
                        "it is being refilled from another metaserver: try again later");
         return;
     }
-    /* R13: as of this index, not what is in force. A new node may not have come to its first one.
-     */
+    /* The checkpoint needs the members as of its index: a later change may still be truncated
+     * (R13). A new node may not have applied any configuration yet. */
     config_size = raft_driver_config_at(m->driver, meta_applied(m), config);
     if (config_size < 0) {
         answer_waiting(c, -ERR_BUSY, "it is being filled from another metaserver: try again later");

@@ -1,4 +1,4 @@
-/* When the next checkpoint is due. Its cost grows with the state, so the pauses must, too. */
+/* When the next checkpoint is due. Its cost grows with the state, so the interval must, too. */
 #ifndef CAIRN_METASERVER_NODE_CHECKPOINT_DUE_H
 #define CAIRN_METASERVER_NODE_CHECKPOINT_DUE_H
 
@@ -9,7 +9,8 @@ enum {
     CHECKPOINT_TIME_FACTOR = 20, /* a quiet cluster spends 5 % of its time on checkpoints at most */
 };
 
-/* After so much log: as much as the last checkpoint has, within the bounds that the option sets. */
+/* The bytes of log after which a checkpoint is due: the size of the last checkpoint, but between 1
+ * and CHECKPOINT_LOG_FACTOR times the option. */
 static inline uint64_t checkpoint_due_bytes(uint64_t option_bytes, uint64_t last_bytes)
 {
     if (last_bytes / CHECKPOINT_LOG_FACTOR >= option_bytes)
@@ -17,7 +18,7 @@ static inline uint64_t checkpoint_due_bytes(uint64_t option_bytes, uint64_t last
     return last_bytes > option_bytes ? last_bytes : option_bytes;
 }
 
-/* Or so long after the end of the last one. */
+/* The time after which a checkpoint is due, from the end of the last one. */
 static inline uint64_t checkpoint_due_ms(uint64_t option_ms, uint32_t took_ms)
 {
     uint64_t least_ms = (uint64_t)took_ms * CHECKPOINT_TIME_FACTOR;

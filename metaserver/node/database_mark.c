@@ -27,8 +27,8 @@ enum {
     STATX_MOUNT_UNIQUE = 0x4000, /* STATX_MNT_ID_UNIQUE of Linux 6.8, not in every header */
 };
 
-/* Reading it takes up to ten seconds from a slow disk, twice: at the stop and at the start. Damage
- * in a larger one shows when it is read. */
+/* The largest database that gets a checksum. Reading it takes up to ten seconds from a slow disk,
+ * at the stop and again at the start. Damage in a larger one shows when its rows are read. */
 #define SUM_BYTES_MAX (4ull << 30)
 
 #define DATABASE_FILE "database/data.mdb"
@@ -54,7 +54,8 @@ static void make_mark(const struct metaserver *m, const char *word, char ret_mar
     unsigned long long mount_id = 0;
     memcpy(&mount_id, (const char *)&sx + 0x90,
            sizeof mount_id); /* stx_mnt_id, not in every header */
-    /* Of the database itself: one that was copied while it was written may be put back here. */
+    /* The mark names the database file too, so a copy that was taken while it was written, and put
+     * back here, is not trusted. */
     struct statx file = {0};
     fd = open_file(m, DATABASE_FILE, O_RDONLY);
     (void)statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &file);
@@ -67,8 +68,8 @@ static void make_mark(const struct metaserver *m, const char *word, char ret_mar
 
 static int write_mark(const struct metaserver *m, const char *mark)
 {
-    /* Over what is there: a start on a full disk must not need a new block (R21). A mark cut short
-     * by a crash equals no other, so the database would be rebuilt. */
+    /* Overwrites in place: a start on a full disk must not need a new block (R21). A mark that a
+     * crash has cut short matches nothing, so the database is rebuilt. */
     int fd = open_file(m, META_MARK_NAME, O_WRONLY | O_CREAT);
     if (fd < 0)
         return err_from_errno(errno);
@@ -90,8 +91,8 @@ int meta_mark_database(const struct metaserver *m, const char *word, struct err_
                                  m->options.data, err_text(status));
 }
 
-/* Nobody flushes the database, so nobody was told of pages that the kernel could not write: it
- * tells whoever asks first. */
+/* False if the kernel has failed to write pages of the database. The file is not flushed while in
+ * use, so this flush is the first to hear of such an error. */
 static bool is_written(const struct metaserver *m)
 {
     int fd = open_file(m, DATABASE_FILE, O_RDONLY);
@@ -167,7 +168,7 @@ bool meta_may_trust_database(const struct metaserver *m)
         return is_as_vouched(m, found);
     make_mark(m, "open", same);
     if (strstr(same, "boot=?"))
-        return false; /* who knows which kernel's pages these are */
+        return false; /* the machine may have rebooted since */
     return strcmp(found, same) == 0 && is_written(m);
 }
 

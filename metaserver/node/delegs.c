@@ -16,7 +16,8 @@ struct waiting_claim {
     struct list node; /* m->waiting_claims */
 };
 
-/* Who has not said its number would not know whether it has what we grant. */
+/* True if the session may get delegations. A client that has not echoed its lease number could not
+ * tell whether a grant is still valid. */
 static bool is_in_order(const struct metaserver *m, const struct rpc_request *request,
                         uint64_t session)
 {
@@ -154,7 +155,8 @@ void delegs_expired(struct metaserver *m, uint64_t session)
     wait_for(m, session, loop_now_ms());
 }
 
-/* Nobody told us of the sessions that ended while another one led. */
+/* A session that was lost just before this term may still have writes in flight. This leader does
+ * not know its files, so all grants wait for one target lease after that loss (L16). */
 void delegs_began(struct metaserver *m)
 {
     bool is_recent = loop_now_ms() < m->session_lost_ms + m->options.lease + LEASE_MARGIN_MS;
@@ -202,7 +204,7 @@ static void on_sure(void *arg, int status)
     leasing_go_on(m);
 }
 
-/* No recall overtakes the answer by which the file was given. */
+/* Replies leave before recalls, so that no recall overtakes the grant that it concerns. */
 void delegs_go_on(struct metaserver *m)
 {
     if (!m->claims || m->awaits_sure || !claims_has_news(m->claims))

@@ -1,4 +1,4 @@
-/* Is this the leader, and does it know everything? Whoever is asked in its place says who leads. */
+/* Whether this node is the leader and ready to serve, and what it does with a request if not. */
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"

@@ -1,4 +1,5 @@
-/* Which inodes do requests change, and answers tell of? */
+/* Metadata leases at the leader (leasing.h): finds the inodes and names that a change touches, and
+ * grants leases with replies. */
 #include "metaserver/node/leasing.h"
 
 #include <stdlib.h>
@@ -12,14 +13,14 @@
 #include "metaserver/node/quotas.h"
 #include "metaserver/node/delegs.h"
 
-/* ---- what a change changes ---- */
+/* ---- what a change touches ---- */
 
-/* How the messages begin (messages.tbl), behind the caller and what skip_head knows. */
+/* The first fields of a message (messages.tbl), after those that skip_head skips. */
 enum kind {
-    KIND_NONE,   /* clients keep nothing of what it changes */
+    KIND_NONE,   /* clients cache nothing that it changes */
     KIND_INODE,  /* u64 inode */
     KIND_NEW,    /* u64 parent, and a name that is free, or nothing changes */
-    KIND_CREATE, /* the same, but the answer tells of the file that is there */
+    KIND_CREATE, /* the same, but the reply may describe an existing file */
     KIND_NAME,   /* u64 parent, str name: also the inode that it means */
     KIND_RENAME, /* two of these */
     KIND_LINK,   /* u64 inode, u64 parent */
@@ -87,7 +88,7 @@ static bool skip_head(uint16_t code, struct wire_in *in)
     return !fs_has_caller(code) || get_caller(in, &caller);
 }
 
-/* What cannot be read changes nothing. */
+/* A request that cannot be decoded changes nothing, so it needs no recall. */
 static void add_inode(struct leasing_change *c, struct wire_in *in)
 {
     uint64_t inode;
@@ -95,8 +96,8 @@ static void add_inode(struct leasing_change *c, struct wire_in *in)
         add(c, inode);
 }
 
-/* The directory, and what the name means there. Whoever changes this name next waits until this
- * change is applied, so it means the same then. */
+/* Adds the directory, and looks the name up into c->found. False if it does not exist. The result
+ * stays valid, because the next change of this name waits until this one is applied. */
 static bool add_dir(struct metaserver *m, struct leasing_change *c, unsigned which,
                     struct wire_in *in)
 {
@@ -208,15 +209,15 @@ static void read_names(struct leasing_change *c, uint16_t code, struct slice bod
     }
 }
 
-/* The session of a question or change stands first in it. */
+/* The session is the first field of a query or change. */
 static uint64_t session_of(const struct rpc_request *request)
 {
     return request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
 }
 
 /* The session that learns of the change from its reply, and so keeps its leases; 0 = none. A
- * restore comes past the cache of its mount and that kernel, so these are recalled like all
- * others (T6). */
+ * restore bypasses the caches of its mount and kernel, so their leases are recalled too. Else that
+ * mount would go on saying that the name is missing (T6). */
 static uint64_t changer_of(struct metaserver *m, const struct rpc_request *request)
 {
     if (request->code == MSG_trash_restore)
@@ -232,7 +233,8 @@ static void begin(struct metaserver *m, struct leasing_change *c)
         c->propose(c);
         return;
     }
-    /* S32: a few bytes can name many inodes that many sessions have leased. */
+    /* Charges the recalls to the request's memory: a few bytes can name many inodes that many
+     * sessions have leased (S32). */
     uint32_t count = c->change.waits < RECALLS_COUNTED ? c->change.waits : RECALLS_COUNTED;
     if (c->request)
         rpc_request_expect(c->request, count * RECALL_BYTES);
@@ -251,7 +253,7 @@ static void take_turn(struct metaserver *m, struct leasing_change *c, uint16_t c
 void leasing_again(struct metaserver *m, struct leasing_change *c)
 {
     const struct rpc_request *r = c->request;
-    if (!r) { /* it names its inodes, and they are the same */
+    if (!r) { /* a command of the leader: its inodes cannot have changed */
         if (!private_holds_up_change(m, c))
             begin(m, c);
         return;
@@ -273,7 +275,7 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
     memset(c->found, 0, sizeof c->found);
     c->change = (struct leases_change){.inodes = c->few};
     if (!m->leases) {
-        CHECK(request == NULL); /* who has open what it removes would not be known */
+        CHECK(request == NULL); /* a request needs a ready leader, which knows the open files */
         c->propose(c);
         return;
     }
@@ -357,7 +359,7 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
     if (m->leases && request->code == MSG_meta_many)
         leasing_made(m, request);
     if (!m->leases || count == 0 || count > LEASING_FEW || request->code == MSG_trash_restore)
-        return; /* the answers to changes of many files tell of none, nor does that to a restore */
+        return; /* replies to bulk changes and to restores describe no inode */
     memcpy(inodes, c->few, count * sizeof inodes[0]);
     if ((code == MSG_meta_entry_r || code == MSG_meta_open_r) && body.size >= sizeof(uint64_t))
         inodes[count++] = load_u64(body.data); /* what it has made, or a create has opened */
@@ -369,7 +371,7 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
     request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
 }
 
-/* ---- going on ---- */
+/* ---- resuming work that waits ---- */
 
 static void on_hook(void *arg)
 {

@@ -1,8 +1,8 @@
-/* Limits on what a client makes the metaservers keep (S32). clients.c says who may ask; this file
- * says how much.
+/* Limits on what a client makes the metaservers keep (S32). clients.c checks a client's rights;
+ * this file checks amounts.
  *
  * The leader checks before it proposes. The state machine does not, because it must give an old log
- * entry its old result (R29). So requests that are under way together can pass a limit a little. */
+ * entry its old result (R29). So concurrent requests can pass a limit a little. */
 #include "metaserver/fs/job.h"
 #include "metaserver/leases/claims.h"
 #include "metaserver/node/metaserver.h"
@@ -13,7 +13,8 @@ enum {
     ENTRY_MAX = 2 << 20, /* bytes: a commit of 120,000 chunks, which are 7 TiB */
     ACL_MAX = 4096,      /* bytes, as FUSE passes them on most systems: 507 named entries */
     BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
-    /* 16 TiB. One entry moves all of them to other replicas, in a second. */
+    /* A client in an export writes at most 16 TiB of a file. A change of replicas switches all
+     * these chunks in one entry, which takes a second. */
     CONFINED_CHUNKS = 262144,
 };
 
@@ -28,7 +29,7 @@ static bool adds_beyond(const struct msg_meta_commit *commit, uint64_t size)
     return false;
 }
 
-/* A quota counts the size of a file, and not its chunks. */
+/* Limits the chunks that a commit adds. A quota does not: it counts only the file's size. */
 static int check_commit(struct metaserver *m, bool is_confined, struct slice body,
                         struct err_text *why)
 {
@@ -76,7 +77,8 @@ static int check_entry(struct metaserver *m, const struct rpc_request *request,
 
 /* ---- permissions ---- */
 
-/* S34: a command of the trash checks each directory on a path, with each entry of its ACL. */
+/* Limits the size of an ACL. A trash command checks each ACL entry of each directory on a path, so
+ * long ACLs would let one log entry outlast the watchdog (S34). */
 static int check_acl(struct slice body, struct err_text *why)
 {
     struct msg_meta_set_xattr set;
@@ -87,7 +89,8 @@ static int check_acl(struct slice body, struct err_text *why)
     return err_set(ERR_NO_SPACE, why, "an ACL has at most 507 named entries");
 }
 
-/* The body is the request's own. */
+/* Sorts the caller's groups, so that permission checks are fast (S34). The request owns its body,
+ * so this works in place. */
 static void sort_groups(const struct rpc_request *request)
 {
     struct slice changes = msg_changes(request->code, request->body);
@@ -100,7 +103,8 @@ static void sort_groups(const struct rpc_request *request)
 
 /* ---- open files ---- */
 
-/* A file that the session has already is no new one. That lets it return its delegations. */
+/* A file that the session already has open always passes. Else a session at the limit could not
+ * return its delegations. */
 static int check_open(struct metaserver *m, uint64_t session, uint64_t inode, struct err_text *why)
 {
     if (claims_may_have_open(m->claims, session, inode) || sessions_may_open_more(m, session))
@@ -127,8 +131,8 @@ static int check_opens(struct metaserver *m, const struct rpc_request *request,
 
 /* ---- jobs ---- */
 
-/* A client states its uid. So root of a host without admin rights gets only half of the places that
- * drains need, too. */
+/* Any client can state uid 0, and root's jobs share their limit with drains. So root of a host
+ * without admin rights gets only half of that limit. */
 static int check_job(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct msg_job_start ask;

@@ -1,5 +1,6 @@
-/* Who waits for locks of files. What is locked stands in the replicated state (fs/op_lock.c). Who
- * waits is known to this leader only: when it ends, the clients ask the next one. */
+/* Requests that wait for file locks. The locks themselves are in the replicated state
+ * (fs/op_lock.c). Only this leader knows the waiters: after its term, the clients ask the next
+ * one. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,22 +9,22 @@
 #include "metaserver/node/metaserver.h"
 
 enum {
-    TURN_MS = 1000,          /* so long others keep behind who was told that it is free */
-    LOOK_MS = 1000,          /* whoever is in the way may have fallen silent */
-    SLICE_US = 5000,         /* of looking, before the loop serves others (S32) */
-    WAITS_MAX = 512,         /* of one session, which asks again for others; it sends fewer */
+    TURN_MS = 1000,          /* a free lock stays reserved this long for the woken waiter */
+    LOOK_MS = 1000,          /* between checks: the holder may have fallen silent */
+    SLICE_US = 5000,         /* of checks, before the loop serves others (S32) */
+    WAITS_MAX = 512,         /* of one session; a mount sends fewer */
     CLIENT_WAITS_MAX = 2048, /* of one client's key: the work grows with the square (S32) */
-    CIRCLE_MAX = 10          /* programs that wait for each other; Linux looks no further either */
+    CIRCLE_MAX = 10          /* longest deadlock cycle that is found, as in Linux */
 };
 
 struct lock_wait {
     struct list node; /* m->lock_waits, in the order in which they came */
     struct fs_lock wanted;
     struct uuid client;          /* of its key */
-    uint64_t number;             /* the client's */
+    uint64_t number;             /* the client's id of this wait */
     struct rpc_request *request; /* NULL: it was answered, and is about to take the lock */
     bool is_passed;              /* by the walk of the list that is under way */
-    uint64_t until_ms;           /* then it is looked at again, or its turn is over; 0 = now */
+    uint64_t until_ms;           /* next check, or end of its reservation; 0 = now */
 };
 
 static void drop(struct lock_wait *take_w)
@@ -51,7 +52,7 @@ void locks_freed(struct metaserver *m, uint64_t inode)
     }
 }
 
-/* ---- who goes first ---- */
+/* ---- the order of waiters ---- */
 
 static bool is_same_owner(const struct fs_lock *a, const struct fs_lock *b)
 {
@@ -81,7 +82,7 @@ static const struct lock_wait *find_wait_of(const struct metaserver *m, const st
     return NULL;
 }
 
-/* Whoever is in the way waits for somebody who waits for ... this one. */
+/* Detects a deadlock: true if `holder` waits, directly or through others, for the owner of `w`. */
 static bool closes_circle(struct metaserver *m, const struct lock_wait *w, struct fs_lock holder)
 {
     for (unsigned i = 0; w->wanted.lock.kind == LOCK_FCNTL && i < CIRCLE_MAX; i++) {
@@ -120,8 +121,8 @@ static void look(struct metaserver *m, struct lock_wait *w)
         answer(m, w);
 }
 
-/* A file can have a million locks, so one look can take long. The walk then goes on in a later turn
- * of the loop, where it has stopped. */
+/* A file can have a million locks, so one check can take long. After SLICE_US the walk stops, and
+ * resumes in a later turn of the loop. */
 void locks_go_on(struct metaserver *m)
 {
     if (list_empty(&m->lock_waits))
@@ -140,7 +141,7 @@ void locks_go_on(struct metaserver *m)
         w->is_passed = true;
         if (w->request) {
             look(m, w);
-        } else { /* it did not take it */
+        } else { /* the woken waiter has not taken the lock in time */
             drop(w);
             locks_freed(m, inode);
         }
@@ -156,7 +157,8 @@ void locks_go_on(struct metaserver *m)
 
 /* ---- requests ---- */
 
-/* That of the request that this one replaces, or a new one at the end. NULL: it has too many. */
+/* The place in the queue for a wait: that of the request that it replaces, or a new one at the end.
+ * NULL: the session or its client has too many. */
 static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote *remote,
                                    uint64_t session, uint64_t number)
 {
@@ -207,7 +209,7 @@ static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
     {
         struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
         if (!w->request && w->wanted.inode == wanted->inode && is_same_owner(&w->wanted, wanted))
-            drop(w); /* this is what it was told to do */
+            drop(w); /* the woken waiter takes its lock now */
     }
     if (fs_find_lock(meta_view(m), wanted, &other) != 0)
         return !is_promised(m, wanted);

@@ -1,5 +1,5 @@
-/* The options of a metaserver: file, environment, command line and --help are made of this table.
- */
+/* The options of a metaserver. Each row generates a configuration key, an environment variable, an
+ * argument and a line of --help. */
 #ifndef CAIRN_METASERVER_NODE_OPTIONS_H
 #define CAIRN_METASERVER_NODE_OPTIONS_H
 

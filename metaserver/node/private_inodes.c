@@ -9,14 +9,14 @@
 #include "common/base/banned.h"
 
 enum {
-    ASK_AGAIN_MS = 500, /* a client that has just got another number forgets what was asked */
+    ASK_AGAIN_MS = 500, /* a client that gets a new lease number forgets the recall */
     PAUSE_MS = 900,     /* after two recalls a client makes nothing private for a second */
 };
 
 struct waiter {
     struct list node;            /* m->private_waiters */
     uint64_t inode, until_ms;    /* waits until the inode is not private, or until then */
-    struct rpc_request *request; /* a question, or NULL */
+    struct rpc_request *request; /* a query, or NULL */
     meta_request_fn *ask;
     struct leasing_change *change;
 };
@@ -106,7 +106,8 @@ static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t
     return owner != session && private_is_of(m, owner, inode);
 }
 
-/* All are asked at once, and then one is waited for. */
+/* Recalls all of the inodes that are private to other sessions, and queues `as` to wait for the
+ * last of them. False if there is none. */
 static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes, unsigned count,
                  struct waiter as)
 {
@@ -149,7 +150,7 @@ bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, s
     return false;
 }
 
-/* The answer to a create tells of the file that its name may already mean. */
+/* `found` counts too: the reply to a create describes the file that may already have its name. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
 {
     struct waiter as = {.change = c};

@@ -1,4 +1,4 @@
-/* From a request to a log entry, and from its result to the answer. */
+/* Turns requests and the leader's own commands into log entries, and their results into replies. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -95,7 +95,7 @@ static bool is_within_level(const struct metaserver *m, int level)
     return level > 0 && level <= (fs_level(m->fs) ? fs_level(m->fs) : this_program.level_max);
 }
 
-/* The time of the command is now. */
+/* Stamps the command with the time, and hands it to Raft. */
 static void propose(struct metaserver *m, struct fs_command command, raft_proposal_fn *done,
                     void *arg)
 {
@@ -119,7 +119,7 @@ struct pending {
     bool is_proposed; /* false: it waits for recalls */
     uint64_t term;    /* in which it came */
     uint64_t removes; /* inode that may lose its last name */
-    uint64_t ticket;  /* of this file; 0 = none */
+    uint64_t ticket;  /* inode whose ticket it has taken; 0 = none */
 };
 
 bool meta_removes(const struct metaserver *m, uint64_t inode)
@@ -150,8 +150,9 @@ bool meta_is_told(const struct metaserver *m, uint64_t session)
     return false;
 }
 
-/* They count as if each had come by itself: their client has open what it has made, and its
- * contents; and nobody holds anything of what it has removed. It is believed of its own files. */
+/* Records the effects of a write-behind batch. The client has each file that it has created open,
+ * with the write delegation. A file that it has closed and removed has no holder. The leader
+ * believes this only of the client's private inodes. */
 static void note_many(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t session = load_u64(request->body.data);
@@ -174,7 +175,7 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
     }
 }
 
-/* What a successful answer tells the leader's volatile state. */
+/* Updates the leader's unreplicated state from a successful reply. */
 static void note_answer(struct metaserver *m, struct rpc_request *request, uint16_t code,
                         struct slice body)
 {
@@ -225,10 +226,9 @@ static void on_applied(void *arg, int status, uint64_t index)
         if (status == 0 && is_same_term && !is_repeated(m, index))
             leasing_changed(m, p->request, &p->change, code, body);
     } else if (status == -ERR_CLOSED)
-        status = -ERR_NOT_LEADER; /* open: the caller asks the next leader with the same number */
+        status = -ERR_NOT_LEADER; /* outcome unknown: the client resends it to the next leader */
     else if (status == -ERR_NO_SPACE)
-        status = -ERR_BUSY; /* asked again it is judged by meta_refuse_change: it may have been done
-                               before */
+        status = -ERR_BUSY; /* it may be a repeat: meta_refuse_change judges the retry */
     if (is_same_term && p->ticket)
         tickets_answered(m, p->ticket, status);
     if (status == 0 && p->request->code == MSG_meta_set_copies)
@@ -255,8 +255,8 @@ static uint64_t victim_of(const struct pending *p)
                                      : 0;
 }
 
-/* Who removes the last name of a file that it does not have open needs it no more, whatever it
- * still holds. */
+/* The sender's session, if the request says that it does not have the victim open; else 0. That
+ * session needs no orphan, even if it still has a delegation. */
 static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
 {
     struct msg_meta_unlink unlink;
@@ -276,7 +276,7 @@ static bool read_caller(const struct rpc_request *r, struct wire_caller *ret_cal
     return fs_has_caller(r->code) && get_caller(&in, ret_caller);
 }
 
-/* The same request came before, and its entry waits to be applied. */
+/* True if the request is a repeat, and the original is still pending. */
 static bool is_under_way(struct metaserver *m, const struct rpc_request *request)
 {
     struct wire_caller asked, other;
@@ -292,10 +292,11 @@ static bool is_under_way(struct metaserver *m, const struct rpc_request *request
     return false;
 }
 
-/* A repeat of what was done must not be told that it failed (R22, R23). All entries of earlier
- * terms are applied here, and those of this one are in `proposals`, or they were answered; and
- * while an answered one is taken back for want of free space, nobody can tell. Neither can a leader
- * that may have been deposed unawares: the next one may have done it (R15). */
+/* A repeat of a change that took effect must not be told that it failed (R22, R23). The entries of
+ * earlier terms are applied, and those of this term are pending or answered. So the leader finds
+ * the first reply in the state, except in three cases, which get -ERR_BUSY. The original is
+ * pending. Or an answered entry is rolled back for lack of space. Or the leader has no lease, so a
+ * successor may have made the change (R15). */
 void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, int status,
                         const char *detail)
 {
@@ -311,7 +312,8 @@ void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, 
         rpc_reply_error(take_request, status, detail, NULL);
 }
 
-/* It waited, so all is looked at again that may have changed. */
+/* The last checks before proposing. They come after the wait for recalls, because their results may
+ * change during it. */
 static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *why)
 {
     if (p->request->code == MSG_meta_many && private_from(m, p->change.change.session) == 0)
@@ -322,7 +324,8 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
     return refusal ? refusal : tickets_refusal(m, p->request, &p->ticket, why);
 }
 
-/* Takes it off the list first: it is not the other one that meta_refuse_change looks for. */
+/* Frees a pending change, and returns its request. Call it before meta_refuse_change, which would
+ * else take the request for a repeat of itself. */
 static struct rpc_request *give_up(struct pending *take_p)
 {
     struct rpc_request *request = take_p->request;

@@ -1,4 +1,4 @@
-/* Queries in blocks: gathered, worked off by loop and helpers, answered by the loop. */
+/* Queries in blocks (queries.h): the loop gathers them, runs them with the helpers, and replies. */
 #include "metaserver/node/queries.h"
 
 #include <pthread.h>
@@ -18,7 +18,7 @@ enum {
     OUT_KEPT = 64 << 10, /* a block's buffer that grew beyond is given back */
     /* Listings above this go to a helper: about 200 entries, 0.1 ms. */
     LONG_LISTING_BYTES = 32 << 10,
-    /* Fewer blocks are done before a helper is awake. */
+    /* The loop finishes fewer blocks than this before a helper is awake. */
     SHARED_BLOCKS_MIN = 3,
 };
 
@@ -54,7 +54,7 @@ struct queries {
 
     pthread_mutex_t lock; /* of everything below */
     pthread_cond_t available, drained;
-    struct list ready; /* for whoever has time */
+    struct list ready; /* for the loop or any helper */
     struct list longs; /* for helpers only */
     struct list done;
     unsigned idle_count, running_count;
@@ -151,7 +151,7 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
                      slice_of(b->out.data + item->at, item->size), &b->told);
         item->told_size = b->told.size - item->told_at;
     }
-    for (unsigned i = 0; i < b->count; i++) { /* now they stay where they are */
+    for (unsigned i = 0; i < b->count; i++) { /* the buffers no longer move */
         struct item *item = &b->items[i];
         item->answer.body = slice_of(b->out.data + item->at, item->size);
         item->answer.told = slice_of(b->told.data + item->told_at, item->told_size);
@@ -188,7 +188,7 @@ static void on_done(void *arg)
     answer_done(arg);
 }
 
-/* With the lock, which is given up meanwhile. */
+/* Runs one block. Called with the lock held, and releases it while it works. */
 static void help(struct queries *q, struct helper *h, struct block *b)
 {
     q->running_count++;
@@ -239,7 +239,7 @@ static void wake(struct queries *q, unsigned wanted)
         CHECK(pthread_cond_signal(&q->available) == 0);
 }
 
-/* Works on blocks until none is left that nobody has begun. */
+/* Runs blocks on the loop until `ready` is empty, then sends what the helpers have finished. */
 static void work_off(struct queries *q)
 {
     struct block *b;

@@ -1,30 +1,28 @@
-/* Queries answered on all cores: gathered during one iteration of the loop, worked off by the loop
- * and by helper threads together, sent by the loop.
+/* Answers queries on all cores. The loop gathers them during one iteration, runs them together with
+ * helper threads, and sends the replies.
  *
- * A query alone is answered by the loop at the end of its iteration: a hand-off would cost more
- * than the answer. Of many, helpers take blocks of QUERIES_BLOCK while the loop works on others,
- * so none waits for a helper that is slow to wake. A listing of a directory goes to a helper in any
- * case when it may be long: it would hold up everything else for milliseconds.
+ * The loop answers a few queries itself, because a hand-off would cost more. If there are many,
+ * helpers take blocks of QUERIES_BLOCK while the loop works on others. So no query waits for a
+ * helper to wake. A listing that may be long always goes to a helper: it would block the loop for
+ * milliseconds.
  *
- * LINEARIZABILITY. An answer must show all that was acknowledged before the request came.
- *   1. The loop alone applies and acknowledges; an acknowledgement may leave before the store's
- *      commit, but before a request is added the loop commits (meta_commit). So when a request has
- *      been added, all that this leader acknowledged is in the newest snapshot.
- *   2. Who answers takes the newest snapshot after the block was closed, so after all of its
- *      requests came: a helper renews its view for each block; the loop's view is renewed with each
- *      commit.
- *   3. What another leader may have acknowledged is ruled out afterwards: when the block's replies
- *      are built, the loop asks once (options.may_answer) whether this node still leads, in the
- *      term in which the request came, with a valid lease. If so, no other leader had committed
- *      anything until then, and what older terms committed was applied before this leader was
- *      ready (R15, R16). Without the same term the question would not be enough: a leader that was
- *      deposed unawares and elected again holds a lease, but the answer may be from in between.
- *   4. Two queries, one after the other, never go back in time: the later one's snapshot is taken
- *      after the earlier one's answer left, and snapshots do not go back.
- * A snapshot may be newer than what was acknowledged; that is committed on a majority all the same.
+ * LINEARIZABILITY. A reply must show all that was acknowledged before the request came.
+ *   1. Only the loop applies and acknowledges. An acknowledgement may leave before the database's
+ *      commit, but the loop commits (meta_commit) before it adds a request. So the newest snapshot
+ *      then has all that this leader has acknowledged.
+ *   2. The answering thread takes the newest snapshot after all requests of the block came. A
+ *      helper renews its view for each block. The loop's view is renewed with each commit.
+ *   3. When the block's replies are built, the loop checks once (options.answer) that this node
+ *      has a valid leader lease, in the term in which the request came. If so, no newer leader has
+ *      committed anything, and the entries of older terms were applied before this leader was
+ *      ready (R15, R16). The term matters: a leader that was deposed and elected again has a
+ *      lease, but the reply may be from in between.
+ *   4. Consecutive queries never go back in time. The later one's snapshot is taken after the
+ *      earlier one's reply left, and snapshots only advance.
+ * A snapshot may show entries that are not acknowledged yet. Raft has committed those, too.
  *
- * Threads: all functions belong to the loop. A helper touches its block, its view and the read-only
- * fields of the block's requests. */
+ * Threads: call all functions on the loop. A helper touches only its block, its view and the
+ * read-only fields of the block's requests. */
 #ifndef CAIRN_METASERVER_NODE_QUERIES_H
 #define CAIRN_METASERVER_NODE_QUERIES_H
 
@@ -37,18 +35,18 @@ enum { QUERIES_BLOCK = 32, QUERIES_HELPERS_MAX = 64 };
 struct queries;
 
 struct query_answer {
-    struct rpc_request *request; /* the callback's now */
-    uint64_t term, moment;       /* as they were given */
+    struct rpc_request *request; /* the callback takes it */
+    uint64_t term, moment;       /* as passed to queries_add */
     int status;                  /* 0 or a negated err */
     uint16_t code;
     struct slice body; /* valid for the callback */
-    struct slice told; /* the inodes it tells of (leasing.h); valid for the callback */
+    struct slice told; /* from leasing_told; valid for the callback */
 };
 
 struct queries_options {
     struct loop *loop;
     unsigned helper_count; /* 0 .. QUERIES_HELPERS_MAX; 0 = the loop does everything */
-    /* The answers of one block are built; to be checked (see 3. above) and sent. */
+    /* Gets the replies of one block. It must check them (see 3. above) and send them. */
     void (*answer)(void *arg, const struct query_answer *answers, unsigned count);
     void *arg;
 };
@@ -63,12 +61,12 @@ int queries_open(struct queries *q, struct fs *fs, struct fs_view *view);
  * when not open. */
 void queries_close(struct queries *q);
 
-/* True for what may be asked here: lookup, getattr, readlink, readdir, chunks. The others need what
- * only the loop knows. */
+/* True for the queries that queries_add accepts: lookup, getattr, readlink, xattrs, readdir and
+ * chunks. The caller answers the others on the loop. */
 bool queries_takes(uint16_t code);
-/* About the most that the reply to this query can hold. */
+/* An estimate of the largest possible reply to this query. */
 uint32_t queries_reply_bytes(const struct rpc_request *request);
-/* The answer comes at the end of this iteration or later, never from inside. */
+/* Queues a query. The callback runs at the end of this iteration or later, never in this call. */
 void queries_add(struct queries *q, struct rpc_request *take_request, uint64_t term,
                  uint64_t moment);
 

@@ -25,7 +25,7 @@ struct quotas {
     struct rpc_request *request; /* the quota_set that is under way, or NULL */
     uint64_t session_last;       /* the newest one that has begun */
     uint64_t epoch;              /* of the last applied entry, also if its batch is taken back */
-    struct map held;             /* the quotas whose credit is in somebody's way */
+    struct map held;             /* the quotas whose credit is to be recalled */
     struct map recalled;         /* the sessions whose next reply recalls their credit */
 };
 

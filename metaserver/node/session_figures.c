@@ -1,4 +1,4 @@
-/* What the leader knows of a session for people only. */
+/* A session's load, clock and log lines, for the operator (session_figures.h). */
 #include "metaserver/node/session_figures.h"
 
 #include <stdio.h>

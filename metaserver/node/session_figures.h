@@ -1,5 +1,5 @@
-/* What the leader knows of a session for people only: its load, its clock, its name in the log
- * (docs/internals/figures.md). No decision depends on it. On the loop. */
+/* What the leader knows of a session only to show it to the operator: its load, its clock, its name
+ * in the log (docs/internals/figures.md). No decision depends on it. On the loop. */
 #ifndef CAIRN_METASERVER_NODE_SESSION_FIGURES_H
 #define CAIRN_METASERVER_NODE_SESSION_FIGURES_H
 
@@ -8,8 +8,8 @@
 
 struct session_figures {
     struct fs_session row;
-    bool has_base;     /* the leader's total has all that came after `load` */
-    uint64_t heard_ms; /* when the rest came; 0 = never */
+    bool has_base;     /* `base` is set; further load is added to the leader's total */
+    uint64_t heard_ms; /* when the last figures came; 0 = never */
     uint64_t age_ms;
     struct wire_load load;
     uint64_t met_ms;       /* when this leader learned of the session, */

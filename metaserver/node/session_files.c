@@ -1,8 +1,8 @@
-/* What sessions have open. The table is in claims.h; this file fills it and asks it.
+/* The open files of sessions. The table is in claims.h; this file fills and queries it.
  *
- * Opening needs no log entry. A new leader does not know who has what open until each session has
- * told its whole set (reclaim); until then a session counts as a holder of every inode, so nothing
- * that is open is ever freed; what it turns out not to hold is released afterwards. */
+ * An open needs no log entry. So a new leader does not know a session's open files until the
+ * session has listed them all (reclaim). Until then the session counts as holding every inode that
+ * it can reach, so no open file is freed. Orphans that it did not have open are released later. */
 #include <string.h>
 
 #include "metaserver/node/delegs.h"
@@ -36,7 +36,8 @@ bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t i
     return s && can_reach(s, inode);
 }
 
-/* It has not told this leader what it has open (S31). */
+/* True if the session has not listed its open files to this leader, and can reach the inode. So a
+ * session that never lists them holds up only its own export (S31). */
 static bool may_have_untold(const struct session_state *s, uint64_t inode)
 {
     return !s->reclaimed && can_reach(s, inode);
@@ -115,7 +116,8 @@ void session_release_unheld(struct metaserver *m, struct session_state *s)
 
 /* ---- how many files a client may have open (S32) ---- */
 
-/* Each session with a server's key counts for itself. */
+/* Counts the open files of all sessions of this session's client. A session with a server's key
+ * counts alone. */
 static uint64_t files_of_client(const struct metaserver *m, struct session_state *s,
                                 struct session_state **ret_largest)
 {
@@ -153,8 +155,9 @@ bool sessions_may_open_more(struct metaserver *m, uint64_t session)
 
 /* ---- the set of a keep-alive ---- */
 
-/* With a set the client says that it holds no delegation. Under a new number that is true, and all
- * that we knew is void. Else the set only adds: what was opened since it was made stays. */
+/* With its set of open files the client says that it holds no delegation. Under a new lease number
+ * the leader therefore drops all that it knew. Else the set only adds, because the client may have
+ * opened more files since it made the set. */
 void session_take_set(struct metaserver *m, struct session_state *s,
                       const struct msg_session_alive *ask, uint64_t said)
 {

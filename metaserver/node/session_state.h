@@ -11,21 +11,21 @@ struct session_state {
     struct uuid owner;
     uint8_t rights;
     uint64_t root, heard_ms;
-    uint64_t bytes_written, moved_ms; /* as it said last, and when that number changed */
+    uint64_t bytes_written, moved_ms; /* as last reported, and when that number changed */
     uint64_t blocked_ms;              /* when the leader last had no room for its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
     bool keeps;                       /* a mount: it gets metadata leases and delegations */
-    bool reclaimed;                   /* it has said what it has open */
+    bool reclaimed;                   /* it has listed its open files to this leader */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
-    bool may_hold;                /* contents of files, which the last leader granted */
+    bool may_hold;                /* it may still hold delegations of the last leader */
     uint64_t said;                /* the lease number of its delegations */
-    struct uuid key;              /* mark of the newest one that it has */
+    struct uuid key;              /* mark of the client's newest key */
     struct rpc_request *alive;    /* its keep-alive, to be answered with the next recall; or NULL */
     struct program_info program;  /* of its last keep-alive */
     char address[SOCK_TEXT_SIZE]; /* the same */
-    uint32_t files_allowed;       /* so many need no look at the client's other sessions */
+    uint32_t files_allowed;       /* below this count, skip the check of the client's limit */
     struct private_block privates;
     struct session_figures figures;
 };

@@ -1,5 +1,5 @@
-/* Who lives: the leader's volatile knowledge of clients. session_files.c knows what they have open.
- */
+/* The leader's unreplicated state of sessions: keep-alives and expiry. session_files.c tracks their
+ * open files. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "metaserver/node/session_state.h"
 
 enum {
-    ALIVE_HELD_MS = 1000,  /* of the 4 s that a client believes what it keeps */
+    ALIVE_HELD_MS = 1000,  /* well within the 4 s that a client trusts its cache */
     COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
 };
 
@@ -87,7 +87,8 @@ void sessions_start(struct metaserver *m)
     delegs_began(m);
 }
 
-/* A client that is not answered believes what it keeps for some seconds; then it asks others. */
+/* Refuses the held keep-alive. Without a reply, the client would look for another leader only after
+ * some seconds. */
 static void destroy(struct metaserver *m, struct session_state *s)
 {
     if (s->alive && m->driver)
@@ -209,7 +210,7 @@ struct private_block *sessions_private(const struct metaserver *m, uint64_t sess
 
 /* ---- the end of a session ---- */
 
-/* Refused, not lost: the next tick asks again. */
+/* If the command has failed, the session can be expired again. */
 static void on_expired(struct metaserver *m, void *arg, int status)
 {
     struct session_state *s = session_find(m, (uintptr_t)arg);
@@ -230,8 +231,8 @@ void session_expire(struct metaserver *m, struct session_state *s)
     bytes_release(&body);
 }
 
-/* The key is changed, and this client does not have its new one. Who has a server's key reads the
- * file of its host again. */
+/* True during a key change if this client lacks its new key. A client with a server's key does not
+ * count: it rereads its host's key file. */
 static bool is_behind(const struct metaserver *m, const struct session_state *s)
 {
     return tls_has_two(m->tls) && uuid_is_custom(&s->owner) &&
@@ -262,7 +263,8 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
         session_expire(m, s);
 }
 
-/* It has not said yet what it has, to this leader or since it got another number. */
+/* True if the session has not listed its open files to this leader, or under its present lease
+ * number. */
 static bool is_behind_with_set(const struct metaserver *m, const struct session_state *s,
                                uint64_t connection)
 {
@@ -337,8 +339,9 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
     return s && !s->keeps;
 }
 
-/* L16: its writes may be in flight, so the session must end before others go on. A new leader does
- * not know its delegations, so others in its export wait until it has returned them. */
+/* True if the session has blocked other clients for too long. Its writes may be in flight, so it
+ * must end before they go on (L16). A new leader does not know its delegations, so others in its
+ * export wait until it has returned them. */
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s)
 {
     uint64_t now = loop_now_ms();
@@ -348,9 +351,9 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
            ((is_silent || is_slow) && claims_awaits_unknown(m->claims, s->id));
 }
 
-/* A silent mount may be asleep, with unwritten data and locks: it stays (L30). But not one whose
- * process has gone, nor one of which this leader does not know what it has open: that one holds
- * every removed file, and all jobs that copy files. */
+/* True if a silent session must end although it blocks no client. A mount may be asleep, with
+ * unwritten data and locks, so it stays for COURTESY_MS (L30). But not if its process is gone, or
+ * it has not listed its open files: it would hold every removed file, and block replica jobs. */
 static bool is_given_up(const struct session_state *s, uint64_t now)
 {
     if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
@@ -383,8 +386,9 @@ void sessions_tick(struct metaserver *m)
 
 /* ---- requests ---- */
 
-/* L1: before, another one may lead, and change what this client goes on to believe; or have been
- * where this one has not. */
+/* Handles a keep-alive once this node is sure to lead. The reply renews the client's leases, so a
+ * deposed leader would make it trust a stale cache (L1). It would also mistake a newer leader's log
+ * position for another history. */
 static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_session_alive ask;
@@ -416,9 +420,9 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     uint64_t said = leases_said(m->leases, s->id, connection);
     if (ask.reclaim && (said != 0 || ask.leased == 0))
         session_take_set(m, s, &ask, said);
-    /* Also while it still writes out its delegated files. A client that lists these files does not
-     * wait for that (L18). Nor does one that must change one of them to return a delegation
-     * (L24). */
+    /* A mount may give up private inodes while it still writes out its delegated files. A client
+     * that lists these files does not wait for that (L18). Nor does one that must change one of
+     * them to return a delegation (L24). */
     is_due = private_said(m, s->id, ask.private_from) || is_due;
     is_due = quotas_on_alive(m, &ask) || is_due;
     if (is_due || is_behind_with_set(m, s, connection))

@@ -1,13 +1,14 @@
-/* Free space on the disk of log and database (R21): seen in time, told to the others, acted upon.
+/* Watches the free space on the disk of log and database, reports it to the peers, and refuses
+ * changes before the disk is full (R21).
  *
- *   LOW    less than [store] reserve is free: nothing new gets a name, so that what is there can go
- *          on being changed and deleted
- *   SHORT  less than a quarter of it: only what frees space
+ *   LOW    less than [store] reserve is free: no new names, so that existing files can still be
+ *          changed and deleted
+ *   SHORT  less than a quarter of the reserve: only changes that free space
  *   NONE   the log has no segment ahead, or the database could not be written: no change at all
  *
- * The ballast of the log counts as used, whether or not it had to be given up. A leader that is low
- * hands over to a metaserver that is not. Nothing here needs a person: when space is back, the next
- * look says so. Only the log and the database know for sure; this keeps them from the wall. */
+ * The log's ballast counts as used, also after it was released. A leader that is low hands over to
+ * a metaserver that is not. When space is back, the next check lifts the level without an
+ * operator. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -20,11 +21,11 @@
 
 enum {
     LOOK_MS = 500,
-    PEER_FRESH_MS = 3000,     /* what a peer said is worth so long */
+    PEER_FRESH_MS = 3000,     /* a peer's report is valid this long */
     HAND_OVER_MS = 3000,      /* between two attempts */
-    HAND_OVER_FOR_MS = 10000, /* so long a change is asked to come again rather than refused */
+    HAND_OVER_FOR_MS = 10000, /* this long, changes get -ERR_BUSY and not -ERR_NO_SPACE */
     PLACE_SIZE = 256,         /* of a directory's name, for people */
-    QUEUED_BYTES = 8 << 20,   /* in log and database, of what a client has answered */
+    QUEUED_BYTES = 8 << 20,   /* what one write-behind queue takes in log and database */
     TIGHT_RESERVES = 4,       /* so the trash gives way well before new files are refused */
 };
 
@@ -38,7 +39,7 @@ struct space_peer {
     struct program_info program;
     uint64_t heard_ms;
     int64_t skew_ms; /* its wall clock minus ours */
-    int64_t wall_ns; /* as it told it */
+    int64_t wall_ns; /* its wall clock in its last report */
 };
 
 struct space {
@@ -47,10 +48,10 @@ struct space {
     struct work work;
     bool is_running;
     bool is_measured;    /* this and the next belong to the worker while it runs */
-    uint64_t bytes_free; /* without what the ballast shall have */
+    uint64_t bytes_free; /* less the size of a missing ballast */
     uint64_t look_at_ms;
     enum space_level level;
-    /* As of the last look. */
+    /* As of the last check. */
     bool is_known;
     uint64_t left;
     const char *place; /* the directory to free space in; "" = the limit is database_max */
@@ -59,7 +60,7 @@ struct space {
     uint64_t low_since_ms; /* counts only while it leads: it may have begun with a full disk */
 };
 
-/* ---- looking ---- */
+/* ---- measuring ---- */
 
 static void run(struct work *work)
 {
@@ -73,7 +74,7 @@ static void run(struct work *work)
         return;
     uint64_t bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     log_store_status(log, &status);
-    /* Only when plenty is left afterwards: it was given up because there was none. */
+    /* Restores the ballast only if plenty of space is left afterwards. */
     if (!status.ballast_present && reserve > 0 &&
         bytes > 2 * reserve + LOG_BALLAST_SIZE_DEFAULT + status.segment_size_bytes &&
         log_store_ballast_restore(log) == 0)
@@ -93,7 +94,8 @@ static uint64_t database_left(const struct metaserver *m)
                : 0;
 }
 
-/* Of a small one the reserve may be more than all. */
+/* True if database_max is a nearer limit than the disk. It must be nearly reached, because a small
+ * database_max may be less than the whole reserve. */
 static bool is_database_the_limit(const struct space *s, uint64_t database)
 {
     const struct metaserver_options *o = &s->m->options;
@@ -113,13 +115,13 @@ static enum space_level judge(const struct space *s)
         left = database;
     if (left < reserve / 4)
         return SPACE_SHORT;
-    /* A little more to leave than to enter, or the two would alternate. */
+    /* Hysteresis: leaving LOW takes a quarter more space, or the level would flap. */
     if (left < reserve || (s->level != SPACE_OK && left < reserve + reserve / 4))
         return SPACE_LOW;
     return SPACE_OK;
 }
 
-/* For people: how much is left, and of what. */
+/* Records how much space is left, and where the operator must make more. */
 static void note_room(struct space *s)
 {
     uint64_t database = database_left(s->m);
@@ -157,7 +159,7 @@ static void change(struct space *s, enum space_level level)
         log_error("meta.space", "level=%s free_mib=%llu: free some space on the disk of %s",
                   level_names[level], left, s->place);
     if (level == SPACE_OK)
-        checkpointer_hurry(s->m); /* one that failed for lack of space need not wait */
+        checkpointer_hurry(s->m); /* retry a checkpoint that failed for lack of space */
     s->level = level;
 }
 
@@ -177,7 +179,7 @@ static enum space_level level_of(const struct space *s, uint32_t id)
     return peer ? peer->level : SPACE_UNHEARD;
 }
 
-/* 0 = nobody. */
+/* Another voter that answers and has free space; 0 = none. */
 static uint32_t find_successor(const struct space *s)
 {
     const struct metaserver *m = s->m;
@@ -223,7 +225,7 @@ static void done(struct work *work)
 void space_tick(struct metaserver *m)
 {
     struct space *s = m->space;
-    /* What log and database found out counts at once. */
+    /* If the log or the database has run out of space, check at once. */
     bool is_late = s->level != SPACE_NONE &&
                    (raft_driver_is_stalled(m->driver) || log_store_space_low(m->log));
     if (s->is_running || (loop_now_ms() < s->look_at_ms && !is_late))
@@ -336,7 +338,7 @@ bool space_is_ample(const struct metaserver *m)
     return m->space->level == SPACE_OK && fs_is_ample(m->fs);
 }
 
-/* Each has up to 4,096 changes in its queue, or what is about as large. */
+/* A session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
 bool space_is_for_all(const struct metaserver *m)
 {
     const struct space *s = m->space;
@@ -368,7 +370,7 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
            database_left(m) < m->options.database_max / 4;
 }
 
-/* ---- clocks, which the same message tells ---- */
+/* ---- clocks, which the same message reports ---- */
 
 static bool is_past_for_most(const struct metaserver *m, int64_t time_ns)
 {

@@ -1,9 +1,9 @@
-/* R28: the members compare their states, and one whose state is another one ends.
+/* The metaservers compare hashes of their states, and one that differs ends (R28).
  *
- * Each tells the others the hash of its state at the newest multiple of FS_HASH_INTERVAL. The
- * leader puts into the log only what most voters say, itself among them, so the entry ends the odd
- * ones (apply.c). A leader that most others contradict is the odd one: it ends itself, and nothing
- * of it gets into the log. Of two voters nobody can tell which is right: there the leader is. */
+ * Each sends the others its hash at the newest multiple of FS_HASH_INTERVAL. The leader logs a hash
+ * only if a majority of the voters has it, itself included. A member that differs ends when it
+ * applies that entry (apply.c). A leader that a majority contradicts ends itself, and logs no hash.
+ * With two voters no majority can decide, so the leader counts as right. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
@@ -54,8 +54,8 @@ struct verdict {
     unsigned agreeing, differing; /* voters besides this one */
 };
 
-/* Who has said something about this index or a later one that can be compared. A state that agrees
- * later has agreed before: each hash follows from the last. */
+/* Counts the voters whose fresh hash, at `index` or later, agrees with ours or differs. A state
+ * that agrees later has agreed before, because each hash includes the previous one. */
 static struct verdict judge(const struct metaserver *m, uint64_t index)
 {
     struct verdict v = {0, 0};

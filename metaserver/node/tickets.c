@@ -1,9 +1,11 @@
-/* Changes of numbers of copies: what only the leader knows about them (docs/internals/replicas.md).
+/* Tickets: read delegations (claims.h) that the leader itself holds on files.
  *
- * While a file's chunks are copied nobody may write to it. So the leader itself holds a read
- * delegation (claims.h), with a ticket here. A mount that wants to write gets it at once, and what
- * was copied is worthless; while a command about the file is on its way through the log, it
- * waits. A restore below a quota takes a ticket, too (docs/internals/quotas.md). */
+ * No client may write to a file while a change of replicas copies its chunks
+ * (docs/internals/replicas.md). The log does not show uncommitted writes, so the leader takes a
+ * ticket. A client that wants to write ends the ticket, and the copy is discarded. That client
+ * waits only while a command about the file is on its way through the log.
+ *
+ * A restore below a quota takes a ticket, too (docs/internals/quotas.md). */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -15,9 +17,9 @@
 #include "metaserver/node/delegs.h"
 
 struct ticket {
-    unsigned commands; /* on their way */
-    bool is_kept;      /* between them, too */
-    bool is_wanted;    /* somebody waits to write */
+    unsigned commands; /* proposed, and not ended yet */
+    bool is_kept;      /* it lasts between commands, too */
+    bool is_wanted;    /* a client waits to write */
 };
 
 /* ---- tickets ---- */
@@ -26,7 +28,7 @@ static void give_back(struct metaserver *m, uint64_t inode)
 {
     free(map_remove(&m->tickets, inode));
     if (!m->claims)
-        return; /* it ends */
+        return; /* the term is ending */
     claims_release(m->claims, inode, loop_now_ms());
     leasing_go_on(m);
 }
@@ -38,7 +40,7 @@ int tickets_take(struct metaserver *m, uint64_t inode)
                  : sessions_may_write_untold(m, inode)
                      ? -ERR_BUSY
                      : claims_reserve(m->claims, inode, loop_now_ms());
-    leasing_go_on(m); /* it may have to be asked for */
+    leasing_go_on(m); /* claims_reserve may have queued a recall */
     if (status != 0)
         return status;
     if (!t) {
@@ -116,7 +118,8 @@ static bool is_file(struct metaserver *m, uint64_t inode)
     return fs_get_attr(meta_view(m), inode, &attr) == 0 && S_ISREG(attr.mode);
 }
 
-/* What is changed is its owner's: a job of another user passes it by. */
+/* Checks with the uid of the inode's owner: another user's job skips the inode, and so does not
+ * conflict. */
 static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies *set,
                           struct err_text *why)
 {

@@ -1,4 +1,5 @@
-/* Which inodes does an answer tell of? Reads messages only; any thread. */
+/* Finds the inodes that a reply describes, for leases and private inodes (leasing.h). Reads only
+ * the messages; any thread. */
 #include "common/wire/prim.h"
 #include "metaserver/node/leasing.h"
 
@@ -7,7 +8,7 @@ static void tell(struct bytes *out, uint64_t inode)
     bytes_append(out, &inode, sizeof inode);
 }
 
-/* The attributes of these answers come first, and the inode first of them. */
+/* These replies begin with attributes, whose first field is the inode number. */
 static void tell_attr(struct bytes *out, struct slice body)
 {
     if (body.size >= sizeof(uint64_t))

@@ -1,4 +1,4 @@
-/* The configuration as a value: its order, its bytes. */
+/* The configuration, a sorted list of members: building, comparing, encoding. */
 #include "metaserver/raft/raft_state.h"
 
 #include <string.h>

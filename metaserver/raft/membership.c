@@ -141,7 +141,7 @@ bool raft_may_be_needed(const struct raft *r)
 
 /* --- changes --- */
 
-/* Alive, and with its whole past. */
+/* True if the member was heard recently, and is not joining. */
 static bool counts_now(const struct raft *r, const struct raft_progress *p)
 {
     return p->id == r->self ||
@@ -155,7 +155,7 @@ static int promote(const struct raft *r, uint32_t id, struct raft_config *config
         return -ERR_INVALID;
     if (r->voter_count >= RAFT_VOTERS_MAX)
         return -ERR_LIMIT;
-    /* With the configuration it has its own place in it, durably. */
+    /* The learner must have stored the configuration that names it. */
     if (!counts_now(r, p) || p->match_index < r->config_index ||
         p->match_index + r->options.promote_lag_max < raft_log_last_index(&r->log))
         return -ERR_BUSY;
@@ -205,8 +205,8 @@ static int apply_change(const struct raft *r, const struct raft_event *event,
     return -ERR_INVALID;
 }
 
-/* R12: a leader of an earlier term may have left a change that is not committed and that this one
- * does not have; only a commit in the own term ends that. */
+/* One change at a time, or two disjoint majorities could exist (R12). An earlier leader may have
+ * left an uncommitted change that this leader lacks. Only a commit in this term rules it out. */
 static bool change_may_come(const struct raft *r)
 {
     if (r->commit_index < r->noop_index)
@@ -243,8 +243,8 @@ int raft_on_change(struct raft *r, const struct raft_event *event)
     return 0;
 }
 
-/* The leader that a committed configuration does not know has done its last duty. The follower that
- * is furthest need not wait for a timeout. */
+/* A leader steps down once its own removal is committed. It tells the follower with the longest log
+ * to campaign at once. */
 void raft_leave_if_removed(struct raft *r)
 {
     if (r->config_index > r->commit_index || raft_is_voter(r, r->self))
@@ -263,10 +263,12 @@ void raft_leave_if_removed(struct raft *r)
 
 /* --- a node that joins, on the leader's side --- */
 
-/* What an earlier life acknowledged is gone. Whatever was committed with its help is known to be by
- * the time that a quorum without it has confirmed that this leader still leads. The log may have no
- * configuration that the new life could learn, if none was ever changed: then it gets the present
- * one, which changes nothing and so need not wait for anything (R12). */
+/* Notes that a peer is joining: it has lost all that it acknowledged before. It may count again
+ * after a quorum without it has confirmed this leader, which then has every entry that was
+ * committed with the peer's help.
+ *
+ * If the members never changed, the log has no configuration for the peer to learn. So the leader
+ * appends the present one. That changes nothing, so it cannot overlap with a change (R12). */
 void raft_note_join(struct raft *r, struct raft_progress *p, uint64_t join)
 {
     if (join == p->join)
@@ -289,7 +291,7 @@ uint64_t raft_join_grant(const struct raft *r, const struct raft_progress *p)
                : 0;
 }
 
-/* --- and on its own --- */
+/* --- a node that joins, on its own side --- */
 
 void raft_note_grant(struct raft *r, const struct raft_message *m)
 {

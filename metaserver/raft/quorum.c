@@ -1,4 +1,4 @@
-/* Who counts: how a configuration decides. */
+/* Members and majorities of the configuration in force. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -45,8 +45,7 @@ uint64_t raft_quorum_value(const struct raft *r,
         if (!r->members[i].voter)
             continue;
         CHECK(count < RAFT_VOTERS_MAX);
-        /* A node without its past counts for nothing, but is one of those of whom most must count.
-         */
+        /* A joining voter adds nothing, but still counts for the size of the majority. */
         uint64_t v = r->members[i].join != 0 ? 0 : value(r, &r->members[i]);
         unsigned at = count++;
         for (; at > 0 && sorted[at - 1] < v; at--)

@@ -103,7 +103,7 @@ void raft_append_entry(struct raft *r, const struct raft_entry *entry)
 
 void raft_truncate(struct raft *r, uint64_t from)
 {
-    CHECK(from > r->commit_index); /* R5 */
+    CHECK(from > r->commit_index); /* R5: a committed entry is never removed */
     CHECK(from > r->verified_index);
     uint64_t before = r->log.bytes;
     raft_log_truncate(&r->log, from);

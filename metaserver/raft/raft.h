@@ -24,7 +24,7 @@
  *   3. Give a RAFT_EV_TICK no later than wake_at_ms (earlier ones do no harm).
  *
  * Everything an update points to (messages, entries, reads) stays valid until the next raft_step
- * on the same object. Who needs an entry longer copies the struct and takes buf_ref(entry.buf).
+ * on the same object. To keep an entry longer, copy the struct and take buf_ref(entry.buf).
  *
  * An error from raft_step means: the event was refused, nothing changed, ret_update is untouched.
  *
@@ -53,7 +53,7 @@ enum {
     RAFT_CONFIG_BYTES_MAX = 2 + RAFT_MEMBERS_MAX * (4 + 1 + 1 + RAFT_ADDRESS_MAX) + 4,
 };
 
-/* --- the configuration: who takes part ---
+/* --- the configuration: the members ---
  *
  * It is part of the log. In force is the newest RAFT_ENTRY_CONFIG in the log, committed or not,
  * else what START or SNAPSHOT_INSTALLED said was in force at the snapshot (thesis 4.1). Voters
@@ -221,10 +221,10 @@ struct raft_event {
     union {
         /* All zero on a new disk. `entries` are consecutive, may begin before the snapshot's end
          * (then what lies behind serves slow followers) and leave no gap after it. A log that
-         * disagrees with a newer snapshot (crash during an install) is dropped, and an empty one
-         * is moved behind the snapshot: the update then says RAFT_RESET_LOG. applied_index >=
+         * disagrees with a newer snapshot (crash during an install) is dropped, and an empty one is
+         * moved behind the snapshot: the update then says RAFT_RESET_LOG. applied_index >=
          * snapshot_index; it must not lie beyond the last entry. Errors: -ERR_FAULTY_LOG when the
-         * parts do not fit together, or nobody is a voter and the node is not joining.
+         * parts do not fit together, or there is no voter and the node is not joining.
          *
          * unix_s: no term begins with a smaller number than the second it begins in. Without it a
          * majority whose disks were put back to an older state would use a term again that a third
@@ -237,11 +237,11 @@ struct raft_event {
          * joining: true on a node whose directory is new while the cluster is not, at each start
          * until RAFT_JOINED was recorded. It takes the log, but gives no vote and counts nowhere,
          * until the leader has vouched for it and it finds itself in a committed configuration.
-         * What that protects and what not is in docs/internals/raft.md, "A node without its past".
-         */
+         * What that protects and what not is in docs/internals/raft.md, "A node without its
+         * past". */
         struct {
             uint64_t term;
-            uint32_t voted_for; /* 0 = nobody */
+            uint32_t voted_for; /* 0 = no vote */
             uint64_t unix_s;    /* the wall clock now; 0: terms go up by one */
             uint64_t snapshot_index, snapshot_term;
             const struct raft_config *config; /* NULL is the empty one */
@@ -252,9 +252,9 @@ struct raft_event {
         } start;
 
         /* -ERR_PROTOCOL: malformed or impossible; drop it, count it. The sender need not be a
-         * member here: its configuration may be newer. Who may speak at all the driver decides.
+         * member here: its configuration may be newer. The driver decides which nodes may send.
          * -ERR_OTHER_HISTORY: the leader lacks what is committed here. This node can never follow
-         * it again; a person has to say whose state shall stand. */
+         * it again; the operator must choose which state to keep. */
         const struct raft_message *recv;
 
         /* term and index of the entries are ignored; kind COMMAND. All or none are

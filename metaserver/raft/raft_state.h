@@ -54,7 +54,7 @@ struct raft_inflight {
 struct raft_progress {
     uint32_t id;
     bool voter;
-    uint64_t join;       /* not 0: this life of it is joining and counts nowhere */
+    uint64_t join;       /* not 0: the peer is joining in this life, and counts in no quorum */
     uint64_t join_round; /* the round that a quorum must confirm before it may count */
     enum raft_progress_state state;
     uint64_t match_index, next_index;
@@ -75,7 +75,7 @@ struct raft_progress {
     struct raft_inflight inflight[RAFT_INFLIGHT_MAX];
 };
 
-/* False: it has been silent for so long that no log is kept for it. */
+/* False: the peer has been silent for so long that no log is kept for it. */
 bool raft_progress_is_alive(const struct raft *r, const struct raft_progress *p);
 
 struct raft_message_queue {
@@ -112,8 +112,8 @@ struct raft {
     /* In force, and what was in force at snapshot_index; always follow from the log (R13). */
     struct raft_config config, snapshot_config;
     uint64_t config_index, snapshot_config_index;
-    /* Joining: the number of this life, else 0. From join_index applied on it counts; 0 = unknown.
-     */
+    /* `join` is the number of this life while the node is joining, else 0. The node counts again
+     * once it has applied join_index; 0 = not known yet. */
     uint64_t join, join_index;
 
     uint64_t now_ms;
@@ -163,7 +163,8 @@ struct raft {
 bool raft_entry_valid(const struct raft_entry *entry); /* by itself; its index is not looked at */
 
 /* --- membership.c --- */
-/* Returns the index of its entry. `index` lies in [snapshot_index, last]; beyond: the newest. */
+/* Finds the configuration in force at `index`, which is at least snapshot_index; beyond the log,
+ * the newest. Returns the index of its entry. */
 uint64_t raft_config_as_of(const struct raft *r, uint64_t index, struct raft_config *ret_config);
 void raft_config_recompute(struct raft *r);
 void raft_config_appended(struct raft *r, const struct raft_entry *entry);
@@ -201,7 +202,7 @@ void raft_election_tick(struct raft *r);
 void raft_campaign(struct raft *r, bool transfer);
 void raft_election_count(struct raft *r); /* acts when the votes decide */
 
-/* --- quorum.c: who counts --- */
+/* --- quorum.c: members and majorities --- */
 struct raft_progress *raft_member(struct raft *r, uint32_t id); /* NULL for a stranger */
 const struct raft_progress *raft_member_const(const struct raft *r, uint32_t id);
 bool raft_is_voter(const struct raft *r, uint32_t id);
@@ -217,7 +218,7 @@ void raft_progress_reset(struct raft_progress *p, uint64_t next_index, uint64_t 
 void raft_progress_probe(struct raft *r, struct raft_progress *p, uint64_t next_index);
 void raft_progress_replicate(struct raft *r, struct raft_progress *p);
 void raft_progress_snapshot(struct raft *r, struct raft_progress *p);
-/* True: it moved. */
+/* Raises match_index. True if it rose. */
 bool raft_progress_match(const struct raft *r, struct raft_progress *p, uint64_t match_index);
 /* The peer no longer holds what it acknowledged in this term: its disk was replaced. */
 void raft_progress_forget(const struct raft *r, struct raft_progress *p);

@@ -4,9 +4,8 @@
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
-/* Who asks may be a candidate or leader of a configuration that this node does not have yet, so
- * they are heard (thesis 4.1). Who answers was asked as a member; when it is one no longer, its
- * answer, and its term, are of no interest. */
+/* True for a reply from a node that is no longer a member; it is ignored, with its term. Requests
+ * from non-members do count: the sender may have a newer configuration (thesis 4.1). */
 static bool is_late_answer(const struct raft *r, const struct raft_message *m)
 {
     bool answer = m->kind == RAFT_MSG_PRE_VOTE_REPLY || m->kind == RAFT_MSG_VOTE_REPLY ||
@@ -54,13 +53,12 @@ static bool ignores_candidates(const struct raft *r, const struct raft_message *
 {
     if (m->kind != RAFT_MSG_PRE_VOTE && m->kind != RAFT_MSG_VOTE)
         return false;
-    /* A learner, and one that was removed, may be a voter of a configuration that it does not
-     * have yet: the candidate knows whom it counts. Only without its past a node has no vote to
-     * give. */
+    /* A learner or a removed node still votes: the candidate's configuration may be newer, and have
+     * it as a voter. A joining node does not, because it may have forgotten a vote. */
     if (r->disabled || r->join != 0)
         return true;
-    /* Also in its own term, which it may have heard of from others: whoever answers a leader votes
-     * for nobody for a while, for the leader reads by that (lease). */
+    /* A node that has just answered a leader grants no vote, because the leader lease relies on
+     * that. This holds also in the node's own term, which it may have learnt from a third node. */
     bool is_asked = m->term > r->term || (m->kind == RAFT_MSG_VOTE && m->term == r->term);
     return is_asked && !m->transfer && raft_is_sticky(r);
 }
@@ -68,7 +66,7 @@ static bool ignores_candidates(const struct raft *r, const struct raft_message *
 static void enter_newer_term(struct raft *r, const struct raft_message *m)
 {
     if (m->kind == RAFT_MSG_PRE_VOTE || (m->kind == RAFT_MSG_PRE_VOTE_REPLY && !m->rejected))
-        return; /* speaks of a term that nobody has begun */
+        return; /* names a term that has not begun */
     bool leader = m->kind == RAFT_MSG_APPEND || m->kind == RAFT_MSG_SNAPSHOT;
     raft_become_follower(r, m->term, leader ? m->from : 0);
 }

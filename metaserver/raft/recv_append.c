@@ -9,9 +9,9 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* A leader of this or a later term has every committed entry. One that disagrees leads nodes that
- * were put back to an older state: what was acknowledged since is gone there, and only here (D4).
- */
+/* True if (index, term) conflicts with what is committed here. A leader of this or a later term has
+ * every committed entry. So its majority was put back to an older state, and this node may have the
+ * only copy of acknowledged changes (D4). */
 bool raft_contradicts_commit(const struct raft *r, uint64_t index, uint64_t term)
 {
     uint64_t have = 0;
@@ -71,7 +71,7 @@ void raft_answer_leader(struct raft *r, bool rejected, uint64_t prev_index)
     raft_send(r, &reply);
 }
 
-/* R4, R6: what is both durable here and equal to the leader's log. */
+/* Acknowledges only entries that are durable here (R4) and were compared with the leader's (R6). */
 void raft_ack_persisted(struct raft *r)
 {
     if (!r->ack_owed || r->leader == 0)
@@ -133,7 +133,8 @@ int raft_append_reply_validate(const struct raft *r, const struct raft_message *
                : 0;
 }
 
-/* R8: acted on only when it answers a request of the present state. */
+/* A rejection counts only for a request of the present state. A late one would move next_index back
+ * (R8). */
 static bool reject_is_stale(const struct raft_progress *p, const struct raft_message *m)
 {
     if (m->sequence < p->sequence_first || m->prev_index <= p->match_index)
@@ -142,9 +143,9 @@ static bool reject_is_stale(const struct raft_progress *p, const struct raft_mes
                                            : m->prev_index >= p->next_index;
 }
 
-/* Whoever acknowledged an index keeps it for the rest of the term. One that denies it in answer to
- * a request that was made after the acknowledgement had arrived has lost its log: a disk was
- * replaced while this leader led. Without this it would be taken for stale until the next term. */
+/* True if the follower denies an index that it had acknowledged before this request was sent. Its
+ * disk was then replaced during this term. Without this check its rejections would count as stale
+ * until the next term. */
 static bool has_lost_log(const struct raft_progress *p, const struct raft_message *m)
 {
     return m->prev_index > 0 && m->prev_index <= p->match_index && m->sequence > p->sequence_match;

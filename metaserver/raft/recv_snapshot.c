@@ -1,5 +1,5 @@
-/* Checkpoints: who must fetch one, what becomes of the log behind it (thesis 5; R9). The bytes move
- * outside the core. */
+/* Checkpoints: when a follower must fetch one, and what becomes of its log (thesis 5; R9). The
+ * driver moves the bytes. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"

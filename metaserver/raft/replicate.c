@@ -152,11 +152,14 @@ void raft_leader_flush(struct raft *r)
         flush_transfer(r);
 }
 
+/* The leader counts itself only for entries on its disk, or a crash could lose a committed one. */
 static uint64_t match_value(const struct raft *r, const struct raft_progress *p)
 {
     return p->id == r->self ? r->log.durable_index : p->match_index; /* R3 */
 }
 
+/* Commits what a majority has, up to an entry of this term. An entry of an earlier term could still
+ * be overwritten by the next leader, even if a majority has it. */
 void raft_leader_commit(struct raft *r)
 {
     uint64_t index = raft_quorum_value(r, match_value), term = 0;
@@ -173,7 +176,7 @@ static uint64_t heard_value(const struct raft *r, const struct raft_progress *p)
     return p->id == r->self ? r->now_ms : p->heard_ms;
 }
 
-/* R14: a leader that no quorum answers makes room. */
+/* R14: a leader that no quorum answers steps down. */
 static bool quorum_lost(const struct raft *r)
 {
     return r->now_ms - raft_quorum_value(r, heard_value) > r->options.election_ms_max;
@@ -191,7 +194,7 @@ static void give_up_transfer(struct raft *r)
 
 void raft_leader_tick(struct raft *r)
 {
-    if (quorum_lost(r) || raft_persist_stalled(r)) { /* R20 */
+    if (quorum_lost(r) || raft_persist_stalled(r)) { /* R20: a hung disk would block all writes */
         raft_become_follower(r, r->term, 0);
         return;
     }

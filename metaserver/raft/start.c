@@ -123,6 +123,6 @@ int raft_on_start(struct raft *r, const struct raft_event *event)
     r->heard_ms = r->now_ms;
     raft_election_reset(r);
     if (raft_is_sole_voter(r) && r->join == 0)
-        raft_campaign(r, false); /* nobody to wait for */
+        raft_campaign(r, false); /* no other voter to wait for */
     return 0;
 }

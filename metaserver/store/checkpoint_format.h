@@ -19,7 +19,7 @@ enum {
 };
 
 struct checkpoint_header {
-    uint32_t version, node; /* node: who wrote it */
+    uint32_t version, node; /* node: the writer */
     struct uuid cluster;
     struct checkpoint_id id;
 };

@@ -200,7 +200,7 @@ static int writer_flush(struct checkpoint_writer *w)
         return 0;
     uLongf packed_size = CHECKPOINT_PACKED_SIZE_MAX;
     uint8_t *packed = w->packed + CHECKPOINT_BLOCK_HEADER_SIZE;
-    /* Level 1: a checkpoint must not dawdle, as it keeps old database pages from being reused. */
+    /* zlib level 1 is fast. While a checkpoint runs, old database pages cannot be reused. */
     CHECK(compress2(packed, &packed_size, w->raw, w->filled, 1) == Z_OK);
     checkpoint_block_pack((uint32_t)w->filled, packed, (uint32_t)packed_size, w->packed);
     w->trailer.block_count++;

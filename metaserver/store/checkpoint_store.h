@@ -123,7 +123,8 @@ void checkpoint_reader_close(struct checkpoint_reader *reader); /* NULL is allow
 
 struct checkpoint_receiver;
 
-/* One at a time (R9): -ERR_BUSY while another one is open. -ERR_EXISTS: there is one of this id. */
+/* One at a time, or an older checkpoint could replace a newer one (R9): -ERR_BUSY while another one
+ * is open. -ERR_EXISTS: there is one of this id. */
 int checkpoint_receiver_open(struct checkpoint_store *store, struct checkpoint_id id,
                              uint64_t size_bytes, struct checkpoint_receiver **ret_receiver);
 /* `offset` must be where the last piece ended, otherwise -ERR_INVALID (ask again from

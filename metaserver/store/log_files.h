@@ -27,8 +27,8 @@ enum { LOG_NAME_SIZE = 64, LOG_IDENTITY_SIZE_MAX = 512 };
 void log_file_name_format(const struct log_file_name *name, char ret_text[LOG_NAME_SIZE]);
 bool log_file_name_parse(const char *text, struct log_file_name *ret_name);
 
-/* Opens the directory (making it when `create`) and locks it: -ERR_BUSY when someone else holds it.
- */
+/* Opens the directory (making it when `create`) and locks it: -ERR_BUSY when another process holds
+ * it. */
 int log_dir_open(const char *dir, bool create, int *ret_fd, struct err_text *why);
 
 struct log_listing {

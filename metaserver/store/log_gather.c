@@ -1,4 +1,4 @@
-/* Gathers what recovery reads. */
+/* Collects the entries that recovery reads; see log_gather.h. */
 #include "metaserver/store/log_gather.h"
 
 #include <stdlib.h>

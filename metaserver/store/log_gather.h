@@ -1,6 +1,6 @@
-/* The entries of a log as its recovery hands them over, ready for raft: so the log is read once at
- * a start. Raft keeps the whole log in memory anyway; what is gathered is no more than that, and
- * what a later batch replaced is let go at once. One thread. */
+/* Collects the entries that recovery reads, in Raft's form, so that a start reads the log only
+ * once. Raft keeps the whole log in memory anyway. Entries that a later batch replaces are released
+ * at once. One thread. */
 #ifndef CAIRN_METASERVER_STORE_LOG_GATHER_H
 #define CAIRN_METASERVER_STORE_LOG_GATHER_H
 
@@ -16,7 +16,7 @@ struct log_gather {
 
 /* For log_store_options; `g` ({0} at first) is borrowed until log_store_open returns. */
 struct log_sink log_gather_sink(struct log_gather *g);
-/* It holds exactly first..last; last == first - 1: nothing. */
+/* True if `g` holds exactly the entries first..last; last == first - 1 means none. */
 bool log_gather_holds(const struct log_gather *g, uint64_t first, uint64_t last);
 void log_gather_release(struct log_gather *g); /* {0} again */
 

@@ -240,8 +240,8 @@ int log_store_open(const char *dir, const struct uuid *cluster, uint32_t node,
     store->segment_size_bytes = (size + LOG_BLOCK_SIZE - 1) / LOG_BLOCK_SIZE * LOG_BLOCK_SIZE;
     struct log_recovery recovery;
     int result = log_dir_open(dir, options->create, &store->dir_fd, why);
-    /* Names that a process made which died before it synced them, or by an error of that, are built
-     * upon from now on. */
+    /* An earlier process may have left file names that are not durable. Sync them before relying on
+     * them. */
     if (result == 0 && fsync(store->dir_fd) != 0) {
         result = err_from_errno(errno);
         (void)err_set((enum err) - result, why, "%s: %s", dir, err_text(result));

@@ -52,7 +52,7 @@ void log_recover_release(struct log_recover *r)
     *r = (struct log_recover){0};
 }
 
-/* The first reason is kept: what follows is often its consequence. */
+/* Widens the faulty range to include from..to. */
 static void mark_faulty(struct log_recover *r, uint64_t from, uint64_t to)
 {
     if (!r->faulty || from < r->faulty_from)
@@ -62,7 +62,7 @@ static void mark_faulty(struct log_recover *r, uint64_t from, uint64_t to)
     r->faulty = true;
 }
 
-/* A batch that exists but whose header nobody can read: it may even have cut the log, so all that
+/* A batch that exists but whose header cannot be read: it may even have cut the log, so all that
  * was there before is in doubt. */
 static void mark_unknown(struct log_recover *r)
 {

@@ -3,10 +3,10 @@
  * and by tests on memory. One thread at a time.
  *
  * Why it can decide: batch numbers are consecutive over all segments, a segment's file name tells
- * the number of its first batch, and a batch is written only after the one before it is durable.
- * So of all batches only the last can be incomplete, and after a recovery that cut one off, the
- * next batch takes the SAME number in a NEW segment: whoever reads both later sees that the first
- * was given up. A batch with a higher number proves that the bad one was acknowledged. */
+ * the number of its first batch, and a batch is written only after the one before it is durable. So
+ * of all batches only the last can be incomplete, and after a recovery that cut one off, the next
+ * batch takes the SAME number in a NEW segment: a later recovery then sees that the first was given
+ * up. A batch with a higher number proves that the bad one was acknowledged. */
 #ifndef CAIRN_METASERVER_STORE_LOG_RECOVER_H
 #define CAIRN_METASERVER_STORE_LOG_RECOVER_H
 
@@ -33,7 +33,7 @@ void log_extents_cut(struct log_extents *extents, uint64_t first_removed);
 /* The extent that holds `index`, or NULL. */
 const struct log_extent *log_extents_find(const struct log_extents *extents, uint64_t index);
 
-/* What is left where nobody could read. Never a stamp, never zero. */
+/* The filler for bytes that could not be read. Never a stamp, never zero. */
 enum { LOG_UNREADABLE = 0xa5 };
 
 struct log_recover {

@@ -13,8 +13,8 @@ static void spare_name(uint64_t number, char ret_text[LOG_NAME_SIZE])
     log_file_name_format(&(struct log_file_name){.spare = true, .number = number}, ret_text);
 }
 
-/* R19: the directory's failed sync is told once, and may be about the name of the segment in use.
- */
+/* An I/O error is final (R19). The kernel reports a failed sync of the directory only once, and it
+ * may concern the name of the segment in use. */
 static int made_or_failed(struct log_store *store, int result)
 {
     return result == -ERR_IO ? log_store_fail(store, result) : result;
@@ -153,7 +153,7 @@ static struct log_segment *detach_oldest(struct log_store *store, uint64_t index
     return oldest;
 }
 
-/* One after the other, each durable before the next: a gap in the row would look like a loss. */
+/* Each removal is durable before the next begins: a gap between segments would look like a loss. */
 int log_store_recycle(struct log_store *store, uint64_t index, bool all)
 {
     int result = 0;

@@ -60,7 +60,7 @@ struct log_entry {
  * valid for the call; `cut`: a later batch removed those from first_removed on. What is left in the
  * end is exactly what the log holds, unless the verdict is LOG_FAULTY: then it is worth nothing. */
 struct log_sink {
-    void (*add)(void *arg, const struct log_entry *entry); /* NULL = nobody wants them */
+    void (*add)(void *arg, const struct log_entry *entry); /* NULL = no sink */
     void (*cut)(void *arg, uint64_t first_removed);
     void *arg;
 };
@@ -97,7 +97,7 @@ struct log_recovery {
     uint64_t base_term;
     uint64_t cut_index; /* LOG_TORN_TAIL: where the lost write would have begun, else 0 */
     /* LOG_FAULTY, both ends included; faulty_to may lie beyond last_index, and is UINT64_MAX when
-     * nobody can tell how far the damage goes. faulty_from is the lowest index in doubt. */
+     * the end of the damage is unknown. faulty_from is the lowest index in doubt. */
     uint64_t faulty_from, faulty_to;
     /* Damage in redundant parts (stamps, one of two headers) that cost nothing. Worth a warning. */
     uint64_t repaired_count;
@@ -107,7 +107,7 @@ struct log_recovery {
 /* At most one vote per term. */
 struct log_vote {
     uint64_t term;
-    uint32_t voted_for; /* 0 = nobody */
+    uint32_t voted_for; /* 0 = no vote */
 };
 
 struct log_store;
@@ -166,7 +166,7 @@ struct log_range {
     uint64_t durable_index;           /* last one that survives a power cut */
 };
 void log_store_range(const struct log_store *store,
-                     struct log_range *ret_range); /* not on the disk */
+                     struct log_range *ret_range); /* no disk access */
 
 /* `entry` is valid for the call. Non-zero stops the walk and becomes the result of log_store_read.
  */
@@ -189,7 +189,7 @@ int log_store_trim(struct log_store *store, uint64_t index);
 /* Durable when it returns 0; only then may a vote or a message of this term leave (R2). A term
  * below the stored one, or a second vote in it, is -ERR_INVALID. -ERR_IO for ever. */
 int log_store_set_vote(struct log_store *store, uint64_t term, uint32_t voted_for);
-void log_store_vote(const struct log_store *store, struct log_vote *ret_vote); /* not on the disk */
+void log_store_vote(const struct log_store *store, struct log_vote *ret_vote); /* no disk access */
 
 /* --- space --- */
 
@@ -201,9 +201,9 @@ void log_store_vote(const struct log_store *store, struct log_vote *ret_vote); /
 int log_store_prepare_spare(struct log_store *store);
 
 /* True while no spare segment exists and the last attempt to make one failed for lack of space:
- * refuse new proposals, go on accepting what is needed to commit. Not on the disk. */
+ * refuse new proposals, go on accepting what is needed to commit. No disk access. */
 bool log_store_space_low(const struct log_store *store);
-/* The error by which the disk failed for good, 0 = none (R19). Any thread, and so the next one. */
+/* The error by which the disk failed for good, 0 = none (R19). Any thread, as log_store_dir. */
 int log_store_failure(const struct log_store *store);
 const char *log_store_dir(const struct log_store *store); /* borrowed */
 

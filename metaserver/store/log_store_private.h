@@ -56,7 +56,7 @@ struct log_store {
     uint64_t base_index, last_synced, last_appended;
     bool faulty;
     uint64_t faulty_from, faulty_to;
-    struct log_vote vote; /* copy of record.vote for those who must not block */
+    struct log_vote vote; /* copy of record.vote, for callers that must not block */
     bool tail_written;    /* does the last segment hold a batch */
     uint64_t sync_count, batch_bytes;
 

@@ -92,8 +92,8 @@ static struct slot slot_examine(const uint8_t *bytes, unsigned number)
     return s;
 }
 
-/* The slot without a good record, next to a good one of `sequence`: is it one whose loss promised
- * nothing? A stamp of the write before `sequence` says that a later write never completed here. */
+/* True if the damaged slot cannot have held a vote that was sent. The other slot has `sequence`. A
+ * stamp of the write before that proves that no later write completed here. */
 static bool loss_is_harmless(const struct slot *bad, uint64_t sequence)
 {
     if (bad->mixed)

@@ -21,7 +21,7 @@ struct log_vote_record {
     uint32_t node;
     uint64_t sequence; /* of the write, from 1 */
     struct log_vote vote;
-    /* The highest segment ever taken into use: its absence at recovery is a loss, not an end. */
+    /* The highest segment ever used. If recovery does not find it, the log's end was lost. */
     uint64_t segment_highest;
 };
 

@@ -164,7 +164,7 @@ enum bootstrap_verdict bootstrap_decide(struct member_file *s, uint32_t self,
     CHECK(count < RAFT_VOTERS_MAX);
     for (unsigned i = 0; i < count; i++) {
         const struct member_file *said = &answers[i].said;
-        /* One that waits to be added knows nothing yet. */
+        /* A node that waits to be added knows nothing yet. */
         if (!answers[i].is_known || (said->state == MEMBER_JOINING && said->first.count == 0))
             continue;
         known += said->state != MEMBER_NEW || answers[i].is_confirmed;

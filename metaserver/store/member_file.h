@@ -1,10 +1,10 @@
-/* What a data directory may take part in: whether it has promised anything yet, whether it may
- * vote.
+/* The membership state of a data directory: whether Raft has run in it, and whether it may vote. A
+ * *life* is a random number that tells this directory from earlier ones of the same node.
  *
  * One small file, `member` (docs/reference/disk-formats.md), replaced whole and synced before
- * anybody is told. It outlives everything else in the directory: a wiped disk has none, so it
- * begins as NEW with another life. Pure except for member_file_load and member_file_store, which
- * block; any thread. */
+ * another node learns of the change. It outlives everything else in the directory: a wiped disk has
+ * none, so it begins as NEW with another life. Pure except for member_file_load and
+ * member_file_store, which block; any thread. */
 #ifndef CAIRN_METASERVER_STORE_MEMBER_FILE_H
 #define CAIRN_METASERVER_STORE_MEMBER_FILE_H
 
@@ -29,9 +29,9 @@ struct member_life {
 
 struct member_file {
     enum member_state state;
-    uint64_t life; /* of this directory, by chance when it was made; never 0 */
-    /* How the cluster began; empty when this node does not know. The lives are those of its first
-     * members at that moment: whoever still has that life has promised nothing before it. */
+    uint64_t life; /* of this directory; never 0 */
+    /* The founding members, and their lives at the founding; empty if this node does not know them.
+     * A node that still has that life cannot have forgotten a vote or an entry. */
     struct raft_config first;
     unsigned life_count;
     struct member_life lives[RAFT_VOTERS_MAX];
@@ -54,7 +54,7 @@ bool member_file_is_unfinished(const char *name);
 int member_file_store(const char *dir, const struct uuid *cluster, uint32_t node,
                       const struct member_file *s);
 
-/* What another metaserver says about itself in this round of questions, or that it did not. */
+/* Another metaserver's reply in this round of questions; is_known is false without one. */
 struct bootstrap_answer {
     uint32_t id;
     bool is_known;
@@ -63,14 +63,14 @@ struct bootstrap_answer {
 };
 
 enum bootstrap_verdict {
-    BOOTSTRAP_WAIT,  /* somebody who might know of a cluster has not answered */
+    BOOTSTRAP_WAIT,  /* a node that might know of a cluster has not answered */
     BOOTSTRAP_FOUND, /* begin the cluster, or take part in its beginning */
     BOOTSTRAP_JOIN,  /* there is a cluster, and it does not know this life */
 };
 
-/* The rule for a NEW directory: founded is only when all first members were NEW at one moment. Two
- * rounds of equal answers prove that such a moment lay between them, because a life is NEW once.
- * Whoever is found NEW later, in a life that the founders did not see, joins. `first` are the first
+/* Decides whether a NEW directory founds a cluster or joins one. It founds only if all first
+ * members were NEW at the same moment. Two rounds of equal answers prove that, because a life is
+ * NEW only once. A node with a life that the founders did not see joins. `first` are the first
  * members as this node was told, `answers` are of all of them but itself. On FOUND and JOIN `s` is
  * what must be stored before raft starts. */
 enum bootstrap_verdict bootstrap_decide(struct member_file *s, uint32_t self,

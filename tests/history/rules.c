@@ -2,7 +2,7 @@
  * times and answers.
  *
  *   tags      one operation makes at most one inode, and what failed makes none (R22)
- *   names     a name seen (or made) and then absent was taken away in between by somebody; a name
+ *   names     a name seen (or made) and then absent was removed in between by an operation; a name
  *             absent and then seen was made: so an exclusive create succeeds at most once between
  *             two removals, and what was acknowledged is listed until it may have been removed
  *   values    the stored value of an inode is a register with distinct writes, for which zones
@@ -184,9 +184,9 @@ struct order {
     size_t count;
 };
 
-/* An operation that shows the name as `fact` and a later one that shows the opposite: somebody who
- * may have changed it was under way in between. For each later one the latest earlier one decides,
- * and the change that ended last. */
+/* An operation that shows the name as `fact` and a later one that shows the opposite: an operation
+ * that may have changed it was under way in between. For each later one the latest earlier one
+ * decides, and the change that ended last. */
 static unsigned check_change(const struct history *h, const struct order *o, uint32_t slot,
                              unsigned fact, unsigned opposite, unsigned change, const char *rule,
                              char report[])

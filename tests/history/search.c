@@ -4,8 +4,8 @@
  * Two things keep it small. An operation that by its answer changes no state at all, a read or one
  * that failed, may be taken as soon as the answer fits: that never closes a way, so there is no
  * branch. (A rename that succeeded and would do nothing now may have done something elsewhere.) And
- * what an unknown operation did is looked for first: when somebody saw its tag or value it did
- * happen, before that observation ended; a setattr whose value nobody saw can be left out. */
+ * what an unknown operation did is looked for first: when a client saw its tag or value it did
+ * happen, before that observation ended; a setattr whose value no client saw can be left out. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -53,7 +53,7 @@ static uint64_t mix(uint64_t x)
 /* ---- what is known of unknown operations ---- */
 
 struct evidence {
-    int64_t by_ns; /* somebody who had seen it had returned by then; INT64_MAX = nobody has */
+    int64_t by_ns; /* an operation that saw it had returned by then; INT64_MAX = none saw it */
     uint64_t inode;
 };
 

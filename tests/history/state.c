@@ -80,7 +80,7 @@ static bool lookup(const struct step *t)
                             : succeeds(t, slot, links_of(t->s, slot->inode));
 }
 
-/* Without a name: freed, or kept for somebody who still has it open. */
+/* Without a name: freed, or kept for a client that still has it open. */
 static bool gone(const struct step *t)
 {
     return t->answered &&

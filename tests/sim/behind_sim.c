@@ -217,7 +217,7 @@ static bool search(unsigned mount)
     return false;
 }
 
-/* Whoever lives was told of what he has lost; of a call that failed by its answer. */
+/* A mount that was not killed has reported its losses; a failed call reports by its result. */
 static void check_told(unsigned mount)
 {
     unsigned open = 0;

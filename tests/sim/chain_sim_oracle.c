@@ -227,7 +227,7 @@ static void chunk_check(struct world *w, unsigned shard, unsigned chunk)
     }
 }
 
-/* Somebody in sync remembers the delete. */
+/* An in-sync target remembers the delete. */
 static bool delete_is_known(const struct world *w, const struct history *h, unsigned shard)
 {
     for (unsigned i = 0; i < w->server_count; i++)

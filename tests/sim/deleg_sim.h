@@ -26,7 +26,7 @@ enum {
     OPS = 1 << 16,
 };
 
-/* Zeroed, until the seed ends: what was on its way to somebody who died needs no care. */
+/* Zeroed, until the seed ends: what was on its way to a dead receiver needs no care. */
 void *alloc(size_t size);
 
 /* ---- events ---- */

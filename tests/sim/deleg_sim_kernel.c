@@ -7,7 +7,7 @@
  *     the request there and goes on with the next one;
  *   - an append has that lock, too, and goes past the pages, to where the kernel believes the end.
  *     Since Linux 6.6 it drops those that are there;
- *   - a page changed through a mapping is written back when somebody drops it. */
+ *   - a page changed through a mapping is written back when it is dropped. */
 #include "tests/sim/deleg_sim.h"
 
 #include <string.h>
@@ -139,7 +139,7 @@ void kernel_inval(int mount, const struct deleg_range *ranges, unsigned count)
     after_us(between(10, 60), mount, on_inval, NULL, (uint64_t)mount);
 }
 
-/* Somebody has told another size: what was read at the old end is wrong there. */
+/* The kernel learns another size: what was read at the old end is wrong there. */
 static void size_told(int mount, uint32_t size)
 {
     struct kernel *k = &kernels[mount];

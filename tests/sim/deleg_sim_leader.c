@@ -105,7 +105,7 @@ static void end_session(int mount)
     struct session *s = &sessions[mount];
     uint64_t id = s->id;
     trace("session %lu of mount %d ends", id, mount);
-    /* Chunkservers know it before anybody else gets the file. */
+    /* Chunkservers know it before another mount gets the file. */
     *s = (struct session){.id = ++last_number, .last_to = s->last_to, .last_from = s->last_from};
     sessions_ended++;
     oracle_lost(mount);

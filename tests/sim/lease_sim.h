@@ -1,11 +1,11 @@
 /* sim-leases: the real table of the leader (metaserver/leases) and the real memory of the clients
- * (client/pure/attr_cache.h), with all between them simulated: connections that are late and
- * break, calls that are sent again, clients and leaders that stand still, leaders that do not know
- * that another one leads.
+ * (client/pure/attr_cache.h), with all between them simulated: connections that are late and break,
+ * calls that are sent again, clients and leaders that stand still, leaders that do not know that
+ * another one leads.
  *
- * The oracle: whoever asks, be it his client's memory or the leader, never hears what was no longer
- * true when he asked: before that a change was answered, or somebody had been told the new rights
- * or names. */
+ * The oracle: a process never gets an answer, from its client's cache or from the leader, that was
+ * stale when it asked. Stale means that a change had been answered before, or that a process had
+ * seen the new rights or names. */
 #ifndef CAIRN_TESTS_SIM_LEASE_SIM_H
 #define CAIRN_TESTS_SIM_LEASE_SIM_H
 

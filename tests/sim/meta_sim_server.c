@@ -169,7 +169,7 @@ static uint64_t find_victim(struct node *n, const struct body *b)
     return status == 0 ? inode : FS_VICTIM_NONE;
 }
 
-/* Of one in four files that lose a name somebody has a handle. */
+/* One in four files that lose a name is open in a session. */
 static uint32_t envelope_of(struct sim *s, struct node *n, const struct meta_message *m)
 {
     uint8_t holder[8];

@@ -52,7 +52,7 @@ bool client_served(const struct sim *s)
     return true;
 }
 
-/* Half of the time the client knows the leader, otherwise it tries anybody. */
+/* Half of the time the client knows the leader, otherwise it tries any node. */
 static struct node *choose_node(struct sim *s)
 {
     if (s->calm || prng_chance(&s->prng, 700))

@@ -169,7 +169,7 @@ struct balance world_balance(const struct world *w)
     return b;
 }
 
-/* Failure domains of one kind in which somebody has weight. */
+/* Failure domains of one kind in which a target has weight. */
 static unsigned domain_count(const struct world *w, unsigned (*domain)(const struct sim_target *t))
 {
     bool *seen = allocate(w->count, sizeof *seen);

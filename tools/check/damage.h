@@ -23,7 +23,8 @@ struct damage {
     struct map files; /* private */
 };
 
-/* The reason of an error is in d->why. The caller calls damage_release in any case. */
+/* Checks all files. The reason of an error is in d->why. The caller calls damage_release in any
+ * case. */
 int damage_find(struct disks *d, struct damage *found);
 void damage_release(struct damage *found);
 /* Writes the note that health reads. An incomplete check never lowers its count. */

@@ -1,5 +1,5 @@
-/* The chunkservers of a cluster, asked directly, and the shard table that says whom to ask. Needs a
- * server's key. One thread. */
+/* Direct requests to the targets of a cluster, with the shard table to find them. Needs a server's
+ * key. One thread. */
 #ifndef CAIRN_TOOLS_CHECK_DISKS_H
 #define CAIRN_TOOLS_CHECK_DISKS_H
 

@@ -172,7 +172,7 @@ static int check_chunk(struct disks *d, void *arg)
     c->copy_count = 0;
     c->differs = false;
     if (!disks_chain(d, c->copies, c->shard, &chain))
-        return chain.reader_count > 0 ? 0 : -ERR_UNAVAILABLE; /* ours may be older than its table */
+        return chain.reader_count > 0 ? 0 : -ERR_UNAVAILABLE; /* our shard table may be stale */
     int status = ask_copies(d, &chain, false, c);
     if (status != 0 || (is_flawless(c) && do_agree(c)))
         return status;
@@ -183,7 +183,7 @@ static int check_chunk(struct disks *d, void *arg)
     c->differs = !do_agree(c);
     for (unsigned i = 0; i < c->copy_count; i++)
         c->differs = c->differs && is_same(&before.copy[i], &c->copy[i]);
-    bool may_settle = chain.member_count >= c->copies; /* nobody is away */
+    bool may_settle = chain.member_count >= c->copies; /* no target is away */
     return check->waits && may_settle && loss_of(c).bytes > 0 && !is_final(d, c) ? -ERR_UNAVAILABLE
                                                                                  : 0;
 }

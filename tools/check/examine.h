@@ -1,5 +1,5 @@
-/* One file, compared with what its servers hold now: which of its bytes can no copy give? It may be
- * written, truncated, moved or deleted meanwhile. One thread. */
+/* Compares one file with what its targets hold now, and finds the bytes that no copy has. Clients
+ * may write, truncate, move or delete the file meanwhile. One thread. */
 #ifndef CAIRN_TOOLS_CHECK_EXAMINE_H
 #define CAIRN_TOOLS_CHECK_EXAMINE_H
 
@@ -32,20 +32,21 @@ struct file_report {
     uint64_t first_lost;    /* offset; `size` without a loss */
     uint64_t good_size;     /* every byte from here to the end is lost; `size` if the last is not */
     bool ends_in_bad_block; /* good_size lies inside a chunk, and a block there fails its check */
-    bool may_return;        /* a server that is away, or a repair under way, may have lost bytes */
-    bool is_unchecked;      /* some chunk is */
-    bool differs;           /* some chunk does */
+    bool may_return;        /* an absent server or a running repair may bring the bytes back */
+    bool is_unchecked;      /* some chunk could not be checked */
+    bool differs;           /* the copies of some chunk contradict each other */
     uint64_t run_begin, run_end; /* private: the lost end of the last chunk with a loss */
 };
 
-/* Is told each chunk in order; NULL means that the file has changed, and all begins again. */
+/* Called for each chunk in order. NULL: the file has changed, and the check starts again. */
 typedef void chunk_report_fn(void *arg, const struct chunk_report *chunk);
 struct examine_options {
     bool waits; /* for a while, until may_return is false */
     chunk_report_fn *each;
     void *arg;
 };
-/* -ERR_NO_ENTRY: the file is gone. Other errors are those of the leader, or -ERR_PERMISSION. */
+/* Checks each chunk on all in-sync copies. -ERR_NO_ENTRY: the file is gone. Other errors are those
+ * of the leader, or -ERR_PERMISSION. */
 int examine_file(struct disks *d, uint64_t inode, const struct examine_options *options,
                  struct file_report *ret_report);
 

@@ -95,11 +95,12 @@ const struct command *command_find(const struct command *const *commands, const 
                                    const char **ret_near);
 void command_help(const struct command *c, const char *prefix);
 
-/* At the end of the program: what could not be written to standard output is an error, and said. A
- * `code` that is one already stays. */
+/* Flushes standard output at the end of the program, and reports a failed write. Returns `code`, or
+ * EXIT_ERROR in place of EXIT_GOOD if output was lost. */
 int command_end(int code);
 
 /* ---- errors: "PROGRAM: what: why" on standard error ---- */
+/* The exit code for 0 or a negated err. */
 int exit_of(int status);
 /* Prints what, the text of the status and what to do; returns the exit code of the status. */
 int complain(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -5,10 +5,10 @@
 #include <stdbool.h>
 
 /* Prints the question and reads a line from standard input: "yes" or "y" is yes. Without a terminal
- * it is not asked, and no. */
+ * it returns false without asking. */
 bool confirm_on_terminal(const char *question);
-/* For what cannot be taken back: EXIT_GOOD when --yes was given or somebody says yes; else it
- * complains that nothing was changed, and returns EXIT_REFUSED. */
+/* Guards an irreversible step. EXIT_GOOD if --yes was given or the operator confirms. Else it
+ * prints that nothing was changed, and returns EXIT_REFUSED. */
 int confirm_or_refuse(bool is_given, const char *question);
 
 #endif

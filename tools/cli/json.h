@@ -6,15 +6,14 @@
 
 #include "common/base/slice.h"
 
-/* -1 for what JSON readers cannot hold. */
+/* A JSON integer; -1 if `n` is above INT64_MAX. */
 json_t *json_of_number(uint64_t n);
-/* Names are bytes. Each that is no UTF-8 is written \xNN, and a backslash \x5c where it would be
- * taken for the begin of that; so \xNN always means a byte, and nothing is lost. All names and
- * texts with names in them go this way: jansson gives NULL for what is no UTF-8, and then the whole
- * row is missing. */
+/* A JSON string of any bytes. A byte that is not valid UTF-8 becomes \xNN. A backslash that would
+ * look like such an escape becomes \x5c, so nothing is lost. Use these for all names, and texts
+ * with names: jansson returns NULL for invalid UTF-8, and the whole row would be missing. */
 json_t *json_of_slice(struct slice s);
 json_t *json_of_text(const char *text);
-/* Free space on a metaserver; null when nobody heard of it. */
+/* Free space on a metaserver; null if it has not reported any. */
 json_t *json_of_space(uint8_t level, uint64_t bytes_free, struct slice place);
 /* To standard output, indented, with a line end. */
 void json_print(json_t *take_value);

@@ -116,7 +116,7 @@ static bool is_left_out(const struct text_table *t, unsigned column, size_t spar
     return false;
 }
 
-/* How much of `spare` has to go. */
+/* Returns the length of the prefix of t->spare that names the columns to leave out. */
 static size_t spare_columns(const struct text_table *t, const size_t *widths, unsigned width)
 {
     size_t spared = 0;

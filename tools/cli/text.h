@@ -41,13 +41,13 @@ unsigned text_terminal_height(int fd);
 struct text_table {
     unsigned columns, rows, capacity;
     char (*cells)[TABLE_CELL_MAX];
-    const char *spare; /* heads of what a narrow terminal can do without, e.g. "RING ZONE"; NULL */
+    const char *spare; /* heads of optional columns, e.g. "RING ZONE"; or NULL */
 };
 void text_table_init(struct text_table *t, unsigned columns);
 void text_table_release(struct text_table *t);
 /* Appends one row of t->columns texts; longer ones are cut. */
 void text_table_row(struct text_table *t, const char *const *texts);
-/* To standard output, as wide as that is. */
+/* Writes the table to standard output, within the terminal's width. */
 void text_table_print(const struct text_table *t);
 /* Leaves out columns of `spare`, the first ones first, until a line fits into `width` (0 = any),
  * and says so. */

@@ -18,7 +18,7 @@ static void on_alarm(int number)
         return;
     was_said = 1;
     if (write(STDERR_FILENO, text, sizeof text - 1) < 0) {
-        /* nobody reads it */
+        /* there is nowhere to report this */
     }
 }
 

@@ -2,8 +2,8 @@
 #ifndef CAIRN_TOOLS_CLI_WAIT_NOTICE_H
 #define CAIRN_TOOLS_CLI_WAIT_NOTICE_H
 
-/* When 2 s have gone by until wait_notice_end, a line on standard error says what is being waited
- * for. It is said once in the life of a process. Uses SIGALRM. Not nested. */
+/* If wait_notice_end does not follow within 2 s, prints a notice to standard error, at most once
+ * per process. Uses SIGALRM. Calls must not be nested. */
 void wait_notice_begin(void);
 void wait_notice_end(void);
 

@@ -1,21 +1,23 @@
 /* Requests of an operator to the leader: jobs, targets, policy. One thread.
  *
- * All are asked again until the client's deadline; each of them may be. `why` gets what the leader
- * says, else the text of the status. */
+ * Each request is safe to repeat, and is retried until the client's deadline. `why` gets the
+ * leader's reason, else the text of the status. */
 #ifndef CAIRN_TOOLS_CLUSTER_ADMIN_H
 #define CAIRN_TOOLS_CLUSTER_ADMIN_H
 
 #include "tools/cluster/connect.h"
 #include "tools/cluster/targets.h"
 
-/* One request; the answer's body replaces what is in `out`. */
+/* Sends one request. The reply must have the code `wanted`; its body replaces the contents of
+ * `out`. */
 int admin_ask(struct blocking_client *b, uint16_t code, struct bytes *take_body, uint16_t wanted,
               struct bytes *out, struct err_text *why);
-/* Of one that is answered by done_r. */
+/* The same for a request whose reply is done_r. */
 int admin_do(struct blocking_client *b, uint16_t code, struct bytes *take_body,
              struct err_text *why);
 
-/* `out` holds what the lists point into. */
+/* These fetch the jobs, the sessions, and the plan of a drain. The lists in the result point into
+ * `out`, which the caller releases. */
 int admin_jobs(struct blocking_client *b, struct bytes *out, struct msg_job_list_r *ret_jobs,
                struct err_text *why);
 int admin_sessions(struct blocking_client *b, struct bytes *out,
@@ -39,11 +41,11 @@ struct drain_found {
     unsigned targets;
     bool is_paused;
 };
-/* The job that drains them and has not ended. */
+/* Finds the running or paused job that drains the targets of `set`. */
 int admin_drain_of(struct blocking_client *b, const struct msg_status_r *s,
                    const struct target_set *set, enum drain_match match,
                    struct drain_found *ret_found, struct err_text *why);
-/* With data_loss also those that hold what is needed. */
+/* Removes targets from the cluster; with `data_loss` even if their data is still needed. */
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why);
 
@@ -54,9 +56,9 @@ int admin_note(struct blocking_client *b, enum note_kind kind, uint64_t count,
 
 /* "150M", "150MiB/s", "0" -> bytes a second; -ERR_CONFIG. */
 int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why);
-/* Who runs this, for the list of jobs: the name behind sudo, else the user's. */
+/* The operator's name, for the list of jobs: SUDO_USER, else the user of this process. */
 void admin_user(char *ret_name, size_t size);
-/* The leader cannot be heard now, and may be later. */
+/* True if the error is transient: the leader is unreachable or busy now. */
 bool may_come_back(int status);
 
 #endif

@@ -8,9 +8,9 @@
 
 enum { CLUSTER_TEXT_MAX = 4200, ADMIN_DEADLINE_MS = 10000 };
 
-/* From --cluster, CAIRN_CLUSTER, the mount that the working directory lies in, /etc/cairn. A
- * directory is told by its whole path, as mounts do. A path in a mount names its cluster itself:
- * path.h. */
+/* Finds the cluster. It tries --cluster, CAIRN_CLUSTER, the addresses in CAIRN_KEY, the mount of
+ * the working directory, and /etc/cairn. A directory is returned as its real path, as mounts report
+ * it. A path in a mount names its cluster itself: path.h. */
 bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
 /* The same; prints what to do and returns an exit code when there is none. */
 int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
@@ -19,11 +19,11 @@ int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
 int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX]);
 int cluster_of_fd(int fd, char ret_cluster[CLUSTER_TEXT_MAX]);
 
-/* Connects within 10 s, or says why not. With a session, to work on files. */
+/* Connects with a session, to work on files. Gives up after 10 s and prints why. Returns an exit
+ * code. The caller ends the client with blocking_stop. */
 int connect_to(const char *cluster, struct blocking_client **ret_client);
 
-/* The same for many files at once: what was learned of a file is not asked again within a second.
- */
+/* The same with cached attributes, for work on many files. */
 int connect_copying(const char *cluster, struct blocking_client **ret_client);
 /* For requests of an operator, without a session: a silent cluster is noticed after
  * ADMIN_DEADLINE_MS. */

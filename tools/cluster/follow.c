@@ -58,7 +58,7 @@ static int open_behind(struct walk *w, int at, const char *name, int link, uint3
     struct stat st;
     if (++w->links > LINKS_MAX)
         return -ERR_LOOP;
-    if (fstatfs(link, &fs) == 0 && fs.f_type == PROC_SUPER_MAGIC) /* the kernel's, and no text */
+    if (fstatfs(link, &fs) == 0 && fs.f_type == PROC_SUPER_MAGIC) /* the kernel must follow it */
         return open_at(at, name, O_PATH);
     char *text = xcalloc(PATH_MAX + 1, 1);
     int fd =

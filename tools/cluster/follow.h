@@ -11,7 +11,7 @@
 
 enum { FD_PATH_SIZE = 32, LINKS_MAX = 40 /* in one path, as in the kernel */ };
 
-/* The rule: 0 or -ERR_ACCESS. `path` is for the explanation. */
+/* Applies this rule to one link: 0 or -ERR_ACCESS. `path` is for the message. */
 int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid);
 
 /* open(2) by that rule, without O_CREAT. Returns a descriptor for the caller, or a negated err. */

@@ -37,7 +37,7 @@ int maintenance_begin(struct blocking_client *b, const struct maintenance_order 
     }
 }
 
-/* By "host:port". */
+/* Compares the hosts of two addresses of the form "host:port". */
 static bool is_same_machine(struct slice a, struct slice b)
 {
     size_t size = a.size;
@@ -46,7 +46,7 @@ static bool is_same_machine(struct slice a, struct slice b)
     return size > 0 && b.size >= size && memcmp(a.data, b.data, size) == 0;
 }
 
-/* -ERR_BUSY: not yet. */
+/* 0 if the target and its machine's metaserver are back; else -ERR_BUSY. */
 static int check_back(const struct msg_status_r *s, const struct rec_target_status *t,
                       struct err_text *why)
 {

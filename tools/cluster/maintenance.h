@@ -1,5 +1,6 @@
-/* Asking for a maintenance, and waiting for it. One thread. While they wait, the functions say on
- * standard error for what. They wait without a limit, also through a change of the leader. */
+/* Puts targets into maintenance, and waits for their return or their drain. One thread. While they
+ * wait, the functions say on standard error for what. They wait without a limit, also through a
+ * change of the leader. */
 #ifndef CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
 #define CAIRN_TOOLS_CLUSTER_MAINTENANCE_H
 
@@ -11,17 +12,17 @@ struct maintenance_order {
     bool force, waits;
 };
 
-/* -ERR_LOCKED: other servers are away, and the order does not wait. -ERR_REFUSED: it is never safe.
- * `why` has the leader's reason. */
+/* Asks the leader for the maintenance. -ERR_LOCKED: other servers are away, and the order does not
+ * wait. -ERR_REFUSED: it is never safe. `why` has the leader's reason. */
 int maintenance_begin(struct blocking_client *b, const struct maintenance_order *order,
                       struct err_text *why);
-/* Until these targets are up and in sync, and the metaservers of their machines take part. Targets
- * that have failed, or hold nothing any more, are left out. */
+/* Waits until these targets are up and in sync, and the metaservers of their machines take part.
+ * Targets that have failed, or hold nothing any more, are left out. */
 int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
                              struct err_text *why);
 
-/* Until these draining targets hold nothing, and the majority can do without their machines.
- * -ERR_REFUSED: one is active again. */
+/* Waits until these draining targets hold nothing, and the majority can do without their machines.
+ * -ERR_REFUSED: a target is active again. */
 int maintenance_await_drained(struct blocking_client *b, const struct target_set *set,
                               struct err_text *why);
 

@@ -1,4 +1,4 @@
-/* Asks single metaservers. */
+/* Requests to single servers, each on a connection and a loop of its own. See member.h. */
 #include "tools/cluster/member.h"
 
 #include <openssl/crypto.h>
@@ -148,7 +148,7 @@ static void add_rows(struct members *m, const struct msg_meta_member_r *said)
     }
 }
 
-/* What the leader of the newest term knows of the others. */
+/* Finds the leader of the newest term, and copies its view of each member. */
 static void find_leader(struct members *m)
 {
     for (unsigned i = 0; i < m->count; i++) {
@@ -172,7 +172,7 @@ static void find_leader(struct members *m)
             }
 }
 
-/* Its own row is what it knows best. */
+/* Takes a member's free space from its own reply, which is the freshest. */
 static void take_space(struct member *one)
 {
     struct slice cursor = one->said.metas.raw;
@@ -212,7 +212,8 @@ static bool lists_differ(const struct members *m)
     return at != m->count;
 }
 
-/* Whoever was asked first may have been removed since, or have an old list. */
+/* Asks again by the leader's list, if that differs. The metaserver that gave the first list may
+ * have been removed, or be behind. */
 static void take_leaders_list(struct members *m)
 {
     struct msg_meta_member_r said;
@@ -236,7 +237,7 @@ int members_fetch(const char *cluster, struct members *ret_members, struct err_t
     int status = client_cluster_parse(cluster, &named, why);
     if (status != 0)
         return status;
-    int best = -ERR_UNREACHABLE; /* when it names nobody */
+    int best = -ERR_UNREACHABLE; /* if `cluster` has no address */
     for (unsigned i = 0; !ret_members->leader && i < named.count; i++) {
         bytes_clear(&bytes);
         status = member_fetch(&named.key, named.address[i], &bytes, &said, why);

@@ -1,4 +1,5 @@
-/* Single metaservers: asked directly, whether they lead or not. One thread. */
+/* Requests to one server at its address. They need no leader. A member is a metaserver of the
+ * cluster. One thread. */
 #ifndef CAIRN_TOOLS_CLUSTER_MEMBER_H
 #define CAIRN_TOOLS_CLUSTER_MEMBER_H
 
@@ -13,25 +14,26 @@ enum { MEMBERS_MAX = 16, MEMBER_ASK_MS = 3000 };
 int member_ask(const struct key *key, const char *address, uint16_t code, struct slice body,
                unsigned deadline_ms, uint16_t wanted_code, struct bytes *out, struct err_text *why);
 
-/* Whether the server at `address` can connect to another one of its kind (enum wire_role): it tries
- * (S25). *ret_is_theirs: the answer is its own, so it is not the route from here that is broken.
- * -ERR_NO_ENTRY: it does not know that one yet. */
+/* Has the server at `address` connect to `node`, a server of the same `role` (enum wire_role). This
+ * finds a firewall that blocks only incoming connections (S25). *ret_is_theirs: the status comes
+ * from that server, and not from the route to it. -ERR_NO_ENTRY: it does not know `node` yet. */
 int server_reaches(const struct key *key, const char *address, uint8_t role, uint32_t node,
                    bool *ret_is_theirs, struct err_text *why);
 
-/* The server at `address` shall have these keys (keys_format). -ERR_BUSY: it writes them down; ask
- * again. `is_first`: clients that are connected to it now get theirs (S15). */
+/* Sends keys (keys_format) to the server at `address`. -ERR_BUSY: it is storing them; ask again.
+ * `is_first`: the clients that are connected now get their new keys. Later ones do not, because an
+ * attacker may have the old key (S15). */
 int server_take_keys(const struct key *key, const char *address, uint8_t role, const char *text,
                      bool is_first, struct err_text *why);
 
-/* What one says about itself; `bytes` is what `ret` points into. */
+/* Fetches a metaserver's report on itself. `ret` points into `bytes`. */
 int member_fetch(const struct key *key, const char *address, struct bytes *bytes,
                  struct msg_meta_member_r *ret, struct err_text *why);
 
 struct member {
     uint32_t node;
     char address[CLIENT_ADDRESS_SIZE];
-    const struct key *key; /* of its members */
+    const struct key *key; /* points into its struct members */
     int status;            /* 0: `said` is its answer */
     struct err_text why;   /* of the status */
     struct bytes bytes;    /* what `said` points into */
@@ -45,7 +47,8 @@ struct member {
     int64_t skew_ms;
 };
 
-/* A checked piece of one of its checkpoint files replaces what is in `piece`. */
+/* Fetches a piece of the member's checkpoint, and checks its CRC. Replaces the contents of
+ * `piece`. */
 int member_fetch_piece(const struct member *one, const struct msg_snapshot_fetch *wanted,
                        unsigned deadline_ms, struct bytes *piece, uint64_t *ret_file_size,
                        struct err_text *why);
@@ -57,13 +60,13 @@ struct members {
     const struct member *leader; /* NULL = none of those that answered leads */
 };
 
-/* All metaservers of the cluster: by the answer of the leader, or while none is known of the first
- * one that can be reached; by number.
- * -ERR_CONFIG for a bad text, -ERR_UNREACHABLE when none answers. */
+/* Asks all metaservers, and lists them by number. The list is the leader's, or without a leader
+ * that of a metaserver that answers. The caller calls members_release. -ERR_CONFIG: `cluster` is
+ * malformed. -ERR_UNREACHABLE: none answers. */
 int members_fetch(const char *cluster, struct members *ret_members, struct err_text *why);
 /* The same for the cluster that the options name; prints why not, and returns an exit code. */
 int members_of(const struct arguments *a, struct members *ret_members);
-/* The same, and -ERR_NOT_LEADER's exit code when nobody leads. */
+/* The same, but fails with EXIT_NO_LEADER if there is no leader. */
 int members_with_leader(const struct arguments *a, struct members *ret_members);
 void members_release(struct members *m);
 /* "m2" or "2"; NULL when there is none of this number. */

@@ -31,7 +31,7 @@ static int ask_change(const struct member *leader, enum meta_change_kind kind, u
     return status;
 }
 
-/* Asked again it does no harm, and in the end the list of members shows what happened. */
+/* A repeated change does no harm, and the next list of members shows the outcome. */
 static bool may_ask_again(int status)
 {
     return status == 0 || status == -ERR_BUSY || status == -ERR_NOT_LEADER ||
@@ -123,7 +123,7 @@ static int add_step(struct adding *a, const struct members *all, struct err_text
     int status = ask_change(all->leader, META_CHANGE_PROMOTE, a->node, "", why);
     if (status == -ERR_BUSY)
         say_progress(a, all, one);
-    /* Somebody else has given it the vote meanwhile: the next list shows it. */
+    /* -ERR_INVALID: another command has promoted it meanwhile. The next list shows that. */
     return status == -ERR_INVALID ? -ERR_BUSY : status;
 }
 

@@ -1,4 +1,4 @@
-/* Members of the metadata service, added and removed by asking the leader. One thread. */
+/* Adds and removes metaservers, by requests to the leader. One thread. */
 #ifndef CAIRN_TOOLS_CLUSTER_META_CHANGE_H
 #define CAIRN_TOOLS_CLUSTER_META_CHANGE_H
 
@@ -8,18 +8,20 @@
 
 enum { REMOVE_WAIT_S = 30 };
 
-/* The member at this address; if there is none, and fewer than count_max members, it becomes one
- * without a vote and gets a number above `used`. 0: it is no member. Several may ask at once. */
+/* Finds the member at `address`. If there is none, and fewer than count_max members, adds it as a
+ * learner with a number above `used`. *ret_node is 0 if it is not a member. Several hosts may call
+ * this at once. */
 int meta_enlist(const char *cluster, const char *address, unsigned count_max, uint32_t used,
                 uint32_t *ret_node, struct err_text *why);
 
 /* These print what happens, return an exit code, and may be run again after any failure. */
 
-/* A vote for each that has none, one after the other. */
+/* Makes each learner a voter, one at a time. */
 int meta_promote_all(const char *cluster, unsigned wait_s);
 
-/* Learner, wait until it caught up, voter. */
+/* Adds a learner, waits until it has caught up, and makes it a voter. */
 int meta_add(const char *cluster, uint32_t node, const char *address, unsigned wait_s);
+/* Removes a member, and waits until the leader no longer lists it. */
 int meta_remove(const char *cluster, uint32_t node, unsigned wait_s);
 
 #endif

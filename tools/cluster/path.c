@@ -56,8 +56,8 @@ int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name)
     return 0;
 }
 
-/* A directory that is mounted a second time (mount --bind) has its file system's device, too, but a
- * mount of its own; kernels before 5.8 do not tell it. */
+/* Identifies a mount. A bind mount has the same device, but its own mount id. Kernels before 5.8
+ * report no id. */
 struct mount_id {
     uint64_t mount, inode;
     uint32_t major, minor;
@@ -106,8 +106,8 @@ static int strip_mount(const char *real, char ret_path[PATH_MAX])
     return 0;
 }
 
-/* The directory that holds the last name, which may be missing yet, or a link that is meant itself.
- */
+/* Resolves the directory of the last name. That name may be missing, or a link that must not be
+ * followed. */
 static int dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
                   char ret_real[PATH_MAX])
 {
@@ -129,14 +129,14 @@ int place_parse(const char *text, struct place *ret_place)
     }
     if (snprintf(ret_place->path, PATH_MAX, "%s", text) >= PATH_MAX)
         return -ERR_NAME_TOO_LONG;
-    /* The root of the mount, and names like "..", have no directory inside that could tell. */
+    /* Ask the path itself first: the parent of a mount's root, or of "..", may lie outside. */
     bool is_there = lstat(text, &st) == 0;
     if (is_there && !S_ISLNK(st.st_mode) && follow_real(text, real) == 0 &&
         cluster_of_path(real, ret_place->cluster) == 0) {
         ret_place->is_remote = true;
         return strip_mount(real, ret_place->path);
     }
-    /* Links, devices and what may not be read have no attributes to tell. */
+    /* Links, devices and unreadable files do not show their cluster: ask the directory. */
     int status = dir_of(text, &name, dir, real);
     if (status == -ERR_ACCESS && geteuid() == 0) /* a link that root does not follow */
         return status;

@@ -1,4 +1,5 @@
-/* Where a path of the command line is: in the cluster (past the mount) or on this machine. */
+/* Decides where a path of the command line lies: in a cluster or on this machine. The tools reach a
+ * path in a cluster directly, not through the mount. */
 #ifndef CAIRN_TOOLS_CLUSTER_PATH_H
 #define CAIRN_TOOLS_CLUSTER_PATH_H
 
@@ -26,20 +27,21 @@ bool place_wants_dir(const char *word);
 int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name);
 /* Appends "/name"; -ERR_NAME_TOO_LONG. */
 int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
-/* What a path in the cluster means when links at its end are followed. An absolute link is followed
- * where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. -ERR_ACCESS: see follow.h.
- */
+/* Resolves a path in the cluster, and follows symbolic links at its end. An absolute link is
+ * followed where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. -ERR_ACCESS: see
+ * follow.h. */
 int place_follow(struct blocking_client *b, const char *cluster, const char *path,
                  char ret_path[PATH_MAX], struct wire_attr *ret_attr);
-/* All places that the words from `first` on name, on the heap, and the one cluster that the remote
- * ones mean: that of the mount they lie in, else the one of cluster_of. Of words that mean
- * different clusters none is touched. Prints why, and returns an exit code. */
+/* Parses the words from `first` on; the caller frees *ret_places. Also finds the cluster of the
+ * remote places: that of their mount, else that of cluster_of. Refuses words of different clusters.
+ * Prints any error, and returns an exit code. */
 int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
                  char ret_cluster[CLUSTER_TEXT_MAX]);
-/* Runs `each` on those words, all of which must be in the cluster; the worst exit code counts. */
+/* Runs `each` on those words, all of which must be in the cluster. Returns the exit code of the
+ * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
-/* The caller of all requests: this process. */
+/* The credentials of this process, for all its requests. */
 const struct client_caller *caller_self(void);
 
 #endif

@@ -79,7 +79,7 @@ static bool is_chosen(const struct target_set *set, uint32_t target)
     return false;
 }
 
-/* No other disk is in the servers of those that were chosen. */
+/* True if the set has all disks of its servers, apart from those that are out. */
 static bool are_whole_servers(const struct msg_status_r *s, const struct target_set *set)
 {
     struct slice cursor = s->targets.raw, inner;
@@ -94,7 +94,7 @@ static bool are_whole_servers(const struct msg_status_r *s, const struct target_
     return true;
 }
 
-/* *ret_found: one has the name. */
+/* Adds the targets with this name. Sets *ret_found if there is one. */
 static int add_called(const struct msg_status_r *s, const char *name, bool exact, bool is_out,
                       struct target_set *set, bool *ret_found, struct err_text *why)
 {
@@ -163,7 +163,7 @@ unsigned targets_in_use(const struct msg_status_r *before, const struct target_s
         /* An active one that is empty is filled within seconds. */
         bool may_fill = t.state == TARGET_UP && t.admin != TARGET_DRAINING;
         if (t.state == TARGET_OUT)
-            continue; /* nobody reads or writes it */
+            continue; /* no client reads or writes it */
         if (is_meant(words, &t))
             in_use += t.slots > 0 || may_fill;
         else if (shares_a_server(before, set, &t))
@@ -247,7 +247,7 @@ static bool has_namesake(const struct msg_status_r *s, const struct target_set *
     return false;
 }
 
-/* Those that are up, or are not, and whose namesake is the other way. */
+/* Drops each target that is up (or not, by `is_up`) and has a namesake in the opposite state. */
 static unsigned drop_namesakes(const struct msg_status_r *s, struct target_set *set, bool is_up)
 {
     struct target_set kept = *set;

@@ -1,5 +1,5 @@
-/* Targets as people name them, and servers as the sum of their targets. A server with several disks
- * has a target for each: c3.1, c3.2. Pure; lists point into the status they were made of. */
+/* Finds targets in the leader's status by name, and sums them up by server. A server with several
+ * disks has a target for each: c3.1, c3.2. Pure; lists point into the status they were made of. */
 #ifndef CAIRN_TOOLS_CLUSTER_TARGETS_H
 #define CAIRN_TOOLS_CLUSTER_TARGETS_H
 
@@ -9,8 +9,8 @@
 #include "common/wire/codec.h"
 
 enum {
-    TARGETS_CHOSEN_MAX = 64, /* of one job, as the metaservers take them */
-    TARGET_NAME_MAX = 80,    /* with its end, as the metaservers take them */
+    TARGETS_CHOSEN_MAX = 64, /* the metaservers' limit for one job */
+    TARGET_NAME_MAX = 80,    /* the metaservers' limit, with the NUL */
     TARGETS_TEXT_MAX = 256,
 };
 
@@ -22,10 +22,10 @@ struct target_set {
     bool is_whole; /* whole chunkservers: none of their targets is missing */
 };
 
-/* A name means the target of that name and, unless `exact`, all disks of that server: NAME.2 but
- * not NAME.old. Those that were removed, and are in the list until their slots are given away, are
- * meant only when nothing else has the name. -ERR_NO_ENTRY names the nearest, -ERR_LIMIT when there
- * are more than TARGETS_CHOSEN_MAX. */
+/* Turns names into a set of targets. A name means the target of that name and, unless `exact`, all
+ * disks of that server: NAME.2 but not NAME.old. A removed target stays listed while it has slots;
+ * it is chosen only if no other has the name. -ERR_NO_ENTRY names the nearest, -ERR_LIMIT when
+ * there are more than TARGETS_CHOSEN_MAX. */
 int targets_choose(const struct msg_status_r *s, const char *const *names, unsigned name_count,
                    bool exact, struct target_set *ret_set, struct err_text *why);
 /* Names as an operator gave them; borrowed. */
@@ -34,9 +34,9 @@ struct target_words {
     unsigned count;
     bool is_exact;
 };
-/* Disks come and go while a drain runs. How many targets of these names, of which `set` was chosen
- * in the status `before`, hold copies `now` or may get some; and whether the names still mean whole
- * chunkservers. */
+/* Counts the targets of these names that hold copies `now`, or may get some. The names are matched
+ * anew, because disks come and go during a drain. `set` was chosen from the status `before`.
+ * *ret_is_whole: the names still mean whole chunkservers. */
 unsigned targets_in_use(const struct msg_status_r *before, const struct target_set *set,
                         const struct target_words *words, const struct msg_status_r *now,
                         bool *ret_is_whole);
@@ -45,24 +45,26 @@ unsigned targets_in_use(const struct msg_status_r *before, const struct target_s
 struct slice machine_of(struct slice address);
 /* The metaserver that is up and votes on the machine with this address; 0 = none. */
 uint32_t metaserver_at(const struct msg_status_r *s, struct slice address);
-/* The same, if the majority needs it. Those do not count for the majority that are down, or whose
+/* The same, if the majority needs it. Another metaserver does not count if it is down, or if its
  * machine may be switched off at any moment: it is in maintenance, or has no disk in use. */
 uint32_t metaserver_needed_at(const struct msg_status_r *s, struct slice address);
-/* For what only those need that will not return. A disk that was replaced leaves a target of the
- * same name as its successor: of such namesakes those that are up are taken out of the set.
- * Returns how many. */
+/* A replaced disk leaves a target with the same name as its successor. Of such namesakes, this
+ * drops from the set those that are up. For commands on disks that will not return. Returns how
+ * many it dropped. */
 unsigned targets_drop_successors(const struct msg_status_r *s, struct target_set *set);
-/* The other way round, for what only those need that do return. */
+/* The opposite: drops the namesakes that are not up. */
 unsigned targets_drop_predecessors(const struct msg_status_r *s, struct target_set *set);
 /* True if all disks that the set has of some server are draining. */
 bool targets_have_drained_server(const struct msg_status_r *s, const struct target_set *set);
+/* The set as a list for a message; it points into the set. */
 struct wire_list target_refs(const struct target_set *set);
 
-/* With the targets of a job, ascending as the metaservers keep them: the same; some in common. */
+/* Compare the set with a job's targets, which are ascending. True if both are equal; true if they
+ * intersect. */
 bool target_set_is(const struct target_set *set, struct slice targets);
 bool target_set_meets(const struct target_set *set, struct slice targets);
-/* A job that drains these drains the servers of the set, as they were when it began: there is one
- * of each chosen server, and none that was not chosen. */
+/* True if a job with `targets` drains the servers of the set, which may have gained disks since.
+ * The job has a target of each chosen server, and none outside the set. */
 bool target_set_began_as(const struct msg_status_r *s, const struct target_set *set,
                          struct slice targets);
 
@@ -74,7 +76,7 @@ bool is_same_server(const struct rec_target_status *a, const struct rec_target_s
 /* "c3" of c3.2, when the server has several disks. */
 const char *server_name(const struct msg_status_r *s, const struct rec_target_status *t,
                         char ret_name[TARGET_NAME_MAX]);
-/* Of a job: "c3 c4.1"; all targets of a server are called by its name. */
+/* The names of a job's targets: "c3 c4.1". A server's name stands for all its targets. */
 const char *targets_text(const struct msg_status_r *s, struct slice targets,
                          char ret_text[TARGETS_TEXT_MAX]);
 
@@ -94,6 +96,7 @@ const char *target_condition(const struct rec_target_status *t);
 struct server_row *servers_of(const struct msg_status_r *s, unsigned *ret_count);
 /* Some target of t's server is up. */
 bool server_is_up(const struct msg_status_r *s, const struct rec_target_status *t);
+/* A row of this target alone. */
 struct server_row server_of_target(const struct rec_target_status *t);
 const char *target_admin_name(uint8_t admin);
 

@@ -1,4 +1,4 @@
-/* Temporary names. */
+/* Makes and parses temporary names and marks. See temporary.h. */
 #include "tools/cluster/temporary.h"
 
 #include <inttypes.h>
@@ -41,7 +41,7 @@ static uint64_t start_of(uint32_t pid)
 struct run_id temporary_self(void)
 {
     char boot[64];
-    struct stat st = {0}; /* containers count their processes for themselves */
+    struct stat st = {0}; /* of the pid namespace: each container has its own pids */
     size_t size = read_text("/proc/sys/kernel/random/boot_id", boot, sizeof boot);
     (void)stat("/proc/self/ns/pid", &st);
     uint64_t space = st.st_ino;

@@ -1,5 +1,5 @@
-/* Names that files have until they are complete, and what is known of who left them. Pure, but for
- * temporary_self and temporary_is_running.
+/* Temporary names of incomplete files. A name identifies its run, so that a later run can clean up
+ * after a dead one. Pure, but for temporary_self and temporary_is_running.
  *
  * ".cairn-cp-HOST-PID-START-SERIAL": the run that is at work on the file. HOST stands for this boot
  * of this machine (of this container), so there its process can be looked for. */
@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 enum { TEMPORARY_SIZE = 80 };
-/* Of another machine nobody here knows which processes run: what was not touched for so long is
- * left over. */
+/* The processes of another machine cannot be checked. Its temporary files count as abandoned when
+ * they are unchanged for this long. */
 #define TEMPORARY_FOREIGN_NS (7 * 86400 * INT64_C(1000000000))
 
 struct run_id {
@@ -21,19 +21,19 @@ struct run_id {
 
 /* Of this process. */
 struct run_id temporary_self(void);
-/* Only for a run of this host. */
+/* True if the run's process is alive. Only for a run of this host. */
 bool temporary_is_running(const struct run_id *run);
 
 void temporary_name(const struct run_id *run, uint32_t serial, char ret_name[TEMPORARY_SIZE]);
-/* Whether a name is one of ours, a mark included: then it is no part of the tree. */
+/* True for a temporary name or a mark. Neither is part of the tree. */
 bool temporary_is(const char *name);
 /* Whether the run that made the name is over. changed_ns: when the file was touched last. */
 bool temporary_is_left(const char *name, const struct run_id *self,
                        bool (*is_running)(const struct run_id *), int64_t changed_ns,
                        int64_t now_ns);
 
-/* The mark of a directory that a copy of `source` makes: while it is there, the same copy again
- * goes on in the directory, and does not put a second one into it. */
+/* The name of the mark that a copy of `source` keeps in a new directory until it is complete. A
+ * repeated command finds the mark and resumes, instead of creating a second copy inside. */
 void temporary_mark(const char *source, char ret_name[TEMPORARY_SIZE]);
 bool temporary_is_mark(const char *name);
 

@@ -39,7 +39,7 @@ static int fetch(struct clients *c, struct err_text *why)
     return status ? status : decode_client_list_r(bytes_slice(&c->bytes), &c->list);
 }
 
-/* To be ended in any case. */
+/* Connects, and fetches the clients. The caller calls `end`, also after an error. */
 static int begin(const struct arguments *a, struct clients *c)
 {
     struct err_text why = {""};
@@ -103,7 +103,7 @@ static int print_line(const struct clients *c, const struct msg_client_add_r *r,
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
-/* Where the one directory of a client is, or will be. */
+/* Resolves the path of --only: the parent and name of the export, which may not exist yet. */
 static int find_dir(const struct clients *c, const char *path, struct msg_client_add *ret)
 {
     struct blocking_client *files;
@@ -115,7 +115,7 @@ static int find_dir(const struct clients *c, const char *path, struct msg_client
     size_t at = size;
     while (at > 0 && path[at - 1] != '/')
         at--;
-    bool is_plain = !place_is_dots(path); /* S22: it stands in tables */
+    bool is_plain = !place_is_dots(path); /* no control characters: tables print it (S22) */
     for (size_t i = 0; i < size; i++)
         is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
     if (path[0] != '/' || at == size || size >= sizeof above || !is_plain)
@@ -276,7 +276,7 @@ const struct command command_client_rm = {
 
 /* ---- ls ---- */
 
-/* Of its oldest session, which is the last one to be upgraded; "" = it has none. */
+/* The program of the client's oldest session, which is upgraded last. All zero if it has none. */
 static struct program_info program_of_client(const struct clients *c, const struct uuid *client)
 {
     struct rec_session_info one;
@@ -393,8 +393,8 @@ static bool is_called(const struct rec_session_info *s, const char *word)
            (s->mount.size > 0 && slice_equal(s->mount, slice_str(word)));
 }
 
-/* A number is never a name: a client chooses that, and could shield itself or be hit for another.
- * Returns how many sessions fit. */
+/* Returns how many sessions match `word`. A number never matches a name. A client chooses its name,
+ * and could otherwise pass for another session. */
 static unsigned find_session(const struct clients *c, const char *word,
                              struct rec_session_info *ret_session)
 {

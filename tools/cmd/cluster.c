@@ -183,7 +183,7 @@ const struct command command_token = {
 
 /* ---- join ---- */
 
-/* The word is blanked, because `ps` shows it to everybody (S14). */
+/* The word is blanked, because `ps` shows it to all users (S14). */
 static int read_line(const char *word, struct client_cluster *ret_cluster, struct uuid *ret_client)
 {
     char line[JOIN_LINE_SIZE] = "";
@@ -223,7 +223,8 @@ static int own_has_files(const struct host *h, bool *ret_has_files)
     return code;
 }
 
-/* S24: somebody typed `cluster init` on each machine. */
+/* Sets this machine's own cluster aside, if it has no files and no other servers. The operator may
+ * have run `cluster init` on each machine by mistake (S24). */
 static int give_up_own(const struct host *h, const struct key *own)
 {
     char id[UUID_TEXT_SIZE];
@@ -285,7 +286,7 @@ static int ask_key(const struct client_cluster *line, struct key *ret_key, char 
                                        ret_from, why.text);
 }
 
-/* The list of this machine, which may be newer than the line, and what the line adds. */
+/* Writes this machine's list of metaservers, merged with the addresses of the join line. */
 static int put_list(const struct host *h, const struct client_cluster *line, bool is_known,
                     struct err_text *why)
 {
@@ -302,7 +303,8 @@ static int put_list(const struct host *h, const struct client_cluster *line, boo
     return host_write_list(h, &all, why);
 }
 
-/* `is_known`: it is here already, and this command was broken off, or the key copied by hand. */
+/* Fetches and stores the key. `is_known`: this machine has it already, from an interrupted run or a
+ * copy by hand. */
 static int take_key(const struct host *h, const struct client_cluster *line, bool is_known,
                     struct key *key)
 {
@@ -323,7 +325,7 @@ static int take_key(const struct host *h, const struct client_cluster *line, boo
 
 /* ---- join, as a client ---- */
 
-/* What is here of an earlier run, or of a client that was taken away, is no obstacle. */
+/* Fetches and stores the client's key. It may replace that of an earlier or removed client. */
 static int take_client_key(const struct client_cluster *line, const struct uuid *client,
                            const char *dir)
 {
@@ -346,7 +348,7 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
                                  "this machine is a server of the cluster, and can do all that a "
                                  "client can\n  try: sudo cairn mount " CLIENT_DIR_DEFAULT
                                  " DIRECTORY");
-        /* It would go on with the rights of that one. */
+        /* The running mount would keep the rights of the other client. */
         if (memcmp(&key.client, client, sizeof key.client) != 0 && dir_has_cairn(dir))
             return complain_text(
                 EXIT_REFUSED,
@@ -413,7 +415,7 @@ static int run_join(const struct arguments *a)
     int status = host_key(&key, &why);
     bool is_own = status == 0 && memcmp(&key.cluster, &line.key.cluster, sizeof key.cluster) == 0 &&
                   key_is_server(&key);
-    /* S16: it may have been changed while this machine was away. */
+    /* The cluster's key may have changed while this machine was away (S16). */
     bool is_known = is_own && memcmp(&key.mark, &line.key.mark, sizeof key.mark) == 0;
     if (status != 0 && status != -ERR_NO_ENTRY)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);

@@ -41,7 +41,7 @@ static int fetch(struct policy *p)
     return EXIT_GOOD;
 }
 
-/* Released by the caller when it is EXIT_GOOD. */
+/* Connects, and fetches the policy. After EXIT_GOOD the caller calls policy_end. */
 static int policy_begin(const struct arguments *a, struct policy *p)
 {
     char cluster[CLUSTER_TEXT_MAX];

@@ -92,7 +92,7 @@ static int run_planned(struct plan *p, const char *cluster, bool mirrors)
     code = mirrors ? plan_sync(p) : plan_cp(p);
     if (p->run.count > 0 && (!mirrors || code == EXIT_GOOD)) {
         int worse = run_copy(p->ends.client, &p->run);
-        /* What could not be found is one name of several. */
+        /* If only some sources were bad, the result is partial. */
         code = code != EXIT_GOOD && worse == EXIT_GOOD ? EXIT_PARTIAL
                : worse != EXIT_GOOD                    ? worse
                                                        : code;

@@ -174,7 +174,7 @@ const struct command command_damage_ls = {
 
 /* ---- truncate ---- */
 
-/* NULL: there is none. */
+/* Why the file must not be cut; NULL if it may be. */
 static const char *obstacle_of(const struct damaged_name *name)
 {
     return name->is_removed ? "it is in the trash; restore or purge it"
@@ -194,7 +194,8 @@ static void print_cut(const struct damaged_name *name)
                      (unsigned long long)f->good_size);
 }
 
-/* The operator may have taken long to answer, and somebody may have restored the file meanwhile. */
+/* Checks the file again, and cuts it. A user may have restored it while the command waited for the
+ * operator's answer. */
 static int cut(struct disks *d, const struct damaged_name *name, struct damage *found)
 {
     struct file_report *shown = name->file, now;

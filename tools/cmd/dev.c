@@ -194,7 +194,7 @@ static int start_servers(const struct dev_cluster *c, struct cluster_state *ret_
     return EXIT_GOOD;
 }
 
-/* Files are open in a mount that runs: whoever wants it elsewhere unmounts it first. */
+/* Refuses another mount point while the mount runs, because files may be open in it. */
 static int check_mount(const struct dev_cluster *c, const char *wanted)
 {
     char path[DEV_PATH_MAX];
@@ -365,8 +365,8 @@ static int kill_one(const struct dev_cluster *c, struct dev_daemon d)
     return EXIT_GOOD;
 }
 
-/* All servers at once: nobody gets time to notice. The first pass only stops them. One that is
- * dying could not be found again, so nobody would wait until it has given up its locks. */
+/* Kills all servers so that none sees another die. The first pass sends SIGSTOP, not SIGKILL: the
+ * second could not find a dying process, and so would not wait until its locks are released. */
 static int kill_all(const struct dev_cluster *c)
 {
     int code = EXIT_GOOD;

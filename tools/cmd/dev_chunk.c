@@ -1,4 +1,4 @@
-/* cairn dev add-chunk, remove-chunk: a chunkserver more or less, while the cluster runs. */
+/* cairn dev add-chunk, remove-chunk: add or remove a chunkserver while the cluster runs. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,7 +44,7 @@ static bool all_are_up(const struct view *v)
     return true;
 }
 
-/* It registers by itself; here somebody wants to know that it did. */
+/* Waits until the new chunkserver has registered with the leader. */
 static int wait_until_up(const struct dev_cluster *c, const char *name, const char *address)
 {
     struct view v = {0};
@@ -120,7 +120,7 @@ static int not_drained(const struct dev_cluster *c, const char *name)
                          name, name, c->dir);
 }
 
-/* It stops first: one that runs would register again. */
+/* Stops the chunkserver before it removes it, or it would register again. */
 static int remove_known(const struct dev_cluster *c, struct dev_daemon d, struct view *v,
                         const char *name)
 {

@@ -1,4 +1,4 @@
-/* cairn dev add-meta, remove-meta: a metaserver more or less, while the cluster runs. */
+/* cairn dev add-meta, remove-meta: add or remove a metaserver while the cluster runs. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,7 +56,8 @@ static int run_dev_remove_meta(const struct arguments *a)
     /* Not found: an earlier run was broken off behind the removal. */
     if (code != EXIT_GOOD && code != EXIT_NOT_FOUND)
         return code;
-    /* It may be all that some client knows: until that has learnt better, it names the others. */
+    /* A client may know only this metaserver. Let it run until all have learned the new list from
+     * it. */
     if (dev_daemon_pid(&c, d) != 0)
         (void)sleep(LEARN_S);
     int status = dev_daemon_stop(&c, d, SIGTERM, STOP_LIMIT_MS, &why);

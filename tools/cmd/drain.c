@@ -76,7 +76,7 @@ static int show_plan(struct drain *d)
     return EXIT_GOOD;
 }
 
-/* A bad plan is refused; at a terminal a good one is asked about. */
+/* Refuses a bad plan. At a terminal, asks the operator to confirm a good one. */
 static int decide(struct drain *d)
 {
     bool is_forced = option_given(d->a, "accept-degraded");
@@ -134,7 +134,7 @@ static int start(struct drain *d, uint32_t *ret_job)
     return status == 0 ? EXIT_GOOD : not_started(d, status, &why);
 }
 
-/* A limit on one that runs already. */
+/* Sets the rate limit of a running job. */
 static int set_rate(struct drain *d, uint32_t job)
 {
     struct bytes body = {0};
@@ -146,7 +146,7 @@ static int set_rate(struct drain *d, uint32_t job)
                        : complain_text((enum exit_code)exit_of(status), "--bwlimit: %s", why.text);
 }
 
-/* What is known of one that was there already. */
+/* Prints whether the existing job is paused, or lacks some of the disks. */
 static void say_running(const struct drain *d, FILE *out, const char *name)
 {
     unsigned later = d->set.count - d->running.targets;

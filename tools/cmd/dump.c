@@ -1,4 +1,4 @@
-/* cairn meta dump. */
+/* cairn meta dump: prints a snapshot of the metadata as lines of JSON. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

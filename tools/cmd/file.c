@@ -1,4 +1,4 @@
-/* cairn ls, stat, cat, mkdir, mv: past the mount. */
+/* cairn ls, stat, cat, mkdir, mv: they talk to the cluster directly, not through a mount. */
 #include <errno.h>
 #include <jansson.h>
 #include <stdio.h>

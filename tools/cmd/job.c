@@ -59,7 +59,7 @@ static int run_job_ls(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     do {
-        if (every && isatty(STDOUT_FILENO)) /* before what may be complained about */
+        if (every && isatty(STDOUT_FILENO)) /* clear first, so that an error stays visible */
             (void)printf("\033[H\033[2J");
         (void)fflush(stdout);
         code = listing_fetch(&l);
@@ -192,7 +192,8 @@ static int change(struct listing *l, const char *word, enum job_action action, u
         return code;
     if (!job_find(&l->jobs, number, &job))
         return no_job(word);
-    /* Not an error for the leader; but who was drained then may be drained by another job now. */
+    /* The leader would accept it. But another job may drain these targets now, so the usual text
+     * would mislead. */
     if (action == JOB_CANCEL && job.state == JOB_CANCELLED)
         return complain_text(EXIT_NOTHING, "%.40s was cancelled before: nothing to do", word);
     encode_job_set(

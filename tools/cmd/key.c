@@ -66,7 +66,8 @@ static bool next_server(struct slice *metas, struct slice *targets, struct serve
     return true;
 }
 
-/* S47: a server that is away or forgotten may answer at its address, in a thief's hands. */
+/* Yields only servers that are up. An absent or forgotten one may be stolen and still answer at its
+ * address. It must not get the new key (S47). */
 static bool next_connected(struct slice *metas, struct slice *targets, struct server *ret)
 {
     while (next_server(metas, targets, ret))
@@ -75,7 +76,7 @@ static bool next_connected(struct slice *metas, struct slice *targets, struct se
     return false;
 }
 
-/* Until it has written them down. `is_first`: as in the message take_keys. */
+/* Sends the keys until the server has stored them. `is_first`: as in the message take_keys. */
 static int give(const struct server *s, const struct keys *keys, bool is_first,
                 struct err_text *why)
 {
@@ -148,7 +149,7 @@ static int show_hosts(const struct change *c)
                : EXIT_GOOD;
 }
 
-/* Both keys to each server that was listed as connected. */
+/* Sends both keys to each server that was listed as connected. */
 static int begin(const struct change *c)
 {
     struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
@@ -172,7 +173,7 @@ static int begin(const struct change *c)
     return EXIT_GOOD;
 }
 
-/* Who does not answer now hears of it from the next server that it calls. */
+/* Ends the old key. A server that does not answer learns it from the next server that it calls. */
 static int end(const struct change *c)
 {
     const struct keys keys = {.first = c->keys.first};
@@ -189,8 +190,8 @@ static int end(const struct change *c)
 
 /* ---- the clients ---- */
 
-/* One that was not connected at the beginning gets its key when the command is typed again. Only a
- * person can say that nobody waits for it. */
+/* Waits until the clients have their new keys. One that was not connected at the start gets its key
+ * in the next run. Only the operator may decide to continue without it. */
 static int wait_for_clients(struct change *c, bool asks)
 {
     uint64_t end_ms = loop_now_ms() + CLIENTS_MS;
@@ -226,7 +227,7 @@ static int wait_for_clients(struct change *c, bool asks)
 
 /* ---- the command ---- */
 
-/* What an earlier run has begun goes on. */
+/* Makes the new key, or takes that of an unfinished earlier run. */
 static int find_keys(struct change *c, const char *cluster)
 {
     struct err_text why = {""};

@@ -1,4 +1,4 @@
-/* cairn file locate. */
+/* cairn file locate: shows the disk and the state of each copy of a file's chunks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>

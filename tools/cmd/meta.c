@@ -26,7 +26,8 @@ static const char *role_name(uint8_t role)
     return role <= MEMBER_LEADER ? names[role] : "?";
 }
 
-/* A learner follows, and decides nothing; so does one that lost its past, until it caught up. */
+/* A learner does not vote. Nor does a joining member, which lost its state, until it has caught
+ * up. */
 static const char *role_of(const struct member *m)
 {
     return m->is_joining ? "joining" : m->is_voter ? role_name(m->said.role) : "learner";

@@ -139,8 +139,9 @@ static int save(struct backup *b, struct err_text *why)
 
 /* ---- older ones ---- */
 
-/* One with a higher index knows more than the cluster does now: that was founded anew by mistake,
- * or put back. Its daily backups must not push out the one that can mend this. */
+/* True for another backup of this cluster that --keep may remove. A backup with a higher index
+ * stays: the cluster was then founded anew by mistake, or rolled back, and that backup can mend
+ * it. */
 static bool is_superseded(const struct backup *b, const char *name)
 {
     char *end;

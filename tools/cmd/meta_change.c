@@ -1,4 +1,4 @@
-/* cairn meta add, remove. */
+/* cairn meta add, remove: their arguments. tools/cluster/meta_change.h does the work. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* cairn meta recover --force-new-cluster: the majority is lost for good. Looks, warns, asks, and
- * has the daemon's own program do it. */
+/* cairn meta recover --force-new-cluster, for a majority that is lost for good. Inspects one
+ * metaserver's directory, warns and asks the operator, and runs cairn-metaserver to recover it. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -21,7 +21,7 @@
 
 #include "common/base/banned.h"
 
-/* Which directory, and whose. */
+/* The metaserver to recover, and what its directory holds. */
 struct recovery {
     char config[DEV_PATH_MAX + 64];
     bool is_dev;
@@ -78,7 +78,7 @@ static void run_daemon(const char *config, bool is_confirmed, struct said *ret_s
     (void)close(err);
 }
 
-/* What it says to a person, without the lines of its log. */
+/* The daemon's last error message, without the lines of its log. */
 static const char *reason_of(struct said *said)
 {
     static const char mark[] = "cairn-metaserver: ";
@@ -134,7 +134,8 @@ static void print_found(const struct recovery *r)
         printf("  it had LOST ITS STATE and was being refilled: any other directory is better\n");
 }
 
-/* Another one that lives holds more than a memory of it, and would be the second cluster. */
+/* Refuses if another metaserver answers. It may hold newer entries, and could form a second
+ * cluster. */
 static int ask_others(const struct recovery *r)
 {
     const struct recover_survey *s = &r->found;
@@ -177,7 +178,8 @@ static int ask_others(const struct recovery *r)
                      answering);
 }
 
-/* Those of a dev cluster that hang do not answer either. */
+/* Refuses while a metaserver of a dev cluster has a process. ask_others would miss one that
+ * hangs. */
 static int refuse_running(const struct recovery *r)
 {
     for (unsigned i = 0; r->is_dev && i < r->dev.meta_count; i++) {

@@ -19,7 +19,7 @@
 
 #define HOST_CONFIG CLIENT_DIR_DEFAULT "/metaserver.conf"
 
-/* It prints what it finds, and why it refuses. */
+/* Runs cairn-metaserver --restore, which prints its own findings and errors. */
 static int run_daemon(const struct arguments *a, const char *config)
 {
     char program[DEV_PATH_MAX + 64];
@@ -80,7 +80,8 @@ static int restore_dev(const struct arguments *a)
 
 /* ---- this machine ---- */
 
-/* Of a server that had no metaserver. The configuration is last: it shows that this was done. */
+/* Writes the files for a server that had no metaserver. The configuration is last: it shows that
+ * this was done. */
 static int become_metaserver(const struct host *h, struct err_text *why)
 {
     struct client_cluster own = {.count = 1};

@@ -1,4 +1,4 @@
-/* cairn mount, cairn umount. */
+/* cairn mount runs cairn-mount. cairn umount waits for unwritten changes, and unmounts. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -34,8 +34,9 @@ const struct command command_mount = {
     .options = {{"options", 'o', OPTION_VALUE, "OPTIONS", "mount options; see cairn-mount --help"}},
 };
 
-/* The process of the mount may be killed as soon as the unmount has returned, with its container
- * (L29). fuse/umount.fuse.cairn does the same where this program is not installed. */
+/* Waits until the mount has sent all changes. Its process may be killed as soon as the unmount has
+ * returned, with its container (L29). fuse/umount.fuse.cairn does the same where this program is
+ * not installed. */
 static int write_out(const char *dir)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -29,7 +29,7 @@ static int check_removable(const char *word)
                                                          : EXIT_GOOD;
 }
 
-/* Finds one word's entry; there is none for what is not there and need not be. */
+/* Adds one argument to run->tops. With --force, a missing name is skipped. */
 static int find(const struct arguments *a, const struct ends *e, const struct place *place,
                 const char *word, struct run *run)
 {

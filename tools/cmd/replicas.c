@@ -1,5 +1,5 @@
-/* cairn replicas: how many copies directories and files have, and changing it. What is there
- * already is changed by a job of the service, which goes on without this process. */
+/* cairn replicas: how many copies directories and files have, and changing it. A job of the leader
+ * changes existing files, and continues without this process. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@
 
 enum {
     COPIES_MOST = 5,
-    MOMENT_MS = 3000, /* small files are done in it */
+    MOMENT_MS = 3000, /* the wait without --wait; enough for small files */
 };
 
 /* ---- set ---- */
@@ -64,8 +64,8 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                        : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
 }
 
-/* Data that is there, and what is in a directory, takes a job; all else changes at once. A file
- * that is being written waits in a job, too. */
+/* A file that has data or is being written needs a job, and so does -r. All else changes at
+ * once. */
 static int set_path(struct blocking_client *b, const struct change *c, const char *path)
 {
     struct wire_attr attr;
@@ -140,7 +140,8 @@ struct view {
     json_t *list; /* NULL: the table */
 };
 
-/* The highest directory from which the number can have come: on the way to it all have the same. */
+/* Finds the highest ancestor from which the replicas can be inherited: all names from it down to
+ * `path` have the same number. */
 static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
                        char ret_origin[PATH_MAX])
 {

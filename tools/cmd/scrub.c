@@ -1,4 +1,4 @@
-/* cairn scrub. */
+/* cairn scrub: has targets scrub at full speed. With --wait it then checks all files. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -49,7 +49,8 @@ static int choose(struct disks *d, const struct arguments *a, struct rounds *ret
     return status;
 }
 
-/* A server that has restarted may have done so before it had saved our wish. */
+/* Starts or polls one target's scrub. Starts it again if the server restarted before it had saved
+ * the request. */
 static int ask(struct disks *d, void *arg)
 {
     struct round *r = arg;

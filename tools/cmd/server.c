@@ -63,7 +63,7 @@ static int activate(const struct order *o, struct err_text *why)
     return admin_do(o->client, MSG_target_admin, &body, why);
 }
 
-/* A drain that runs is that job's. */
+/* Prints why the leader refused. If a job drains the targets, it names that job. */
 static int admin_refused(const struct order *o, int status, const char *what,
                          const struct err_text *said)
 {
@@ -292,7 +292,7 @@ static const char *gone_thing(const struct order *o)
     return strcmp(o->noun, "target") == 0 ? "disk" : "machine";
 }
 
-/* Another drain, or giving it up, would undo the one that runs. */
+/* Refuses a removal during a drain. It advises only to let that job finish. */
 static int remove_too_early(const struct order *o, const struct drain_found *drain)
 {
     char name[JOB_NAME_MAX];
@@ -399,7 +399,7 @@ static int count_last_copies(const struct order *o, uint64_t *ret_shards, struct
     return status;
 }
 
-/* What it means, before it is asked: how much is really lost. */
+/* Tells the operator how much would be lost, before the confirmation. */
 static int warn_of_loss(const struct order *o)
 {
     char slots[TEXT_SIZE], last[TEXT_SIZE];
@@ -431,7 +431,7 @@ static int warn_of_loss(const struct order *o)
     return EXIT_GOOD;
 }
 
-/* Of a server that is up a dead disk can be given up alone. */
+/* Refuses to forget a server that is up. Names a dead disk of it, which can be forgotten alone. */
 static int forget_refused(const struct order *o)
 {
     char name[TARGET_NAME_MAX], dead[2 * TARGET_NAME_MAX] = "";

@@ -205,7 +205,7 @@ static int take_sample(struct top *t, struct err_text *why)
     return admin_sessions(t->client, &t->now.bytes, &t->now.list, why);
 }
 
-/* One that repeats outlasts the time without a leader. */
+/* Samples and prints. When it repeats, it continues through a time without a leader. */
 static int follow(struct top *t)
 {
     struct err_text why = {""};

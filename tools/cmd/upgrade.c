@@ -80,7 +80,7 @@ static int take_survey(struct blocking_client *client, struct survey *ret, struc
     return result;
 }
 
-/* The highest level that some server knows, or with `of_all` that all know that are heard. */
+/* The highest level that some server knows; with `of_all`, that all heard servers know. */
 static unsigned level_of_servers(const struct survey *s, bool of_all)
 {
     unsigned level = 0;

@@ -1,7 +1,8 @@
-/* Owner, mode, ACLs, other extended attributes and times of a copy.
+/* Gives a copy the owner, mode, ACLs, other extended attributes and times of its source.
  *
- * A new owner clears the set-id bits and the capability, and taking an ACL away leaves its mask as
- * the group's rights: so the owner comes first, the mode after an ACL went once more. */
+ * The order matters. A change of owner clears the set-id bits and the capability, so the owner
+ * comes first. Removing an ACL leaves its mask as the group's rights, so the mode is then set
+ * again. */
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,13 +15,13 @@ static bool is_acl(const char *name)
     return strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
 }
 
-/* Where a file system does not know them, or an administrator does not allow them, it is said once,
- * and all else is copied. */
+/* Sets or removes one attribute. If the target does not support or allow it, the copy warns once
+ * and continues. */
 static int set_one(struct bulk_copy *c, const struct node *to, const char *name, struct slice value)
 {
     int status = to->dir->side->ops->set_xattr(to, name, value);
     if (status == -ERR_NO_SPACE)
-        return -ERR_RANGE; /* it is full of attributes: no reason to end the copy */
+        return -ERR_RANGE; /* no room for more attributes; the disk may not be full */
     if (status != -ERR_NOT_SUPPORTED && status != -ERR_PERMISSION && status != -ERR_ACCESS)
         return status;
     if (!c->has_told_xattrs)
@@ -54,7 +55,8 @@ static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct 
     return status;
 }
 
-/* S44: only a file that this run has written gets capabilities. */
+/* True if an existing file would gain a capability. Only a file that this run has written may: a
+ * user could have prepared the other's contents (S44). */
 static bool gains_capability(const struct xattrs *want, const struct xattrs *have,
                              const struct node *to)
 {

@@ -1,5 +1,6 @@
-/* The side of a cluster: the calls of client/api/client.h, as a task waits for them. Directories
- * and files are known by their inode, so neither the length nor the depth of a path matters. */
+/* The cluster as a side of a copy (side.h). Each operation calls client/api/client.h, and its task
+ * waits for the reply. Files and directories are addressed by inode, so the length and depth of a
+ * path do not matter. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -320,7 +321,8 @@ static void on_copies(void *arg, int status, const struct wire_attr *attr, const
     answered(arg, status);
 }
 
-/* Only an empty file that nobody has open can be given another number of copies at once. */
+/* Sets the replicas of a new file. That takes effect at once only on an empty file that is not
+ * open, so this closes and reopens it. */
 static int set_copies(struct dir *d, uint8_t copies, struct client_opened *opened)
 {
     const struct side *side = d->side;
@@ -353,7 +355,7 @@ static int cluster_create(struct dir *d, const char *name, uint8_t copies,
     return 0;
 }
 
-/* What was read with one request is of one moment, and so needs no second look. */
+/* A single read returns the data of one moment, so such a file needs no second check. */
 static int cluster_look_again(struct side_file *f, struct entry *ret_now)
 {
     struct client_opened opened;
@@ -440,7 +442,8 @@ static int extend(struct side_file *f, uint64_t size)
     return status;
 }
 
-/* A quota counts sizes. Without this, many files would share its last bytes, and none arrive. */
+/* Extends the file first, because a quota counts sizes. Otherwise many files would share the
+ * quota's last bytes, and none would complete. */
 static int cluster_reserve(struct side_file *f, uint64_t size)
 {
     return f->has_quota && size > RESERVED_MIN ? extend(f, size) : 0;

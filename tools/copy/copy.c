@@ -1,4 +1,4 @@
-/* A copy from its first name to its end, and what went wrong in it. */
+/* Drives one run of the engine (copy.h) through its phases, and records its failures. */
 #include "tools/copy/copy.h"
 
 #include <stdio.h>
@@ -51,7 +51,7 @@ void copy_release(struct bulk_copy *c)
     free(c->failures);
 }
 
-/* ---- what is told ---- */
+/* ---- failures and notices ---- */
 
 static char *path_text(const struct dir *dir, const char *name)
 {
@@ -85,7 +85,7 @@ void copy_stop(struct bulk_copy *c, int status)
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status)
 {
     if (c->over)
-        return;                                             /* what was under way ends with it */
+        return;                                             /* a result of the stop */
     if ((c->failure_count & (c->failure_count - 1)) == 0) { /* full: it doubles */
         size_t capacity = c->failure_count ? 2 * c->failure_count : 1;
         c->failures = xrealloc(c->failures, capacity * sizeof *c->failures);
@@ -167,8 +167,7 @@ static int compare_sizes(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* The smallest first and one at a time: what fits arrives. After the first that does not, there is
- * no use in trying larger ones. */
+/* One at a time, the smallest first. After the first failure the larger files are not tried. */
 void copy_full_again(struct bulk_copy *c)
 {
     struct job **jobs = calloc(c->full_count + 1, sizeof *jobs);
@@ -203,8 +202,8 @@ bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name)
     return has_met;
 }
 
-/* Two directories with one name at the target become one, and so may what is copied as
- * "DIRECTORY/." and its neighbours: the second finds what the first has made. */
+/* True if source `i` may merge with an earlier one: both have the same target name, or one is
+ * written as "DIRECTORY/.". */
 static bool is_second(const struct copy_top *tops, size_t i)
 {
     for (size_t other = 0; other < i; other++)
@@ -214,7 +213,8 @@ static bool is_second(const struct copy_top *tops, size_t i)
     return false;
 }
 
-/* Names of a list that were nowhere: a slip in it must not pass for a copy. */
+/* Reports listed names that the source lacks. A typing error in the list must not look like
+ * success. */
 static void tell_missing(struct bulk_copy *c, const struct copy_top *top)
 {
     size_t cursor = 0;

@@ -1,9 +1,11 @@
-/* The engine of `cairn cp` and `cairn sync`: makes names of one side be as they are on another.
+/* The engine of `cairn cp`, `sync` and `rm`: makes names at the target equal to those of the
+ * source. In this room "target" is the destination of the copy, and a "job" is the work on one
+ * name.
  *
- * Directories are listed and compared by up to 16 tasks while up to `at_once` files are under way.
- * What a directory is when all is in it is set at its end, from the deepest up. A file is written
- * under a temporary name and gets its own when it is complete and safe, so whatever ends a run
- * leaves whole files only, and the next run goes on with the rest. */
+ * Up to 16 tasks (task.h) list and compare directories, while others copy files. A directory gets
+ * its attributes when its contents are complete, the deepest first. A file gets its final name only
+ * when it is complete and durable. So an interrupted run leaves only whole files under their names,
+ * and the next run copies the rest. */
 #ifndef CAIRN_TOOLS_COPY_COPY_H
 #define CAIRN_TOOLS_COPY_COPY_H
 
@@ -19,7 +21,7 @@ enum {
 };
 
 struct copy_options {
-    bool mirrors; /* sync: what is not in the source goes, what is of another kind is replaced */
+    bool mirrors; /* sync: remove what the source lacks, replace names of another type */
     bool dry_run, checksum, verify, ignore_existing, update, delete_excluded, verbose, quiet;
     unsigned at_once;
     uint64_t bytes_per_second; /* 0 = no limit */
@@ -42,13 +44,13 @@ struct copy_counts {
     bool is_listing; /* more may be found */
 };
 
-/* A directory of the source and the one that becomes like it. */
+/* A source directory and its counterpart at the target. */
 struct pair {
     struct pair *parent;
     struct dir *from;       /* NULL: all that is in `to` is removed, and then the directory */
     struct dir *to;         /* NULL: a dry run, and nothing is there */
-    struct entry like, now; /* what it shall be; what it is at the target */
-    size_t pending;         /* what is in it and not finished yet, and whoever lists it */
+    struct entry like, now; /* attributes of the source; current ones of the target */
+    size_t pending;         /* unfinished names in it, plus 1 while it is listed */
     char *path;             /* below the top, for patterns; NULL when there are none */
     char *mark;             /* a file in it that says it is not complete; NULL = none */
     struct job *then;       /* begins when the directory is removed: something takes its place */
@@ -59,18 +61,18 @@ struct pair {
     bool has_excluded; /* patterns leave out some of what is in it, so it stays */
 };
 
-/* One name to deal with. */
+/* The work on one name: to copy, update or remove it. */
 struct job {
     struct list node;
     struct pair *in;       /* counts it as pending */
     struct entry from, to; /* mode 0: there is none */
-    struct job *then;      /* of a removal: takes the place */
-    char *mark;            /* for the pair that it becomes */
+    struct job *then;      /* of a removal: the job that then takes the name */
+    char *mark;            /* of a directory: passed on to its pair */
     bool was_full;         /* there was no space for it once */
-    bool is_last_try;      /* to get it into a quota */
+    bool is_last_try;      /* if a quota refuses it again, it fails */
     bool has_arrived;      /* the target has its contents already */
     bool is_unread;        /* it failed because of the source */
-    char *target;          /* the name there; mostly the same */
+    char *target;          /* the name at the target; usually equal to `name` */
     char name[];
 };
 
@@ -86,7 +88,7 @@ struct bulk_copy {
     struct copy_counts counts;
     struct run_id run;
     uint32_t serial; /* of temporary names */
-    int over;        /* a negated err: nothing new is begun */
+    int over;        /* why the run stops, a negated err; 0 = it continues */
 
     /* jobs (jobs.c) */
     struct list dirs, files;
@@ -96,7 +98,7 @@ struct bulk_copy {
     struct task_line room;
     struct task *main;
 
-    /* complete files that are not safe yet (settle.c) */
+    /* complete files that are not durable yet (settle.c) */
     struct list finished;
     unsigned finished_count, finished_max;
     uint64_t finished_since_ms;
@@ -107,11 +109,11 @@ struct bulk_copy {
     /* files with several names (links.c) */
     struct map groups, claims;
 
-    /* Several sources become one directory: the names that are there from this run. */
+    /* Several sources merge into one directory. `met` holds the target names used so far. */
     bool is_merging;
     struct map met;
 
-    /* what goes when all is copied (remove.c) */
+    /* victims: names to remove when all is copied (remove.c) */
     struct list victims;   /* jobs */
     uint64_t target_count; /* names seen at the target */
     bool is_counting;
@@ -119,8 +121,8 @@ struct bulk_copy {
     uint64_t harmless;  /* of counts.failed: no old name can be the only copy because of these */
     bool source_failed; /* what could not be read is not missing */
 
-    uint64_t paced_us; /* when the next bytes may go, by the limit */
-    struct list full;  /* jobs that there was no space for: once more at the end */
+    uint64_t paced_us; /* when the rate limit allows the next bytes */
+    struct list full;  /* jobs that found no space; retried at the end */
     unsigned full_count;
     struct list over_quota;  /* jobs that a quota has refused (over_quota.c) */
     struct map budgets;      /* quota -> struct quota_budget */
@@ -135,67 +137,72 @@ struct bulk_copy {
 void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options,
                const struct shares *shares);
 void copy_release(struct bulk_copy *c);
-/* One name to copy; without `from` it is removed. "" for both names: what is in the directory
- * `from` goes into `to`. The mark, or NULL, is put into a directory that has to be made, until all
- * is in it.
- */
+/* One name from the command line: it is copied, or removed if `from` is NULL. If both names are "",
+ * the contents of `from` go into `to`. If the copy must create the directory, it keeps `mark` (or
+ * NULL) in it until it is complete. */
 struct copy_top {
     struct dir *from, *to; /* held until the copy is released */
     const char *name, *target, *mark;
     uint32_t mode; /* of what is copied or removed, when the command was checked; 0 = any */
 };
-/* In a task. Returns when all is done, or c->over is set and nothing is under way any more: 0, or
- * -ERR_REFUSED when too much would have been removed. */
+/* Runs the copy; call it in a task. Returns when all is done, or when c->over is set and all jobs
+ * have ended: 0, or -ERR_REFUSED if too much would have been removed. Failed names are in
+ * c->failures. */
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count);
-/* No more is begun, what is under way ends soon. The first reason counts. */
+/* Stops the run: no new job begins, and running jobs end soon. The first status is kept. */
 void copy_stop(struct bulk_copy *c, int status);
+/* Records a failed name. An error that would hit all other names, too, stops the run. */
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status);
 /* Tries the files once more for which there was no space, and waits for them. */
 void copy_full_again(struct bulk_copy *c);
-/* Removes what did not become a copy for this reason. */
+/* Removes the temporary name of a copy that failed with `status`. */
 void copy_discard(struct dir *d, const char *temporary, int status);
-/* What should be known, and is no failure. */
+/* Print a notice that is not a failure, unless the run is quiet. copy_note adds a path. */
 void copy_say(const struct bulk_copy *c, const char *text);
 void copy_note(struct bulk_copy *c, const struct dir *dir, const char *name, const char *text);
-/* Where several sources become one directory: whether an earlier one had this name there, too. It
- * is remembered for the next. */
+/* For merged sources: records the name in `to`. True if an earlier source has used it. */
 bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name);
-/* A line for a person who asked for one per file. */
+/* Print `what` and the path, if the run is verbose. */
 void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir, const char *name);
 void copy_tell(struct bulk_copy *c, const char *what, const struct job *j);
 
 /* ---- jobs.c ---- */
+/* Creates a job, which `in` counts as pending until job_end. Copies the names and entries. */
 struct job *job_new(struct pair *in, const char *name, const char *target, const struct entry *from,
                     const struct entry *to);
+/* Queues the job, and starts another task if the limit allows. */
 void job_add(struct bulk_copy *c, struct job *take_job);
-/* The name is dealt with, well or not; its directory may be complete now. */
+/* Frees the job, and records its failure if `status` is not 0. That may complete its directory. */
 void job_end(struct bulk_copy *c, struct job *take_job, int status);
-/* A directory lost one of its pending names. */
+/* Lowers p->pending. At 0 it finishes the directory, frees the pair, and leaves its parent. */
 void pair_leave(struct bulk_copy *c, struct pair *p);
-/* Waits while there is more than enough to do. */
+/* Waits while the queue of files is full. */
 void jobs_wait_room(struct bulk_copy *c);
 /* Waits until nothing is under way. */
 void jobs_wait(struct bulk_copy *c);
 
 /* ---- directory.c ---- */
-/* Compares a name of the source with what is there, and deals with it or adds it to the jobs. */
+/* Compares a source name with the target's. Ends the job at once, or queues it. */
 void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job);
+/* Runs the job of a directory: lists both sides, and queues the jobs of its contents. */
 void copy_dir(struct bulk_copy *c, struct job *take_job);
-/* Attributes, when all is in it. */
+/* Removes the mark and sets the directory's attributes, after its contents. */
 void copy_dir_end(struct bulk_copy *c, struct pair *p);
 
 /* ---- file.c ---- */
-/* Everything but directories. */
+/* Runs the job of any name that is not a directory. */
 void copy_name(struct bulk_copy *c, struct job *take_job);
 /* Whether the file at the target may be a copy already, as far as the two entries tell. */
 bool copy_may_keep(const struct job *j);
-/* Its data, link or device is new. */
+/* Counts the name as copied, and its directory as changed. */
 void copy_name_made(struct bulk_copy *c, struct job *j);
-/* It is there under its name as `made`, or not. */
+/* Ends the job, or keeps it for a retry if space or quota was short. With status 0, `made` is the
+ * entry at the target. */
 void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry *made, int status);
+/* Makes the next temporary name of this run. */
 void copy_temporary(struct bulk_copy *c, char ret_name[TEMPORARY_SIZE]);
-/* What may be over in a moment: another client's write, a session or a server that was lost. Such a
- * step is tried once more. */
+/* True if the error may be transient: another client's write, or a lost session or server. The
+ * caller then retries once. */
 bool copy_may_pass(int status);
 
 /* A file that is not complete: under a temporary name, or without one. */
@@ -205,47 +212,49 @@ struct new_file {
     struct side_file *file;
     struct entry made;
 };
-/* `old`: what it will replace. `size`: how large it will be, or more. */
+/* Creates the file. `old`: the entry that it will replace. `size`: an upper bound of its size. */
 int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old, uint64_t size,
                    struct new_file *n);
-/* Closes the file and gives it its name, or removes it when `status`, which is returned, is bad. */
+/* Gives the file its name if `status` is 0, else removes it. Closes it. Returns the first error. */
 int new_file_end(struct new_file *n, const char *name, int status);
 
 /* ---- data.c ---- */
+/* Copies entry->size bytes, and keeps holes. COPY_CHANGED: the source has become shorter. */
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
 /* Compares the first `size` bytes. It skips what is a hole in both files; a hole equals zeros.
  * COPY_DIFFERS when they differ or one is shorter, else the error of a read. */
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other,
                  uint64_t size);
-/* Waits until so many bytes more keep to the limit. */
+/* Counts `bytes` against the rate limit, and sleeps as long as the limit requires. */
 void copy_pace(struct bulk_copy *c, uint64_t bytes);
 
 /* ---- attributes.c ---- */
-/* Makes those of `to` as `from` has them; `from_node` is asked for extended ones.
- * -ERR_STALE_HANDLE: that cannot be done to this file, and a new copy must take its place. */
+/* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
+ * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
 
 /* ---- settle.c ---- */
-/* A complete file that waits under a temporary name. Takes job and file. Waits while there are
- * finished_max of them. */
+/* Queues a complete file, to be synced and then renamed. Waits while the queue has finished_max
+ * files. */
 void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made);
-/* Makes them safe when there are many, when they wait long, or when nothing else is to do. */
+/* Starts to sync the queue if it is full, if it has waited a second, or if no job runs. */
 void settle_check(struct bulk_copy *c);
-/* New names in the directory are made safe by settle_end. */
+/* Records that the directory has new names. settle_end makes them durable. */
 void settle_names_later(struct bulk_copy *c, struct dir *d);
 int settle_end(struct bulk_copy *c);
 
 /* ---- links.c ---- */
 enum link_answer { LINK_COPY, LINK_DONE, LINK_WAITS };
-/* Of a file with several names: the first one is copied. The others wait for it (the job is kept)
- * and become links. */
-/* In a dry run the others count as done. */
+/* Decides about one name of a file with hard links. LINK_COPY: the caller copies it. LINK_DONE: it
+ * is a link to the first copy. LINK_WAITS: that copy is under way; links_end requeues the job. */
+/* A dry run does not call it. */
 enum link_answer links_begin(struct bulk_copy *c, struct job *j);
-/* The file is there under its name, or not. */
+/* Records the result of a LINK_COPY, and requeues the jobs that waited for it. */
 void links_end(struct bulk_copy *c, const struct job *j, const struct entry *made, int status);
-/* Whether the name at the target is one of a file that belongs to another source file. */
+/* True if the target name is a hard link to the copy of another source file. The first source file
+ * to ask claims the target file. */
 bool links_is_taken(struct bulk_copy *c, const struct job *j);
 void links_release(struct bulk_copy *c);
 
@@ -264,14 +273,14 @@ void over_quota_again(struct bulk_copy *c, bool has_more_room);
 void over_quota_release(struct bulk_copy *c);
 
 /* ---- remove.c ---- */
-/* A name that the source does not have; goes at the end. `then` takes its place, or is NULL. */
+/* Records a victim: a target name to remove at the end. `take_then`, or NULL, takes its place. */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
                   struct job *take_then);
-/* What was collected goes, unless a copy has failed, or it is more than it may be: -ERR_REFUSED. */
+/* Removes the victims, unless a copy has failed. -ERR_REFUSED: they are too many. */
 int remove_all(struct bulk_copy *c);
-/* One name that is no directory. */
+/* Removes one name that is not a directory. */
 void remove_name(struct bulk_copy *c, struct job *take_job);
-/* All that was in it is gone, or not. */
+/* Finishes the removal of a directory, after the jobs of its contents have ended. */
 void remove_dir_end(struct bulk_copy *c, struct pair *p);
 
 #endif

@@ -1,5 +1,5 @@
-/* The bytes of a file: large ones in several stretches at once, which are chunks of the cluster and
- * so lie on different servers. Pieces of zeros become holes. */
+/* Copies and compares the contents of files. A large file is copied in several stretches at once.
+ * Each stretch is one chunk, so the load spreads over the servers. Pieces of zeros become holes. */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -10,8 +10,8 @@
 
 enum {
     STRETCHES_AT_ONCE = 8,
-    PACE_AHEAD_US = 100000, /* bytes may go so much before their time: no wait for each piece */
-    PACE_LOOK_MS = 200,     /* so soon a signal is noticed */
+    PACE_AHEAD_US = 100000, /* allowed lead over the limit; saves a sleep per piece */
+    PACE_LOOK_MS = 200,     /* longest sleep, so that a signal is noticed */
 };
 
 /* ---- the limit ---- */
@@ -24,7 +24,7 @@ void copy_pace(struct bulk_copy *c, uint64_t bytes)
     if (c->paced_us < now)
         c->paced_us = now;
     c->paced_us += (uint64_t)((double)bytes * 1e6 / (double)c->options.bytes_per_second);
-    uint64_t mine = c->paced_us; /* others come behind it */
+    uint64_t mine = c->paced_us; /* other tasks advance paced_us while this one sleeps */
     while (!c->over && (now = loop_now_us()) + PACE_AHEAD_US < mine) {
         uint64_t ms = (mine - now - PACE_AHEAD_US) / 1000 + 1;
         task_sleep_ms(c->tasks, ms < PACE_LOOK_MS ? ms : PACE_LOOK_MS);
@@ -182,7 +182,7 @@ int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *o
                                {.file = other, .block = buf_create(SIDE_PIECE)}};
     int status = 0;
     for (uint64_t at = 0; at < size && status == 0; at += SIDE_PIECE) {
-        if (size - at > SIDE_PIECE) /* else to read it costs no more than to ask */
+        if (size - at > SIDE_PIECE) /* for one piece, a read is as cheap as a seek */
             status = skip_holes(both, size, &at);
         size_t want = size - at < SIDE_PIECE ? (size_t)(size - at) : SIDE_PIECE;
         if (status == 0)

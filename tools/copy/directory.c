@@ -1,6 +1,5 @@
-/* One directory: opens or makes its counterpart, compares what is in both, and hands on what
- * differs.
- */
+/* Copies one directory: opens or creates its counterpart, compares both listings, and queues a job
+ * for each difference. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,8 +12,9 @@
 
 /* ---- the directory at the target ---- */
 
-/* Under another name until the mark is in it: a run that dies in between leaves no directory that
- * the next one would take for somebody else's. The mark is a link, whose text tells what it is. */
+/* Creates a directory with its mark, under a temporary name first. Otherwise a run that dies in
+ * between would leave a directory that the next run does not recognize as its copy. The mark is a
+ * symbolic link whose text explains it. */
 static int make_marked(struct bulk_copy *c, const struct job *j, struct entry *ret_made)
 {
     char temporary[TEMPORARY_SIZE];
@@ -52,8 +52,8 @@ static int open_for_owner(struct dir *to, const char *name, struct entry *now)
     return status;
 }
 
-/* When a session is lost nobody knows whether what it asked for was done: the directory is there,
- * or not. One that somebody else has just made is as good. */
+/* Creates the target directory. After a lost session (-ERR_IO) the outcome is unknown, so this
+ * looks before it retries. A directory that another process has just created is as good. */
 static int make_dir(struct bulk_copy *c, struct job *j, bool *ret_new)
 {
     struct dir *to = j->in->to;
@@ -139,7 +139,7 @@ static bool takes(const struct bulk_copy *c, const struct pair *p, const struct 
     return is_taken;
 }
 
-/* Nothing is to be sent or asked. */
+/* True if the two entries alone show that the file needs no work. */
 static bool is_same(const struct bulk_copy *c, const struct pair *p, const struct entry *from,
                     const struct entry *to)
 {
@@ -159,7 +159,7 @@ static void meet_dir(struct bulk_copy *c, struct job *j)
         job_add(c, j);
         return;
     }
-    /* Never through a link: a copy would get where nobody meant it to. */
+    /* Never follow a symbolic link at the target: the copy could land outside the tree. */
     if (c->options.mirrors)
         job_add(c, j); /* which replaces it */
     else
@@ -204,8 +204,8 @@ static void only_there(struct bulk_copy *c, struct pair *p, const struct listed 
         remove_later(c, p, one, NULL);
 }
 
-/* What dead runs left is removed, and what is not part of a tree is taken off its list. A mirror
- * completes whatever copy was begun there. */
+/* Drops temporary names and marks from the listing. At the target it also removes the temporary
+ * names of dead runs. `sync` removes all marks, too, because it completes the directory. */
 static void take_temporaries_off(struct bulk_copy *c, struct pair *p, bool is_target,
                                  struct names *n)
 {
@@ -331,7 +331,7 @@ void copy_dir_end(struct bulk_copy *c, struct pair *p)
         p->is_changed = true;
     }
     if (p->is_changed)
-        to.entry.mtime_ns = INT64_MIN; /* what was done in it has changed it */
+        to.entry.mtime_ns = INT64_MIN; /* the copy changed its mtime: force an update */
     if (status == 0)
         status = copy_attributes(c, &from, &to);
     if (status == -ERR_IO) /* as in make_dir */

@@ -1,4 +1,4 @@
-/* What the words of a command mean. */
+/* Resolves the arguments of a copy, in the cluster and on this machine. See ends.h. */
 #include "tools/copy/ends.h"
 
 #include <dirent.h>
@@ -13,7 +13,7 @@
 
 #include "common/base/banned.h"
 
-/* "/a/." is "/a" for whoever reads it in a message. */
+/* Copies a path without a trailing "/" or "/.", so that messages show "/a" for "/a/.". */
 static void take_path(char ret_dir[PATH_MAX], const char *path)
 {
     size_t size = (size_t)snprintf(ret_dir, PATH_MAX, "%s", path);
@@ -93,8 +93,7 @@ int ends_find(const struct ends *e, const char *word, const struct place *place,
     char real[PATH_MAX];
     struct place behind;
     follows = follows || place_wants_dir(word);
-    /* A link on this machine to what is in a mount: it is the cluster's, and may lie in the other
-     * side. */
+    /* A local link into a mount of this cluster counts as remote, so that ends_overlap sees it. */
     if (follows && !place->is_remote && follow_real(place->path, real) == 0 &&
         place_parse(real, &behind) == 0 && behind.is_remote &&
         strcmp(behind.cluster, e->cluster) == 0)

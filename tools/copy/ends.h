@@ -1,4 +1,4 @@
-/* What the words of a command mean: which names are copied, and where to. Asked before the engine
+/* Resolves the arguments of a copy to its ends: the sources and the target. Runs before the engine
  * starts, on the command's own thread. */
 #ifndef CAIRN_TOOLS_COPY_ENDS_H
 #define CAIRN_TOOLS_COPY_ENDS_H
@@ -23,19 +23,19 @@ struct ends {
 
 /* All of them return 0 or a negated err. */
 
-/* `word` as the user wrote it, `place` what place_parse made of it. `follows`: a link means what it
- * points to. */
+/* Looks up an argument. `word` is as the user wrote it, `place` is from place_parse. `follows`:
+ * follow a symbolic link at its end. */
 int ends_find(const struct ends *e, const char *word, const struct place *place, bool follows,
               struct end *ret_end);
 /* The same without following anything, also where it ends in "/". */
 int ends_find_itself(const struct ends *e, const struct place *place, struct end *ret_end);
-/* `name` in the directory that `end` is. */
+/* Looks up `name` in the directory `end`. */
 int ends_below(const struct ends *e, const struct end *end, const char *name, struct end *ret_end);
-/* Whether one is the other, or a directory that the other lies in. */
+/* Whether both are the same, or one contains the other. False unless both are in the cluster. */
 int ends_overlap(const struct ends *e, const struct end *one, const struct end *other,
                  bool *ret_overlap);
 int ends_is_empty(const struct ends *e, const struct end *end, bool *ret_empty);
-/* What the mark of a copy of this source is made from: the same for each word that means it. */
+/* A text that identifies a source, however its path was written; for temporary_mark. */
 void ends_identity(const struct ends *e, const struct end *end, char ret_text[PATH_MAX + 64]);
 
 #endif

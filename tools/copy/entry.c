@@ -1,4 +1,4 @@
-/* What follows from comparing two entries. */
+/* Compares the entries of source and target. See entry.h. */
 #include "tools/copy/entry.h"
 
 #include <sys/stat.h>

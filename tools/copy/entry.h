@@ -1,4 +1,5 @@
-/* What a side of a copy knows of one name, and what follows from comparing two of them. Pure. */
+/* An entry holds the attributes of one name, in the same form for both sides of a copy. These
+ * functions compare the source's entry with the target's. Pure. */
 #ifndef CAIRN_TOOLS_COPY_ENTRY_H
 #define CAIRN_TOOLS_COPY_ENTRY_H
 
@@ -17,21 +18,22 @@ struct entry {
     uint8_t may_have_xattrs; /* false: there surely are none */
 };
 
-/* The time of a copy is that of its source, as far as the target's file system can keep it: some
- * round down to 2 s, ext4 knows nothing before 1901-12-13. */
+/* True if the time of a copy is that of its source, as far as the target's file system can keep it:
+ * some round down to 2 s, ext4 knows nothing before 1901-12-13. */
 bool entry_time_kept(int64_t from_ns, int64_t to_ns);
 /* Whether a copy would bring nothing new: same kind, size and time; for devices the same number.
- * What a link means is for the caller to compare. */
+ * The caller compares the texts of symbolic links. */
 bool entry_same_contents(const struct entry *from, const struct entry *to);
 
 enum entry_attributes { ENTRY_OWNER = 1, ENTRY_MODE = 2, ENTRY_TIMES = 4 };
-/* The mode that a copy may have. Only root gives files away, so what another one copies is his own:
- * the bits that make a program run as its owner or group must not stay then. */
+/* The mode for a copy that is owned by `uid` and `gid`. If a caller other than root cannot keep a
+ * file's owner or group, the set-id bits go. The program would otherwise run as that caller. */
 uint32_t entry_mode(const struct entry *from, uint32_t uid, uint32_t gid, bool is_root);
-/* Whose a copy can be: root gives files away, others their own ones to a group that they are in. */
+/* The owner and group that `who` can give the copy. Root can give any. Other users can only change
+ * the group of their own files, to one of their groups. */
 void entry_owner(const struct entry *from, const struct entry *to, const struct client_caller *who,
                  uint32_t *ret_uid, uint32_t *ret_gid);
-/* Which of them have to be set so that `to` is as `from`: enum entry_attributes. */
+/* The attributes of `to` that must be set to match `from`: a mask of enum entry_attributes. */
 unsigned entry_differences(const struct entry *from, const struct entry *to,
                            const struct client_caller *who);
 /* Whether `to` may become the copy of `from` by attributes alone. S44: a user can give any file the

@@ -1,4 +1,4 @@
-/* One name that is no directory: a file, link, pipe, socket or device. */
+/* Copies one name that is not a directory: a file, link, pipe, socket or device. */
 #include <string.h>
 #include <sys/stat.h>
 
@@ -7,10 +7,10 @@
 #include "common/base/banned.h"
 
 enum {
-    FULL_MAX = 1000, /* files that there was no space for: then it is over */
-    /* Large files have no name in a cluster until they are complete, so that half of one does not
-     * stay when we are killed. A client that always has such a file in the making cannot tell a new
-     * leader what it has open, so small ones, many at a time, have temporary names. */
+    FULL_MAX = 1000, /* the run stops when so many files have found no space */
+    /* Large files have no name in a cluster until they are complete, so a killed run leaves no
+     * partial file. A client that always has such a file open cannot tell a new leader what it has
+     * open, so small ones, many at a time, have temporary names. */
     NAMED_MAX = 8 << 20,
 };
 
@@ -39,8 +39,9 @@ static bool has_vanished(struct bulk_copy *c, const struct job *j, int status)
     return true;
 }
 
-/* Some names fail in every run, and must not keep all old names for ever: one without contents, or
- * a file that is being written and whose earlier version is at the target. */
+/* True if this failure need not stop the removals of `sync`. Some names fail in every run, and
+ * would keep all old names for ever: a name without contents, or a file that is being written and
+ * whose earlier version is at the target. */
 static bool is_harmless(const struct job *j, int status)
 {
     bool has_contents = S_ISREG(j->from.mode) || S_ISLNK(j->from.mode);
@@ -63,7 +64,7 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
     }
     if (status != 0 && has_vanished(c, j, status))
         status = 0;
-    if (status != 0 && j->is_unread) /* what it was moved from is the only copy */
+    if (status != 0 && j->is_unread) /* if it was renamed, its old name has the only copy */
         c->source_failed = true;
     c->harmless += status != 0 && !c->over && is_harmless(j, status);
     job_end(c, j, status);
@@ -154,7 +155,7 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
         copy_temporary(c, n->temporary);
     int status = to->side->ops->create(to, n->temporary, S_ISREG(old->mode) ? old->copies : 0,
                                        &n->file, &n->made);
-    if (status == -ERR_IO && !is_nameless) /* a session was lost: nobody knows if it is there */
+    if (status == -ERR_IO && !is_nameless) /* a lost session: the file may exist */
         copy_discard(to, n->temporary, status);
     return status;
 }
@@ -167,14 +168,14 @@ int new_file_end(struct new_file *n, const char *name, int status)
     else if (status == 0)
         status = ops->link(n->to, name, NULL, NULL, &n->made);
     if (status == -ERR_NO_ENTRY && !*n->temporary)
-        status = -ERR_NO_SESSION; /* which took the file with it */
+        status = -ERR_NO_SESSION; /* a nameless file ends with its session */
     if (status != 0 && *n->temporary)
         copy_discard(n->to, n->temporary, status);
     ops->close(n->file);
     return status;
 }
 
-/* *ret_taken: the job goes on without us. */
+/* One attempt to copy a regular file. *ret_taken: settle.c owns the job now. */
 static int copy_once(struct bulk_copy *c, struct job *j, struct entry *ret_made, bool *ret_taken)
 {
     struct dir *from_dir = j->in->from, *to = j->in->to;
@@ -218,7 +219,7 @@ static int make_special(struct bulk_copy *c, const struct job *j, struct slice t
         to_node.name = temporary;
     }
     int status = ops->make(to, to_node.name, &j->from, text, &to_node.entry);
-    if (status == -ERR_IO) /* nobody knows if it is there */
+    if (status == -ERR_IO) /* a lost session: the name may exist */
         copy_discard(to, to_node.name, status);
     if (status != 0)
         return status;

@@ -1,4 +1,4 @@
-/* Patterns and lists of names. */
+/* Matches the paths of a copy against patterns and a list of names. See filter.h. */
 #include "tools/copy/filter.h"
 
 #include <stdint.h>
@@ -190,7 +190,7 @@ static bool is_named(const struct filter *f, const char *path, bool is_dir)
     if (low < f->name_count &&
         (strcmp(f->names[low], path) == 0 || (is_dir && is_below(f->names[low], path))))
         return true;
-    /* What is above it comes before it, but others may stand between. */
+    /* Search for each ancestor: it sorts before the path, but not always directly before. */
     char *above = xstrdup(path);
     bool found = false;
     for (char *slash; !found && (slash = strrchr(above, '/')) != NULL;) {
@@ -215,7 +215,7 @@ bool filter_takes(const struct filter *f, const char *path, bool is_dir)
     return (!f->has_names || is_named(f, path, is_dir)) && rules_take(f, path, is_dir);
 }
 
-/* One of the directories above it is left out, so nobody asked for it. */
+/* True if patterns exclude a directory above the path, so that the walk never reached it. */
 static bool is_passed_over(const struct filter *f, const char *path)
 {
     char *above = xstrdup(path);

@@ -27,18 +27,19 @@ struct filter {
     bool has_names; /* then what is not among them is left out */
 };
 
+/* Appends a rule. Copies the pattern. */
 void filter_add(struct filter *f, const char *pattern, bool include);
-/* A path below the top; what is in a directory that is named comes along. "./" and "/" in front of
- * it and "/" behind it mean nothing. */
+/* Adds a path below the top to the list of names. A directory includes its contents. A leading "./"
+ * or "/" and a trailing "/" are ignored. */
 void filter_name(struct filter *f, const char *path);
 /* Once, after the last filter_name. */
 void filter_ready(struct filter *f);
 void filter_release(struct filter *f);
 
-/* `path` is below the top, without "/" in front: "a/b". */
+/* True if the name is to be copied. `path` is below the top, without a leading "/": "a/b". */
 bool filter_takes(const struct filter *f, const char *path, bool is_dir);
-/* After all was asked for: the next name that nothing had, but for those that patterns leave out.
- * Start with *cursor = 0; NULL at the end. */
+/* After the walk: yields the next listed name that was not found, unless patterns exclude a
+ * directory above it. Start with *cursor = 0; NULL at the end. */
 const char *filter_missing(const struct filter *f, size_t *cursor);
 
 #endif

@@ -1,4 +1,5 @@
-/* Which name is dealt with next, and when a directory has all that belongs into it. */
+/* The scheduler of a copy: queues jobs, runs them in tasks, and notices when a directory is
+ * complete. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -57,7 +58,7 @@ static struct job *take_file(struct bulk_copy *c)
     return take_first(&c->files);
 }
 
-/* A task: does what there is, and ends when there is nothing for it. */
+/* The body of a task: runs jobs until it can take none. */
 static void work(void *arg)
 {
     struct bulk_copy *c = arg;
@@ -84,7 +85,7 @@ static void work(void *arg)
 
 void job_add(struct bulk_copy *c, struct job *take_job)
 {
-    if (is_dir(take_job)) { /* the deepest first: then few are begun at a time */
+    if (is_dir(take_job)) { /* depth first, so that few directories are open at once */
         list_prepend(&c->dirs, &take_job->node);
     } else {
         list_append(&c->files, &take_job->node);

@@ -1,4 +1,5 @@
-/* Files with several names: known by device and inode, so their names may be in any directories. */
+/* Keeps hard links in a copy. Files are identified by device and inode, so their names may be in
+ * any directories. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,13 +11,13 @@
 /* A source file with several names. */
 struct group {
     bool is_busy;    /* its data is on the way, under the name of one job */
-    struct dir *dir; /* held: the file is there, with this name; else NULL */
+    struct dir *dir; /* held: the directory of the first copy; NULL = none yet */
     char *name;
     struct entry made;
     struct list waiting; /* jobs */
 };
 
-/* Whose copy a target file with several names is. */
+/* The source file that a target file with several names is the copy of. */
 struct claim {
     uint64_t device, inode;
 };

@@ -1,5 +1,6 @@
-/* The side of this machine: names and attributes. Descriptors and names, never paths, so that
- * neither the length of a path nor somebody who puts a link into it matters. */
+/* This machine as a side of a copy (side.h): names and attributes. It works with descriptors and
+ * single names. So a path may have any length, and a user cannot redirect the copy by putting a
+ * symbolic link into it. */
 #define _GNU_SOURCE
 #include "tools/copy/local.h"
 
@@ -54,16 +55,16 @@ void local_entry(const struct stat *st, struct entry *ret_entry)
     };
 }
 
-/* For what can only be asked by a path: this one has no more than a name in it. */
+/* A short path to `name` in the directory `fd`, for system calls that take only a path. */
 static const char *proc_path(int fd, const char *name, char path[PROC_PATH_SIZE])
 {
     (void)snprintf(path, PROC_PATH_SIZE, "/proc/self/fd/%d/%s", fd, name);
     return path;
 }
 
-/* S41: whoever may write to the directory can put something else under a name at any time. Returns
- * an O_PATH descriptor of the file that `entry` describes, or -ERR_STALE_HANDLE. Kind and owner
- * are compared because a new file may get the inode number of a removed one. */
+/* S41: any user with write access to the directory can put something else under a name at any time.
+ * Returns an O_PATH descriptor of the file that `entry` describes, or -ERR_STALE_HANDLE. Kind and
+ * owner are compared because a new file may get the inode number of a removed one. */
 static int open_same(struct dir *d, const char *name, const struct entry *entry)
 {
     struct stat st;
@@ -213,7 +214,7 @@ static int local_rename(struct dir *d, const char *name, const char *new_name, b
     if (fd < 0)
         return fd;
     int result = replaces ? -1 : renameat2(fd, name, fd, new_name, RENAME_NOREPLACE);
-    if (replaces || (result != 0 && errno == EINVAL)) /* some network file systems cannot say it */
+    if (replaces || (result != 0 && errno == EINVAL)) /* some network file systems lack the flag */
         result = renameat(fd, name, fd, new_name);
     return local_status(result);
 }
@@ -279,7 +280,7 @@ static int local_set(struct node *node, const struct entry *as, unsigned what)
 {
     const struct timespec times[2] = {time_of(as->atime_ns), time_of(as->mtime_ns)};
     struct entry *now = &node->entry;
-    struct entry like = *as; /* what it can be */
+    struct entry like = *as; /* with the owner that the caller can give */
     entry_owner(as, now, node->dir->side->who, &like.uid, &like.gid);
     if (!(what & ENTRY_OWNER)) {
         like.uid = now->uid;

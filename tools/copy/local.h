@@ -1,5 +1,5 @@
-/* The two halves of the side of this machine: local.c has names and attributes, local_file.c what
- * is in files. */
+/* Shared by the two files of the local side (side.h): local.c has names and attributes,
+ * local_file.c has file contents. */
 #ifndef CAIRN_TOOLS_COPY_LOCAL_H
 #define CAIRN_TOOLS_COPY_LOCAL_H
 

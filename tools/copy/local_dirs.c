@@ -33,7 +33,7 @@ void local_keep(struct dir *d, int take_fd)
         close_dir(CONTAINER_OF(side->open_dirs.next, struct dir, node));
 }
 
-/* Opens `d` as `name` seen from `at`, if that is what it was. */
+/* Reopens `d` as `name` in `at`. -ERR_STALE_HANDLE: that is another directory now. */
 static int open_again(struct dir *d, int at, const char *name)
 {
     struct stat st;

@@ -1,13 +1,14 @@
-/* Descriptors of the directories of this machine, of which a tree may have more than a process. */
+/* A cache of descriptors of local directories. A tree may have more directories than a process may
+ * open. */
 #ifndef CAIRN_TOOLS_COPY_LOCAL_DIRS_H
 #define CAIRN_TOOLS_COPY_LOCAL_DIRS_H
 
 #include "tools/copy/side.h"
 
-/* The descriptor, opened again if it was closed to make room; a negated err. It is good until the
- * next call of this function or the next wait of the task. */
+/* Returns the directory's descriptor, reopened if necessary, or a negated err. It is valid until
+ * the next call of this function or the next wait of the task. */
 int local_fd(struct dir *d);
-/* Takes the descriptor. */
+/* Caches the descriptor of `d`. A full cache closes the least recently used one. */
 void local_keep(struct dir *d, int take_fd);
 void local_leave(struct dir *d);
 

@@ -1,5 +1,5 @@
-/* The side of this machine: what is in files. What is larger than a small file is read and written
- * on workers: a disk may take long, and the client's connections must not wait for it. */
+/* This machine as a side of a copy (side.h): file contents. Worker threads do large reads and
+ * writes, so that a slow disk does not stall the client's connections. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -11,8 +11,8 @@
 #include "tools/copy/local_dirs.h"
 
 enum {
-    INLINE_MAX = 64 << 10, /* below, handing it over costs more than copying it */
-    FSYNCS_MAX = 8,        /* from then on one syncfs is quicker, though it waits for others, too */
+    INLINE_MAX = 64 << 10, /* up to this, a worker costs more than the I/O */
+    FSYNCS_MAX = 8,        /* for more files, one syncfs is quicker */
 };
 
 static struct side_file *file_new(struct side *side, int fd, struct entry *ret_now)
@@ -154,7 +154,7 @@ int local_finish(struct side_file *f, uint64_t size)
 
 void local_close(struct side_file *f)
 {
-    (void)close(f->fd); /* what can fail was told by finish and settle */
+    (void)close(f->fd); /* finish and settle have reported any error */
     free(f);
 }
 

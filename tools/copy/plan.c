@@ -19,7 +19,8 @@ static bool is_stream(const char *word, const struct end *end)
                                       !S_ISDIR(end->mode) && !S_ISLNK(end->mode));
 }
 
-/* S41: a file may have taken its name. Returns a descriptor, or a negated err. */
+/* Opens a pipe or device. Refuses a regular file, which a user may have put under the name since
+ * the check (S41). Returns a descriptor, or a negated err. */
 static int open_stream(const char *word, bool in)
 {
     struct stat st;
@@ -87,8 +88,8 @@ static bool may_be_unfinished(const struct end *from, const struct end *to)
            (to->mode == from->mode && (to->uid == from->uid || caller_self()->uid != 0));
 }
 
-/* A directory that has the mark of this source is the copy that an earlier run of the same command
- * did not finish: it goes on there, and puts no second one into it. */
+/* Looks for the mark of this source in `to`. With it, `to` is the unfinished copy of an earlier
+ * run. This run then resumes it, and does not create a second copy inside it. */
 static int find_mark(struct plan *p, const struct run_top *top, const struct end *to,
                      char ret_mark[TEMPORARY_SIZE], bool *ret_unfinished)
 {
@@ -104,7 +105,7 @@ static int find_mark(struct plan *p, const struct run_top *top, const struct end
     return status;
 }
 
-/* Where the source comes to when `to` is a directory that takes it in. */
+/* Sets top->to for a source that is copied into the directory `to`. */
 static int find_inside(struct plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
     char dir[PATH_MAX];

@@ -1,4 +1,4 @@
-/* From the words of a command to the names that are copied. */
+/* Checks the arguments of `cairn cp` and `sync`, and turns them into a struct run (run.h). */
 #ifndef CAIRN_TOOLS_COPY_PLAN_H
 #define CAIRN_TOOLS_COPY_PLAN_H
 
@@ -12,8 +12,8 @@ struct plan {
     bool recursive;
 };
 
-/* Both print what is wrong and return an exit code. cp goes on with the other sources when one is
- * not there: then there are some in run.tops. */
+/* Both fill p->run, print any error, and return an exit code. cp skips a bad source, so run.tops
+ * may have entries after an error, too. */
 int plan_cp(struct plan *p);
 int plan_sync(struct plan *p);
 

@@ -1,4 +1,4 @@
-/* What a person reads of a copy. */
+/* Formats and prints the progress and the summary of a copy. See report.h. */
 #include "tools/copy/report.h"
 
 #include <stdarg.h>
@@ -25,8 +25,7 @@ void report_sample(struct report_rate *rate, const struct copy_counts *counts, u
     rate->samples[rate->count++].files = counts->files_done;
 }
 
-/* Small files take their time by their number, large ones by their bytes: what takes longer counts.
- */
+/* Estimates the remaining ms from the rate of bytes, or else from the rate of files. */
 static uint64_t time_left(const struct copy_counts *c, uint64_t bytes, uint64_t files, uint64_t ms)
 {
     double by_bytes = 0, by_files = 0;
@@ -117,7 +116,7 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
 
 /* ---- standard error ---- */
 
-static bool is_shown; /* a line that the next one goes over; only the loop's thread writes */
+static bool is_shown; /* a progress line is on the terminal; only the loop's thread writes */
 
 void report_show(const char *progress)
 {

@@ -1,4 +1,4 @@
-/* What a person reads of a copy: the line that tells how far it is, and the last one. */
+/* The texts that a copy prints: its progress line and its summary. */
 #ifndef CAIRN_TOOLS_COPY_REPORT_H
 #define CAIRN_TOOLS_COPY_REPORT_H
 
@@ -18,7 +18,7 @@ struct report_rate {
     } samples[REPORT_SAMPLES];
     unsigned count;
 };
-/* Once for every look at the counts; keeps one of each second. */
+/* Records the counts for the rate. Keeps at most one sample a second. */
 void report_sample(struct report_rate *rate, const struct copy_counts *counts, uint64_t now_ms);
 /* " 61%  130.9/214.6 GiB  684.0 MiB/s  2m05s left  78,120/128,412 files  1 failed", without what
  * does not fit into `width` columns. While names are still being found there is no share and no
@@ -34,7 +34,7 @@ void report_end(const struct copy_counts *counts, bool dry_run, uint64_t took_ms
 /* ---- standard error ---- */
 /* Shows the line, over the last one on a terminal; "" takes it away. */
 void report_show(const char *progress);
-/* A line that stays. */
+/* Prints a permanent line, after clearing the progress line. */
 void report_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -16,7 +16,7 @@
 enum {
     TICK_MS = 100,
     SHOW_MS = 500,
-    QUIET_LINE_MS = 10000, /* where nobody looks on: in a log file */
+    QUIET_LINE_MS = 10000, /* between progress lines when stderr is not a terminal */
     WORKERS = 16,
 };
 

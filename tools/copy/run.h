@@ -1,4 +1,4 @@
-/* Runs a copy on the loop of a blocking client: signals, progress, and what is said at its end. */
+/* Runs a copy on the loop of a blocking client: signals, progress, and the summary. */
 #ifndef CAIRN_TOOLS_COPY_RUN_H
 #define CAIRN_TOOLS_COPY_RUN_H
 
@@ -16,15 +16,15 @@ struct run {
     struct run_top *tops;
     size_t count;
     int stream_from, stream_to; /* descriptors; -1 = none */
-    bool removes;               /* what `to` names of each top; there is no source */
+    bool removes;               /* `cairn rm`: remove each top's `to`; there is no source */
     bool is_json;
 };
 
 /* Call it before connecting, which needs descriptors, too. Says so if their limit is too low for
  * any copy, and returns the exit code. run_copy checks again when the cluster's size is known. */
 int run_check_limit(void);
-/* Prints what a person has to know, and returns the exit code. A signal ends it early; what was not
- * complete is removed then. */
+/* Runs the copy, prints progress and failures, and returns the exit code. A signal ends it early;
+ * incomplete files are then removed. */
 int run_copy(struct blocking_client *b, const struct run *run);
 /* Ends the process by the signal that ended run_copy, if one did, so that a script ends, too. */
 void run_end_by_signal(void);

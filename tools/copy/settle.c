@@ -1,6 +1,6 @@
-/* From complete to safe to named: on a local disk many files are made safe with one call, since
- * each call waits for the disk. A name that came before the data were safe could stand for an empty
- * file after a power cut. */
+/* Makes complete local files durable, and then gives them their names. It syncs in batches, because
+ * each sync waits for the disk. A file that was renamed before its sync could be empty after a
+ * power cut. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,8 +11,8 @@
 #include "common/base/banned.h"
 
 enum {
-    WAIT_MS = 1000, /* longer than this no complete file goes without its name */
-    FEW = 8,        /* directories are then made safe one by one, too */
+    WAIT_MS = 1000, /* a batch collects files for this long */
+    FEW = 8,        /* up to so many files, each one's directory is synced at once */
 };
 
 struct finished {
@@ -23,7 +23,7 @@ struct finished {
     char temporary[TEMPORARY_SIZE];
 };
 
-/* A file system in which names are that may not be safe yet. */
+/* A file system with new names that may not be durable yet. */
 struct settled_device {
     struct list node;
     struct dir *dir; /* held */
@@ -83,7 +83,7 @@ static void settle(void *arg)
             give_name(c, f, status, count <= FEW);
         }
         if (c->finished_count < c->finished_max && c->running > 0)
-            break; /* they may become more */
+            break; /* let the next batch grow */
     }
     c->is_settling = false;
     if (c->main)

@@ -1,4 +1,4 @@
-/* Who may have how many descriptors. */
+/* Divides the descriptors of a copy. See shares.h. */
 #include "tools/copy/shares.h"
 
 #include <dirent.h>

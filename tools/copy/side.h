@@ -27,14 +27,14 @@ struct side {
     const struct side_ops *ops;
     struct tasks *tasks;
     bool is_root;          /* may give files away, make devices, keep all attributes */
-    bool is_settling;      /* new files are safe after side_ops.settle only; else after finish */
+    bool is_settling;      /* new files are durable only after `settle`; else after `finish` */
     struct client *client; /* a cluster */
-    const struct client_caller *who; /* whoever copies */
+    const struct client_caller *who; /* the user that runs the copy */
     struct list open_dirs;           /* this machine: the one used longest ago first */
     unsigned open_count, open_max;
 };
 
-/* A directory; counted. Those of this machine have a descriptor while there are not too many. */
+/* A directory, with a reference count. local_dirs.h manages the descriptor of a local one. */
 struct dir {
     struct side *side;
     unsigned references;
@@ -69,7 +69,7 @@ struct side_file {
     bool is_unread; /* one of them failed */
 };
 
-/* What attributes are read of and given to: an open file, a name in a directory, or, with neither,
+/* The object of an operation on attributes: an open file, a name in a directory, or, with neither,
  * the directory itself. */
 struct node {
     struct dir *dir;
@@ -80,7 +80,7 @@ struct node {
 
 /* What the quotas of a directory leave. */
 struct side_room {
-    uint64_t quota; /* tells the nearest one from others; 0 = none */
+    uint64_t quota; /* identifies the nearest quota; 0 = none */
     uint64_t bytes, files;
 };
 
@@ -92,14 +92,14 @@ struct side_ops {
     int (*enter)(struct dir *d, const char *name, struct entry *entry, struct dir **ret_dir);
     void (*leave)(struct dir *d);
 
-    /* New names. What exists is never overwritten: -ERR_EXISTS. Directories are made for their
-     * owner only. `text` is what a link means. */
+    /* Creates a directory, symbolic link or special file. Never overwrites: -ERR_EXISTS.
+     * Directories are made for their owner only. `text` is the text of a link. */
     int (*make)(struct dir *d, const char *name, const struct entry *like, struct slice text,
                 struct entry *ret_made);
-    /* `of` is a name in `of_dir`, in the same side. */
+    /* Creates a hard link to the file `of`, which is `of_name` in `of_dir` on the same side. */
     int (*link)(struct dir *d, const char *name, struct dir *of_dir, const char *of_name,
                 const struct entry *of);
-    /* Replaces what is there, or answers -ERR_EXISTS. */
+    /* Renames within `d`. -ERR_EXISTS: `new_name` exists, and `replaces` is false. */
     int (*rename)(struct dir *d, const char *name, const char *new_name, bool replaces);
     int (*remove)(struct dir *d, const char *name, bool is_dir);
     int (*read_link)(struct dir *d, const char *name, const struct entry *entry,
@@ -133,24 +133,26 @@ struct side_ops {
      * quota before any byte is sent; -ERR_QUOTA. */
     int (*reserve)(struct side_file *f, uint64_t size);
     int (*room)(struct dir *d, struct side_room *ret_room);
-    /* All is written: the size is set, and where the side is not settling, the data is safe. */
+    /* Call it after the last write. Sets the size. Unless the side is_settling, it also makes the
+     * data durable. */
     int (*finish)(struct side_file *f, uint64_t size);
     void (*close)(struct side_file *f);
-    /* Makes files safe that were finished. */
+    /* Makes finished files durable. */
     int (*settle)(struct side_file *const *files, unsigned count);
     /* The same for the names in a directory; `all`: and for all else in its file system. */
     int (*settle_names)(struct dir *d, bool all);
 };
 
 /* ---- directories of both ---- */
+/* The caller gets one reference; dir_hold adds one, and the last dir_drop frees the directory. */
 struct dir *dir_new(struct side *side, struct dir *parent, const char *name);
 struct dir *dir_hold(struct dir *d);
 void dir_drop(struct dir *d);
 /* Appends the path of a name for a person; name may be NULL. */
 void dir_path(const struct dir *d, const char *name, struct bytes *path);
 
-/* Whether it lies in a mount of Cairn: a cluster that is mounted in what is copied into it would be
- * copied into itself, and never to an end. */
+/* True if a local directory begins a mount of Cairn, or is a top inside one. The copy skips it: a
+ * cluster that is mounted inside the source would be copied into itself for ever. */
 bool side_is_in_mount(struct dir *d);
 
 /* ---- the two sides; what they are given is borrowed ---- */

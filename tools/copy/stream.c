@@ -1,4 +1,4 @@
-/* Streams: one piece after the other. */
+/* Copies from or to a stream, one piece at a time. See stream.h. */
 #include "tools/copy/stream.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 #include "common/base/banned.h"
 
-enum { LOOK_MS = 200 /* so soon a signal is noticed */ };
+enum { LOOK_MS = 200 /* longest poll, so that a signal is noticed */ };
 
 struct stream {
     int fd;

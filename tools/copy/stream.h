@@ -1,5 +1,5 @@
-/* Between a file and what has no end that could be asked for: standard input, standard output,
- * pipes and devices. Both run in a task. */
+/* Copies between a file and a stream of unknown length: standard input, standard output, a pipe or
+ * a device. Both functions run in a task, and borrow `fd`. */
 #ifndef CAIRN_TOOLS_COPY_STREAM_H
 #define CAIRN_TOOLS_COPY_STREAM_H
 
@@ -7,6 +7,7 @@
 
 /* The file gets its name when all has arrived. */
 int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name);
+/* Writes the file to `fd`. -ERR_INVALID: it is not a regular file. */
 int stream_out(struct bulk_copy *c, struct dir *from, const char *name, int fd);
 
 #endif

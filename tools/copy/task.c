@@ -1,4 +1,4 @@
-/* Tasks: stacks of their own, between which the loop's thread changes. */
+/* Implements tasks (task.h) with ucontext: the loop's thread switches between their stacks. */
 #include "tools/copy/task.h"
 
 #include <stdlib.h>

@@ -1,8 +1,9 @@
-/* Tasks: many pieces of work that wait, on one event loop and without a thread for each.
+/* Tasks are coroutines on one event loop.
  *
  * A task is a function with a stack of its own. Where it would wait for an answer it calls
- * task_wait, and the loop goes on with other things; whoever has the answer calls task_wake. So a
- * copy of a file reads from top to bottom, its clean-up included, while hundreds are under way.
+ * task_wait, and the loop goes on with other things; the callback that gets the answer calls
+ * task_wake. So a copy of a file reads from top to bottom, its clean-up included, while hundreds
+ * are under way.
  *
  * Everything here is called on the loop's thread; only what task_block runs is not. Between two
  * waits nothing else runs, so tasks share their state without locks. */
@@ -43,7 +44,7 @@ void task_sleep_ms(struct tasks *tasks, uint64_t ms);
 typedef int task_block_fn(void *arg);
 int task_block(struct tasks *tasks, task_block_fn *fn, void *arg);
 
-/* ---- tasks that wait in a line, until somebody calls them all ---- */
+/* ---- a line of waiting tasks: a condition variable; task_line_call wakes all ---- */
 struct task_line {
     struct list waiting; /* of struct task */
 };

@@ -19,8 +19,8 @@ struct xattrs {
     unsigned count, capacity;
 };
 
-/* Copies both. Those that no copy has to keep are passed over: only root may see or set others than
- * "user.", and what a mount of Cairn says of itself is no attribute. */
+/* Adds a copy of name and value. Skips what a copy does not keep: a mount's own "user.cairn."
+ * names, "system." names other than ACLs, and, except for root, all else outside "user.". */
 void xattrs_add(struct xattrs *x, const char *name, struct slice value, bool is_root);
 const struct xattr *xattrs_find(const struct xattrs *x, const char *name); /* or NULL */
 void xattrs_release(struct xattrs *x);

@@ -253,7 +253,8 @@ static void list_metas(const struct dev_cluster *c, bool numbered, const char *s
     }
 }
 
-/* CAIRN_ENCRYPT is the daemons' option: it is kept in their files, since they forget it. */
+/* The configuration line for CAIRN_ENCRYPT, or "". The daemons start without CAIRN_ variables, so
+ * it must be in their files. */
 static const char *wanted_encrypt(enum dev_kind kind, char ret_line[64])
 {
     const char *wanted = getenv("CAIRN_ENCRYPT");
@@ -349,8 +350,8 @@ static bool is_place(const char *name)
            ((name[0] == 'c' || name[0] == 'm') && digits > 0 && name[1 + digits] == '\0');
 }
 
-/* Nothing is there but places made for us: a mount point, and disks mounted for servers. Or a
- * making that failed has left them. */
+/* True if the directory holds only a mount point and directories of servers. The operator may have
+ * mounted disks there, or a failed attempt has left them. */
 static bool is_prepared(const char *dir)
 {
     DIR *d = opendir(dir);
@@ -405,7 +406,7 @@ int dev_cluster_make(const char *dir, const struct dev_cluster *wanted,
     return status;
 }
 
-/* ---- a metaserver more or less ---- */
+/* ---- adding and removing a metaserver ---- */
 
 /* Replaces the line `key = ...` of a configuration; whatever a person changed besides stays. */
 static int replace_value(const struct dev_cluster *c, const char *dir, const char *file,
@@ -438,7 +439,8 @@ static int replace_value(const struct dev_cluster *c, const char *dir, const cha
     return write_text(path, changed, why);
 }
 
-/* Everybody's list, for the next start; those that run learn it from the leader. */
+/* Writes the list of metaservers into each configuration, for the next start. Running daemons learn
+ * it from the leader. */
 static int write_lists(const struct dev_cluster *c, struct err_text *why)
 {
     char peers[DEV_META_MAX * 32], metas[DEV_META_MAX * 32], name[DEV_NAME_MAX];
@@ -486,7 +488,7 @@ int dev_cluster_remove_meta(struct dev_cluster *c, unsigned number, struct err_t
     return write_lists(c, why);
 }
 
-/* ---- a chunkserver more or less ---- */
+/* ---- adding and removing a chunkserver ---- */
 
 int dev_cluster_add_chunk(struct dev_cluster *c, struct dev_daemon *ret_daemon,
                           struct err_text *why)

@@ -1,4 +1,4 @@
-/* A whole cluster on one machine under one directory: who runs where, starting and stopping.
+/* The cluster of `cairn dev`, on one machine under one directory: its files and its daemons.
  *
  *   DIR/cluster.ini        what was asked for at the first `cairn dev up`
  *   DIR/metaservers        host:port per line, and
@@ -25,7 +25,7 @@ enum {
     DEV_TARGETS_MAX = 16,
     DEV_PATH_MAX = 4096,
     DEV_NAME_MAX = 16,
-    DEV_MOUNT_STOP_MS = 75000, /* CLIENT_DEADLINE_MS, in which it sends what it holds, and some */
+    DEV_MOUNT_STOP_MS = 75000, /* CLIENT_DEADLINE_MS for its last writes, plus a margin */
 };
 
 enum dev_kind { DEV_META, DEV_CHUNK, DEV_MOUNT, DEV_WEB };
@@ -36,7 +36,7 @@ struct dev_seat {
 
 struct dev_cluster {
     char dir[DEV_PATH_MAX];   /* absolute */
-    char mount[DEV_PATH_MAX]; /* "" when it is not mounted by us */
+    char mount[DEV_PATH_MAX]; /* "" if `cairn dev` does not mount it */
     unsigned meta_count, chunk_count, copies;
     unsigned target_count;          /* of each chunkserver; 0 is taken for 1 */
     unsigned meta_port, chunk_port; /* of the first one; the others follow */
@@ -61,7 +61,7 @@ int dev_cluster_make(const char *dir, const struct dev_cluster *wanted,
  */
 int dev_cluster_add_meta(struct dev_cluster *c, struct dev_daemon *ret_daemon,
                          struct err_text *why);
-/* Forgets one; its directory stays. */
+/* Takes a metaserver out of the configuration files; its directory stays. */
 int dev_cluster_remove_meta(struct dev_cluster *c, unsigned number, struct err_text *why);
 /* The same for a chunkserver. */
 int dev_cluster_add_chunk(struct dev_cluster *c, struct dev_daemon *ret_daemon,
@@ -72,8 +72,8 @@ int dev_cluster_set_mount(struct dev_cluster *c, const char *mount, struct err_t
 
 /* The index-th of its kind, from 0. */
 struct dev_daemon dev_daemon_at(const struct dev_cluster *c, enum dev_kind kind, unsigned index);
-/* Not of the mount; of a chunkserver with several targets the first one's, and the others follow.
- */
+/* The port of a daemon other than the mount. A chunkserver's targets have consecutive ports from
+ * this one on. */
 unsigned dev_daemon_port(const struct dev_cluster *c, struct dev_daemon d);
 /* "m2", "c1", "mount", "web" -> the daemon; -ERR_NO_ENTRY with the list of names. */
 int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_daemon *ret_daemon,
@@ -90,7 +90,7 @@ void dev_daemon_config(const struct dev_cluster *c, struct dev_daemon d,
                        char ret_path[DEV_PATH_MAX + 64]);
 /* The process id, or 0 when it is not running (a left-over pid file does not count). */
 pid_t dev_daemon_pid(const struct dev_cluster *c, struct dev_daemon d);
-/* Whether our mount is where it was made: a running one may have been detached. */
+/* True if the cluster is mounted at c->mount. A running mount may have been detached. */
 bool dev_mount_is_there(const struct dev_cluster *c);
 /* Starts it in the background and waits until it says that it serves (the mount: is mounted).
  * Nothing to do when it runs. On failure `why` carries the last line of its log. */

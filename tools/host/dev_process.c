@@ -63,7 +63,7 @@ unsigned dev_daemon_port(const struct dev_cluster *c, struct dev_daemon d)
     for (unsigned i = 0; i < count; i++)
         if (seats[i].number == d.number)
             return seats[i].port;
-    return 0; /* forgotten */
+    return 0; /* it was removed */
 }
 
 int dev_daemon_parse(const struct dev_cluster *c, const char *name, struct dev_daemon *ret_daemon,
@@ -146,7 +146,7 @@ bool dev_mount_is_there(const struct dev_cluster *c)
 struct started {
     struct launch launch;
     const struct dev_cluster *c;
-    dev_t before; /* at the mount point, which may be a mount of this cluster by somebody else */
+    dev_t before; /* the mount point's device; this cluster may be mounted there already */
     char name[DEV_NAME_MAX], program[DEV_PATH_MAX + 64], mark[DEV_PATH_MAX + 64];
     char log[DEV_PATH_MAX + 64], pid_file[DEV_PATH_MAX + 64];
     char address[32];
@@ -203,8 +203,8 @@ int dev_daemon_start(const struct dev_cluster *c, struct dev_daemon d, struct er
     if (dev_daemon_pid(c, d) != 0) {
         if (d.kind != DEV_MOUNT || dev_mount_is_there(c))
             return 0;
-        /* It was unmounted under it (umount -l) and waits for its last open file, or still sends
-         * what it holds. */
+        /* The mount was detached (umount -l). Its process waits for its last open file, or still
+         * sends its writes. */
         int status = dev_daemon_stop(c, d, SIGTERM, DEV_MOUNT_STOP_MS, why);
         if (status != 0)
             return status;

@@ -71,8 +71,8 @@ static bool find_first(char ret_text[HOST_ADDRESS_SIZE])
     return is_found;
 }
 
-/* Before the cluster hears of it: a metaserver at an address where nobody is stays in its list. The
- * own name is often that of loopback (/etc/hosts). */
+/* Checks the address before the cluster learns it, because an unreachable metaserver would stay a
+ * member. A machine's own name often resolves to loopback (/etc/hosts). */
 static int check_own(const struct host *h, struct err_text *why)
 {
     char text[CLIENT_ADDRESS_SIZE];
@@ -111,7 +111,7 @@ int host_find(const char *wanted, const char *toward, struct host *ret_host, str
     h->is_named = wanted != NULL;
     if (wanted)
         (void)snprintf(h->address, sizeof h->address, "%s", wanted);
-    /* 192.0.2.1 is nobody (RFC 5737): it asks for the default route. */
+    /* 192.0.2.1 belongs to no host (RFC 5737), so it selects the default route. */
     else if (!find_by_route(toward ? toward : "192.0.2.1:1", h->address) &&
              (toward || !find_first(h->address)))
         return err_set(ERR_CONFIG, why,
@@ -232,7 +232,7 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
     char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], shards[32] = "";
     bool joined;
     if (joins && read_meta(&joined) == number && joined)
-        return 0; /* somebody may have added options to it since */
+        return 0; /* the operator may have added options since */
     host_at(h, HOST_META_PORT, listen);
     if (h->shard_count)
         (void)snprintf(shards, sizeof shards, "shards = %u\n", h->shard_count);
@@ -264,8 +264,8 @@ bool host_has_cluster(void)
     return access(configs[DEV_META], F_OK) == 0;
 }
 
-/* Whether the configuration names all disks of this command. If not, and none of those that it
- * names was ever used, it is of a command that failed. Else -ERR_REFUSED. */
+/* *ret_named: the configuration has all disks of this command. If not, it may be overwritten only
+ * if none of its disks was ever used, as after a failed command. Else -ERR_REFUSED. */
 static int find_disks(const struct host *h, bool *ret_named, struct err_text *why)
 {
     char text[TEXT_MAX], path[HOST_PATH_MAX], line[HOST_PATH_MAX + 8];
@@ -297,7 +297,7 @@ int host_write_chunk(const struct host *h, struct err_text *why)
     if (status != 0 || is_named)
         return status;
     status = make_dir(h, DATA, 0755, why);
-    /* Then another address after a start of the machine does no harm. */
+    /* Without --address, listen on all addresses: the machine may get another at its next boot. */
     bool is_v6 = h->address[0] == '[';
     if (h->is_named)
         host_at(h, HOST_CHUNK_PORT, listen);
@@ -353,8 +353,8 @@ static int systemctl(const char *verb, enum dev_kind kind, struct err_text *why)
 {
     const char *const forgive[] = {"systemctl", "reset-failed", programs[kind], NULL};
     const char *const argv[] = {"systemctl", "--quiet", verb, "--now", programs[kind], NULL};
-    /* One that has failed often would not be started. When it never ran, there is nothing to reset.
-     */
+    /* systemd does not start a unit that has failed too often. The reset may fail if it never
+     * ran. */
     (void)run(forgive, true);
     if (run(argv, false))
         return 0;

@@ -16,33 +16,36 @@ enum {
 struct host {
     char name[65];                   /* of the chunkserver: the machine's */
     char address[HOST_ADDRESS_SIZE]; /* where the others reach it, without a port: 10.0.0.11 */
-    bool is_named;                   /* by --address: it is listened on alone */
+    bool is_named;                   /* given by --address: listen only there */
     const char *const *disks;        /* mount points; none: a directory below /var/lib/cairn */
     unsigned disk_count;
     unsigned shard_count; /* of the cluster that it founds; else 0 */
-    uid_t user;           /* who runs the daemons: "cairn" when there is such a user, else root */
+    uid_t user;           /* of the daemons: "cairn" if that user exists, else root */
     gid_t group;
 };
 
-/* The address from which `toward` ("host:port") is reached; NULL: the one that leads out of this
- * machine, or else its first one. `wanted` is taken as it is, when it is given. */
+/* Fills in this machine's name, user and address. The address is `wanted` if given, else the one on
+ * the route to `toward` ("host:port"). If both are NULL, it is that of the default route, or else
+ * the machine's first. */
 int host_find(const char *wanted, const char *toward, struct host *ret_host, struct err_text *why);
 /* "10.0.0.11:7001" */
 void host_at(const struct host *h, unsigned port, char ret_text[CLIENT_ADDRESS_SIZE]);
 
-/* -ERR_NO_ENTRY: this machine is no server yet. */
+/* Reads this machine's key. -ERR_NO_ENTRY: it has none yet. */
 int host_key(struct key *ret_key, struct err_text *why);
-/* For the daemons alone, which may replace it. Of a client `h` is NULL, and it is root's. */
+/* Stores the key. On a server it belongs to the daemons, which may replace it. On a client `h` is
+ * NULL, and it belongs to root. */
 int host_take_key(const struct host *h, const struct key *key, struct err_text *why);
-/* Of the metaservers, for the tools and the chunkserver, which keeps it up to date below its own
- * directory. Of a client `h` is NULL, and the file in /etc/cairn is all. */
+/* Writes the list of metaservers. On a server it lies in /var/lib/cairn, where the chunkserver
+ * updates it, and /etc/cairn has a link. On a client `h` is NULL, and it lies in /etc/cairn. */
 int host_write_list(const struct host *h, const struct client_cluster *cluster,
                     struct err_text *why);
-/* Configurations. What is there of the same server is left as it is: somebody may have added to it.
- * `joins`: it waits to be added; else a directory that is missing begins a new cluster. */
+/* Write the daemons' configurations. An existing one of the same server stays, because the operator
+ * may have edited it. `joins`: the metaserver waits to be added; else it founds a new cluster if
+ * its directory is missing. */
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why);
 int host_write_chunk(const struct host *h, struct err_text *why);
-/* Of this machine's metaserver, by its configuration; 0 = there is none. */
+/* The number of this machine's metaserver, from its configuration; 0 = there is none. */
 unsigned host_meta_number(void);
 /* Whether the directory of the metaserver with this number is here. */
 bool host_has_meta(unsigned number);
@@ -51,7 +54,8 @@ bool host_has_cluster(void);
 /* Whether there is a chunkserver's data already. */
 bool host_has_chunks(const struct host *h);
 
-/* By systemd, and then at each boot; else as `cairn dev` does. DEV_META or DEV_CHUNK. */
+/* Start and stop a daemon: DEV_META or DEV_CHUNK. With systemd they also enable and disable its
+ * unit. Without it they use launch.h. */
 int host_start(const struct host *h, enum dev_kind kind, struct err_text *why);
 int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why);
 /* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */

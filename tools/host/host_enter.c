@@ -52,7 +52,8 @@ static int check_route(const struct key *key, const char *from, uint8_t role, ui
 
 /* ---- metadata ---- */
 
-/* *ret_votes: it does, or could now. */
+/* Checks that the leader reaches this metaserver. *ret_votes: it is a voter, or may become one
+ * now. */
 static int check_member(const struct key *key, uint32_t node, const char *address, bool *ret_votes)
 {
     struct members all;
@@ -78,7 +79,7 @@ static int leave_old_address(const struct host *h, const char *address)
     uint32_t own = host_meta_number();
     bool is_dead = false;
     int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why);
-    if (status != 0 || !all.leader) { /* ours may be what the others wait for */
+    if (status != 0 || !all.leader) { /* the majority may need this machine's metaserver */
         members_release(&all);
         if (own != 0)
             (void)host_start(h, DEV_META, &why);
@@ -243,7 +244,7 @@ int enter_chunks(const struct host *h, const struct key *key)
     if (code == EXIT_GOOD)
         say_targets(&s, goes_on);
     else
-        (void)host_stop(h, DEV_CHUNK, &why); /* no data comes to where nobody can read it */
+        (void)host_stop(h, DEV_CHUNK, &why); /* it must not get data that clients cannot read */
     bytes_release(&s.bytes);
     (void)blocking_stop(client);
     return code;

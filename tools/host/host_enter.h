@@ -1,18 +1,20 @@
-/* The daemons of this machine become a part of the cluster in /etc/cairn. Nothing is called good
- * before another server has reached it (S25). One thread; prints and returns exit codes. */
+/* Makes this machine's daemons part of the cluster in /etc/cairn. A daemon counts as joined only
+ * when another server has connected to it: a firewall may block incoming connections (S25). One
+ * thread. The functions print, and return exit codes. */
 #ifndef CAIRN_TOOLS_HOST_HOST_ENTER_H
 #define CAIRN_TOOLS_HOST_HOST_ENTER_H
 
 #include "tools/host/host.h"
 
-/* A mark, what, and the rest of the line. */
+/* Prints a finished step: a check mark, `what`, and the text. */
 void enter_say(const char *what, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* A metaserver here, if there are fewer than three. */
+/* Adds and starts a metaserver here, if the cluster has fewer than three. */
 int enter_metadata(const struct host *h, const struct key *key);
-/* No other server that is up may have this machine's name, by which people drain and remove it. */
+/* Refuses if another server that is up has this machine's name. Operators drain and remove servers
+ * by name. */
 int enter_check_name(const struct host *h);
-/* The chunkserver, with a configuration that is there. */
+/* Starts the chunkserver, whose configuration must exist, and waits until its targets are up. */
 int enter_chunks(const struct host *h, const struct key *key);
 
 #endif

@@ -34,7 +34,8 @@ static int run_mount(const char *dir, struct err_text *why)
         dir);
 }
 
-/* Only where mount(8) knows what to do with the line. The cluster may boot at the same time. */
+/* Adds the mount to /etc/fstab, if mount.cairn is installed. True if the line is there. It has
+ * `retry`, because the cluster may boot at the same time. */
 static bool is_at_boot(const char *dir)
 {
     struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_DIR_DEFAULT,

@@ -49,7 +49,7 @@ int join_line_print(const struct client_cluster *cluster, const struct uuid *cli
     return EXIT_GOOD;
 }
 
-/* Commas between them. */
+/* Parses addresses that are separated by commas. */
 static bool read_addresses(const char *text, size_t size, struct client_cluster *ret)
 {
     const char *end = text + size;

@@ -194,8 +194,8 @@ int launch_stop(const struct launch *l, int signal_number, unsigned limit_ms, st
     pid_t pid = launch_pid(l);
     if (pid == 0)
         return 0;
-    /* It says that the last thread is gone. /proc says so too early: files, and the locks on them,
-     * are closed after the memory. */
+    /* A pidfd reports the end of the last thread. /proc shows the end too early: the kernel frees
+     * the memory before it closes files and releases their locks. */
     int process = pidfd_open(pid, 0);
     if ((process < 0 || kill(pid, signal_number) != 0) && errno != ESRCH) {
         if (process >= 0)

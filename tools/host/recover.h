@@ -27,7 +27,7 @@ struct recover_survey {
     struct recover_member members[RECOVER_MEMBERS_MAX]; /* itself among them, if it is one */
 };
 
-/* False when the text is not one, or not complete. */
+/* Parses the daemon's output. False if it is malformed or incomplete. */
 bool recover_survey_parse(const char *text, struct recover_survey *ret_survey);
 /* "yes" in full, or at least eight characters of the beginning of the cluster's id. */
 bool recover_is_confirmed(const struct recover_survey *s, const char *typed);

@@ -1,4 +1,4 @@
-/* What a status means for a person. */
+/* The lines of health about shards, chunkservers, jobs and periodic duties. See health.h. */
 #include "tools/report/health.h"
 
 #include <stdarg.h>
@@ -33,7 +33,7 @@ add_at(struct health_report *r, unsigned at, const char *server, enum health hea
     health_insert(r, at, server, health, text);
 }
 
-/* Of the whole cluster and its jobs. */
+/* Adds a line about the whole cluster or a job. */
 static void __attribute__((format(printf, 3, 4)))
 add(struct health_report *r, enum health health, const char *format, ...)
 {
@@ -43,7 +43,7 @@ add(struct health_report *r, enum health health, const char *format, ...)
     va_end(args);
 }
 
-/* Of one chunkserver or disk. There may be many, so warnings come last. */
+/* Adds a line about one chunkserver or disk. There may be many, so warnings come last. */
 static void __attribute__((format(printf, 4, 5)))
 add_single(struct health_report *r, const char *name, enum health health, const char *format, ...)
 {
@@ -54,13 +54,14 @@ add_single(struct health_report *r, const char *name, enum health health, const 
     va_end(args);
 }
 
-/* It holds nothing: it was switched off, as was said that it may be. */
+/* True if the target is drained, so that the operator may switch it off. */
 static bool is_done_with(const struct rec_target_status *t)
 {
     return t->admin == TARGET_DRAINING && t->slots == 0;
 }
 
-/* A dead server with many disks is one line. */
+/* True if an earlier target of the same server has the line already. A dead server gets one
+ * line. */
 static bool is_told(const struct msg_status_r *s, const struct rec_target_status *t)
 {
     struct slice cursor = s->targets.raw;
@@ -90,7 +91,7 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
             name, name);
 }
 
-/* Of one that does not answer, or of which its server says nothing. */
+/* Adds the line for a target that is down, alone or with its whole server. */
 static void judge_absent(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
@@ -134,7 +135,7 @@ static void count_servers(const struct msg_status_r *s, struct health_report *r)
     free(rows);
 }
 
-/* Returns whether somebody is away on purpose, and nobody else is. */
+/* Sums the figures of all targets. True if some are away, and all of those on purpose. */
 static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
@@ -149,7 +150,7 @@ static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
     return on_purpose > 0 && away == on_purpose;
 }
 
-/* Copies whose server is gone, and no other may take them. */
+/* True if a target that is not up has slots that no other target can take. */
 static bool is_homeless(const struct msg_status_r *s)
 {
     struct slice cursor = s->targets.raw;
@@ -193,7 +194,7 @@ static void judge_pace(const struct msg_status_r *s, const struct rec_target_sta
                                      : "but not alone, so it stays in use");
 }
 
-/* A server's name, or the address itself: of a client. */
+/* The name of the server at `host`; for a client, the address itself. */
 static const char *host_name(const struct msg_status_r *s, const char *host,
                              char ret_name[TARGET_NAME_MAX])
 {
@@ -307,7 +308,7 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
     }
 }
 
-/* A file that is being written is in order: its job waits for it. */
+/* Counts the job's files that are blocked because they are being written. That is no problem. */
 static uint32_t count_open(const struct msg_job_list_r *jobs, uint32_t job)
 {
     struct slice cursor = jobs->blocked.raw;
@@ -337,7 +338,8 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
     }
 }
 
-/* While nothing is copied (D26) nobody shall rely on it that the next failure will wait. */
+/* A last copy is an error while so many targets are away that the leader rebuilds nothing (D26).
+ * The risk then does not end by itself. */
 static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
                               struct health_report *r)
 {
@@ -360,8 +362,8 @@ static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
     bytes_release(&holders);
 }
 
-/* After a cold start (docs/internals/authority.md). Shards that wait for nobody are told with their
- * disk. */
+/* Reports shards that wait for a target after a cold start (docs/internals/authority.md).
+ * judge_faults reports those that wait because of a rolled-back disk. */
 static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
@@ -399,7 +401,7 @@ static void judge_files(const struct msg_status_r *s, struct health_report *r)
                              : "no complete check of all files is recent");
 }
 
-/* It has heard nobody who is away, and not yet everybody who is there. */
+/* A new leader cannot tell yet whether the targets that it has not heard are alive. */
 static void judge_new_leader(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;

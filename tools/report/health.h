@@ -1,4 +1,4 @@
-/* What a status means for a person: OK, WARN or ERR, and what to do. */
+/* Judges the leader's status: OK, WARN or ERR, with a line of advice for each problem. */
 #ifndef CAIRN_TOOLS_REPORT_HEALTH_H
 #define CAIRN_TOOLS_REPORT_HEALTH_H
 
@@ -26,8 +26,8 @@ struct health_report {
     struct wire_figures figures; /* of all targets; lost_chunks of those that are up */
 };
 
-/* What an operator asked for is no alarm: a target in maintenance, one that was drained.
- * The caller releases the report. */
+/* Builds the report from a status. A target that is in maintenance or drained raises no alarm. The
+ * caller releases the report. */
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
 /* The parts of health_judge about metaservers, and about quotas. */
 void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
@@ -48,7 +48,7 @@ void health_release(struct health_report *report);
 /* At most HEALTH_PRINTED_MAX lines, and how many are missing. `first` and `next` begin the lines.
  */
 void health_print(FILE *out, const struct health_report *r, const char *first, const char *next);
-/* By its bytes or by its inodes: NEARLY_FULL. */
+/* True if a disk is NEARLY_FULL, by its bytes or by its inodes. */
 bool health_is_full(const struct wire_figures *f);
 const char *health_name(enum health health);
 
@@ -57,6 +57,7 @@ struct health_note {
     uint64_t age_ms; /* of one that was never written: the age of the cluster */
     uint64_t count, table_version;
 };
+/* When a periodic duty was last done, as admin_note has recorded it. */
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
 
 #define CHECK_EVERY_MS (UINT64_C(7) * 86400000) /* of `cairn damage ls --if-due` */

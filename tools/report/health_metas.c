@@ -29,7 +29,8 @@ static void add_failed_checkpoint(struct health_report *r, unsigned node, struct
              node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
 }
 
-/* One that is low hands over; the cluster refuses when the leader is, or too many are. */
+/* A leader that is low on space hands over. The cluster refuses changes when the leader is low, or
+ * too many metaservers are. */
 static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
                         struct health_report *r)
 {
@@ -101,8 +102,8 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
         add_failed_checkpoint(r, s->leader, s->checkpoint_error);
 }
 
-/* A log that nobody shortens fills the disk, and a start after a crash of the machine takes as long
- * as replaying all of it. An idle metaserver writes no checkpoint. */
+/* Without checkpoints the log fills the disk, and a start after a crash of the machine takes as
+ * long as replaying all of it. An idle metaserver writes no checkpoint. */
 void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
                          struct health_report *report)
 {

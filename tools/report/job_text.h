@@ -25,11 +25,11 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
                      char ret_text[TARGETS_TEXT_MAX + 16]);
 bool job_find(const struct msg_job_list_r *jobs, uint32_t number, struct rec_job_info *ret);
 
-/* ["c3.1", "c3.2"]: the key `targets` is this wherever it is. */
+/* The names of the set, ["c3.1", "c3.2"]: the value of the JSON key `targets`. */
 json_t *target_names_json(const struct msg_status_r *s, const struct target_set *set);
 
 /* ---- the plan ---- */
-/* A line per check, with a mark, and under each cross what to do. */
+/* Prints a line for each check of the plan, and advice under each that fails. */
 void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set *set,
                 const struct msg_job_plan_r *plan);
 json_t *plan_json(const struct msg_status_r *s, const struct target_set *set,
@@ -42,7 +42,7 @@ struct job_view { /* borrowed */
     const struct rec_job_info *job;
     const struct progress *progress;
 };
-/* Lines of at most `columns` characters; returns how many. */
+/* Prints the progress in lines of at most `columns` characters. Returns the number of lines. */
 unsigned progress_block(FILE *out, const struct job_view *v, unsigned columns);
 /* The same on one line, for logs. */
 void progress_line(FILE *out, const struct job_view *v);
@@ -50,13 +50,12 @@ json_t *progress_json(const struct job_view *v);
 
 /* ---- what is blocked ---- */
 const char *reason_name(uint8_t reason); /* "no_room" */
-/* What the targets of a cancelled drain are now, for what follows: "c2 is active again; c2.2 stays
- * drained; ". The second was drained before. Of those that are not in the status it says nothing.
- */
+/* The state of the targets of a cancelled drain, as the start of a sentence: "c2 is active again;
+ * c2.2 stays drained; ". Omits targets that are not in the status. */
 enum { CANCELLED_TEXT_MAX = 2 * TARGETS_TEXT_MAX + 64 };
 const char *cancelled_text(const struct msg_status_r *now, struct slice targets,
                            char ret_text[CANCELLED_TEXT_MAX]);
-/* "2 shards: those that may take it are full" of each reason, one per line, with what to do. */
+/* Prints each reason for which the job is blocked, with a count and advice. */
 void blocked_print(FILE *out, const struct job_view *v);
 /* [{"reason", "slots", "target"}] */
 json_t *blocked_json(const struct msg_status_r *s, const struct msg_job_list_r *jobs, uint32_t job);

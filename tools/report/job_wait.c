@@ -20,11 +20,11 @@ enum { POLL_US = 500000, LINE_MS = 10000, EVENT_MS = 2000, PARTING_MAX = 640 };
 
 static char parting[PARTING_MAX];
 
-/* The call under way may last for seconds; nobody wants to wait for that. */
+/* Ends the process at once, because the request under way may take seconds. */
 static void on_signal(int number)
 {
     if (write(STDERR_FILENO, parting, strlen(parting)) < 0) {
-        /* nobody reads it */
+        /* there is nowhere to report this */
     }
     (void)signal(number, SIG_DFL);
     (void)raise(number); /* delivered when this returns */
@@ -75,7 +75,7 @@ static bool is_terminal(void)
     return isatty(STDERR_FILENO) && !(term && strcmp(term, "dumb") == 0);
 }
 
-/* Back to its first line, which ends it; what stood there goes. */
+/* Erases the progress block, and moves the cursor to its first line. */
 static void erase_block(struct shown *shown)
 {
     if (shown->block_lines)
@@ -173,7 +173,7 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
     return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
-/* It is not waited for any longer; `v` is NULL when the cluster did not tell of it. */
+/* Prints that the job continues in the background. `v` is NULL if the leader did not report it. */
 static int say_goes_on(const struct job_view *v, const char *name, const struct job_wait *w)
 {
     text_print_line(stdout, "%s: existing files get %u %s by job %s, which runs in the background",
@@ -248,7 +248,8 @@ static int say_may_have_lost(const struct job_wait *w)
                          w->set->text);
 }
 
-/* What was drained holds nothing; whether that is all there is now, `now` says. */
+/* Prints whether the drained servers are safe to power off. It judges by the status `now`, because
+ * disks may have joined during the drain. */
 static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
                        const struct msg_status_r *now)
 {
@@ -294,7 +295,7 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     return EXIT_GOOD;
 }
 
-/* -1: the cluster does not tell what its servers hold now; to be asked again. */
+/* Returns the exit code, or -1 if the leader does not answer and the caller must retry. */
 static int end_drain(struct shown *shown, const struct job_wait *w, const struct rec_job_info *job)
 {
     struct bytes bytes = {0};

@@ -9,7 +9,7 @@ struct job_wait {
     struct blocking_client *client;    /* with a short deadline; borrowed */
     const struct msg_status_r *status; /* for names; borrowed */
     const struct target_set *set;      /* of a drain */
-    struct target_words words;         /* that it was chosen by */
+    struct target_words words;         /* the names that `set` was chosen by */
     uint32_t job;
     uint8_t kind;
     bool json;

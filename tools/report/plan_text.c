@@ -67,7 +67,7 @@ static void print_check(FILE *out, const struct msg_status_r *s, const struct re
     }
 }
 
-/* What to do about a cross. */
+/* Prints the advice for a failed check. */
 static void print_fix(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
 {
     char size[TEXT_SIZE], name[TARGET_NAME_MAX];

@@ -40,7 +40,7 @@ static unsigned permille_of(const struct progress *p)
     if (p->state == JOB_DONE)
         return 1000;
     if (!p->is_known || p->slots_done + p->slots_left == 0 || p->state == JOB_CANCELLED)
-        return p->permille; /* nobody says what is left */
+        return p->permille; /* the remainder is unknown */
     unsigned permille = (unsigned)((bytes < slots ? bytes : slots) * 1000);
     if (permille > 999)
         permille = 999;
@@ -87,7 +87,7 @@ static void estimate(struct progress *p, uint64_t leaders_rate)
         bytes = (double)leaders_rate / 1000;
     p->rate = (uint64_t)(bytes * 1000 + 0.5);
     p->eta_ms = PROGRESS_NO_ETA;
-    /* Nobody knows how long what is blocked will stay so, nor what a job has left at its start. */
+    /* No estimate if the remainder is unknown or all blocked, or if the job does not run. */
     if (!p->is_known || p->state != JOB_RUNNING || p->slots_left <= p->slots_blocked)
         return;
     uint64_t by_bytes = time_for(p->bytes_left, bytes), by_slots = time_for(p->slots_left, slots);
@@ -102,7 +102,7 @@ static void take(struct progress *p, const struct rec_job_info *job)
     keep_highest_32(&p->slots_done, job->slots_done);
     keep_highest(&p->chunks_done, job->chunks_done);
     keep_highest(&p->bytes_done, job->bytes_done);
-    if (!job->is_counting) { /* until then there is no more left than there was */
+    if (!job->is_counting) { /* while the leader counts, keep the last values */
         p->is_known = true;
         p->slots_left = job->slots_left;
         if (job->slots_left == 0 || job->bytes_left > 0 || job->state != JOB_RUNNING) {

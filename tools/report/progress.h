@@ -1,5 +1,5 @@
-/* How far a job is, from what the leader says again and again: never backwards, with a rate over a
- * window and the time that is left. Pure. */
+/* Computes a job's progress from the leader's repeated reports: a share that never falls, a rate
+ * over a window, and the remaining time. Pure. */
 #ifndef CAIRN_TOOLS_REPORT_PROGRESS_H
 #define CAIRN_TOOLS_REPORT_PROGRESS_H
 
@@ -29,11 +29,11 @@ struct progress {
     uint64_t rate;     /* bytes a second; 0 = unknown */
     uint64_t eta_ms;   /* PROGRESS_NO_ETA = unknown */
     uint8_t state;     /* enum job_state */
-    bool is_known;     /* what is left: a leader that has just begun counts first */
+    bool is_known;     /* the `left` counts are valid; a new leader counts first */
 };
 
 void progress_init(struct progress *p);
-/* now_ms: any clock that does not go back. */
+/* Adds a report of the leader. now_ms: any monotonic clock. */
 void progress_add(struct progress *p, const struct rec_job_info *job, uint64_t now_ms);
 /* From one answer alone, for lists: the leader's rate. */
 struct progress progress_of(const struct rec_job_info *job);

@@ -21,7 +21,7 @@ static void slice_text(struct slice s, char ret_text[CELL_SIZE])
                    s.size ? (const char *)s.data : "");
 }
 
-/* How much of the disk is taken, by anybody: of its bytes or of its inodes, whichever is more. */
+/* How full the disk is, also with data of other programs: by bytes or inodes, whichever is more. */
 static void full_text(const struct rec_target_status *t, char ret_text[CELL_SIZE])
 {
     const struct wire_figures *f = &t->figures;

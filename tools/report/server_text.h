@@ -14,8 +14,8 @@ void targets_print(const struct msg_status_r *s);
 json_t *targets_json(const struct msg_status_r *s);
 
 enum { GONE_TEXT_MAX = TARGETS_TEXT_MAX + 128 };
-/* "c1 is removed", when no disk that took the place of one of the set's stays in use; else how many
- * went, and how many stay. */
+/* "c1 is removed", with `verb` as the last word. If `successors` replacement disks of the same
+ * names stay in use, the text gives both counts instead. */
 const char *gone_text(const struct target_set *set, unsigned successors, const char *verb,
                       char ret_text[GONE_TEXT_MAX]);
 

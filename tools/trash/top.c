@@ -36,7 +36,7 @@ static int open_in_cluster(struct trash_top *t, const char *path)
 /* -ERR_CROSS_DEVICE: it is not in a mount of Cairn. */
 static int open_in_mount(struct trash_top *t, const char *path, int flags)
 {
-    uid_t owner; /* anybody: the requests go to that mount only */
+    uid_t owner; /* any user: the requests go to that mount only */
     struct statx x = {0};
     struct stat st;
     if (flags == O_NOFOLLOW && lstat(path, &st) == 0 && S_ISLNK(st.st_mode))

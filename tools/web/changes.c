@@ -31,7 +31,7 @@ static bool has_problem(const struct health_report *r, const struct health_line 
     return false;
 }
 
-/* Those of `these` that `others` lacks, without the code and the advice. */
+/* Notes the problems of `these` that `others` lacks, without their code and advice. */
 static void note_problems(struct changes *c, const struct health_report *these,
                           const struct health_report *others, bool is_over)
 {

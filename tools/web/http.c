@@ -23,7 +23,8 @@
 
 enum {
     /* Twice the backlog, so that one round of accepts ends none of its own. When all places are
-     * taken, the oldest connection without a reply is closed: slow senders keep nobody out. */
+     * taken, the oldest connection without a reply is closed: slow senders cannot lock other
+     * clients out. */
     PLACES = 256,
     BACKLOG = PLACES / 2,
     HEADERS_MAX = 16 << 10, /* the cookies of other programs on this host name come along */
@@ -236,7 +237,8 @@ static void on_request(struct evhttp_request *request, void *arg)
     send_reply(request, &reply);
 }
 
-/* Strangers cause these lines, and could fill the log. */
+/* Drops libevent's lines below errors. Clients without the token cause them, and could fill the
+ * log. */
 static void drop_log_line(int severity, const char *text)
 {
     if (severity == EVENT_LOG_ERR)

@@ -21,7 +21,7 @@ struct http_reply {
 /* Fills the zeroed `reply` for one GET or HEAD. `query` is "" when there is none. */
 typedef void http_fn(void *arg, const char *path, const char *query, struct http_reply *reply);
 
-/* The key does not follow from the token. */
+/* Derives the token from the key. The key cannot be computed from the token. */
 void http_token_of(const struct key *key, char ret_token[HTTP_TOKEN_SIZE]);
 
 /* Serves the listening socket. Calls `fn` only for requests with the token, or for HTTP_OPEN_PATH.

@@ -77,7 +77,7 @@ static void reply_error(struct http_reply *reply, int code, const char *text)
     reply_json(reply, code, json_pack("{s:o}", "error", json_of_text(text)));
 }
 
-/* Anybody may ask, so it names nothing. */
+/* This path needs no token, so the reply gives no details. */
 static void reply_health(const struct watch *w, struct http_reply *reply)
 {
     enum health health = watch_health(w)->health;

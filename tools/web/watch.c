@@ -16,7 +16,7 @@
 enum {
     ASK_MS = 3000,     /* the longest election that was measured, three times */
     META_ASK_MS = 500, /* for each metaserver, when there is no leader */
-    CURRENT_MS = 8000, /* a look that is older counts as old, whatever keeps the next one */
+    CURRENT_MS = 8000, /* an older look is stale, whatever delays the next */
 };
 
 /* One attempt. While it runs it belongs to the worker. */
@@ -52,7 +52,8 @@ static void list_metas(struct wire_list list, struct watch_metas *ret_metas)
     }
 }
 
-/* Without a leader nobody says who is up. The first one that answers knows the names. */
+/* Without a leader, asks each metaserver whether it is up. If their numbers are not known yet, the
+ * first reply gives them. */
 static void ask_metas(struct attempt *a)
 {
     struct bytes bytes = {0};

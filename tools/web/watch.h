@@ -20,7 +20,7 @@ struct watch_metas {
     unsigned count;
 };
 
-/* Others only read it. */
+/* Only watch.c changes it. */
 struct watch {
     struct look *last, *before;  /* the last two that succeeded; NULL = none yet */
     struct watch_metas metas;    /* of the last attempt, also without a leader */
@@ -36,8 +36,8 @@ const struct watch *watch_start(struct loop *loop, const char *cluster,
 
 /* The last look, if it tells how the cluster is now; else NULL. */
 const struct look *watch_current(const struct watch *w);
-/* That of the current look. Without one it is HEALTH_ERR, and says why. Borrowed until the loop
- * goes on. */
+/* The health of the current look. Without one it is HEALTH_ERR, and says why. Borrowed until the
+ * loop goes on. */
 const struct health_report *watch_health(const struct watch *w);
 
 #endif

@@ -1,8 +1,8 @@
 /* Who may ask for what: each kind of message to a running cluster, with each kind of key. Prints a
  * table; one that differs from what is expected is the test's failure (t0045-who-may-what.sh).
  *
- * who-may DIRECTORY-OF-CLUSTER CHUNKSERVER. A body of zeros is a message without contents: who is
- * let in is told what is wrong with it, who is not learns why he is refused, and nothing else. */
+ * who-may DIRECTORY-OF-CLUSTER CHUNKSERVER. A body of zeros is a message without contents: an
+ * admitted caller learns what is wrong with it, any other only why it is refused. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -202,7 +202,7 @@ static void print_table(struct who *all, unsigned count)
     }
 }
 
-/* Who has no key that fits is told so before anything else, whatever he says that he is. */
+/* A caller without a valid key is refused before anything else, whatever role it claims. */
 static void print_strangers(void)
 {
     uint64_t now_s = (uint64_t)time(NULL);

@@ -337,8 +337,8 @@ static void missing_disk_is_not_made_anew(void)
     stop(DAEMON_GOOD);
 }
 
-/* The first start makes the directories; later ones are made when somebody says so, and are served
- * after a reload. What is a target already is not made again. */
+/* The first start makes the directories; later ones are made on the operator's command, and are
+ * served after a reload. What is a target already is not made again. */
 static void later_disks_are_made_by_command(void)
 {
     struct uuid uuid;

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 void fake_data_reset(void);
-/* What somebody else wrote at the begin of a file that is as long already. */
+/* Another client has written `text` at the start of a file that is already long enough. */
 void fake_data_put(uint64_t inode, const char *text);
 /* The next write fails with this status, and changes nothing. Any thread. */
 void fake_data_fail_write(int status);

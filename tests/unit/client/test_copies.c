@@ -99,8 +99,9 @@ static void tables_go_behind_a_reader(void)
     }
 }
 
-/* What needs a job is told to whoever does not want one. A job that cannot go on is cancelled:
- * whoever set the attribute waits for it, and nothing happens behind his back later. */
+/* A caller that wants no job gets an error if the change needs one. A blocked job is cancelled: the
+ * program that set the attribute waits for it, and nothing must change after its call has
+ * failed. */
 static void blocked_jobs_are_cancelled(void)
 {
     write_parts();

@@ -1,5 +1,5 @@
-/* One file, several clients, and errors in between: nothing of anybody is lost without a word. The
- * other client is the fake cluster. */
+/* One file, several clients, and errors in between: no client's data is lost silently. The other
+ * client is the fake cluster. */
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/core/clock.h"

@@ -48,7 +48,7 @@ static void waits_until_it_is_free(void)
     client_release(h);
 }
 
-/* Who is interrupted takes his place back at the leader. */
+/* An interrupted waiter withdraws its request at the leader. */
 static void interrupted(void)
 {
     struct client_handle *h = open_file("f");
@@ -119,8 +119,8 @@ static void flock_gives_up_the_old_one(void)
     client_release(h);
 }
 
-/* Nobody goes on with a file as if he still had his lock. Who had none does, and who opens it anew.
- */
+/* A handle that has lost its lock cannot go on. A handle without a lock can, and so can a new
+ * one. */
 static void lost_with_the_session(void)
 {
     struct client_handle *locked = open_file("f"), *other = open_file("g");
@@ -186,7 +186,7 @@ static void a_lock_builds_on_no_lost_one(void)
     CU_ASSERT_EQUAL(lost_count(), 0);
 }
 
-/* Nobody knows whether it was done: it is taken back as soon as somebody answers. */
+/* A lock request with an unknown outcome is undone as soon as a leader replies. */
 static void unknown_fate(void)
 {
     struct client_handle *h = open_file("f");

@@ -376,7 +376,7 @@ static void reads_are_noted(void)
     CU_ASSERT_EQUAL(fx.client->reads.times.count, 0);
     client_note_read(fx.client, files[0]);
     CU_ASSERT_EQUAL(atime_of(files[0]), first_ns);
-    fake_meta_touch(fx.meta, files[0], 5); /* somebody writes: the next read counts */
+    fake_meta_touch(fx.meta, files[0], 5); /* a write: the next read counts */
     (void)attr_cache_recall(&fx.client->cache, files[0], 0);
     CU_ASSERT_EQUAL(atime_of(files[0]), first_ns);
     client_note_read(fx.client, files[0]);

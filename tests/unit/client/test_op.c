@@ -222,7 +222,7 @@ static void cache_shown(void)
     attr_cache_release(&cache);
 }
 
-/* A new name changes the times of its directory, also where somebody had set them to the future. */
+/* A new name changes the times of its directory, also where they were set to the future. */
 static void cache_dirs(void)
 {
     struct wire_attr dir = {.inode = 5, .version = 1, .mtime_ns = 900, .ctime_ns = 100, .nlink = 2};

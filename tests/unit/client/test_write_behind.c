@@ -98,7 +98,7 @@ static void others_wait_for_the_queue(void)
     fx.meta->fail_status = -ERR_BUSY;
     fx.meta->fail_count = 5;
     CU_ASSERT_EQUAL(fx_mkdir(d, "last"), 0);
-    fake_meta_recall(fx.meta, 0); /* somebody else looks at what is our own */
+    fake_meta_recall(fx.meta, 0); /* another client looks at the private inodes */
     for (unsigned i = 0; i < WAITS_MAX && fx.meta->private_from <= d; i++)
         fx_sleep_ms(1);
     CU_ASSERT_EQUAL(fx.meta->changes_seen, 101);
@@ -112,7 +112,7 @@ static void pause_queue(void)
     loop_timer_start_ms(&fx.client->queue.pause, 60000);
 }
 
-/* Changes gather until a message is full, or somebody waits for them. */
+/* Changes gather until a message is full, or a caller waits for them. */
 static void changes_gather(void)
 {
     uint64_t d = begin("d");
@@ -321,7 +321,7 @@ static void a_refusal_ends_the_session(void)
 }
 
 /* The commit of a file of others waited behind what is our own. In the next session it would give
- * the file a size that somebody has changed since. */
+ * the file a size that another client has changed since. */
 static void a_size_ends_with_its_session(void)
 {
     uint64_t d = begin("d"), log = fake_meta_make(fx.meta, ROOT_INODE, "log", S_IFREG | 0644);

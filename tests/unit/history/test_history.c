@@ -210,7 +210,7 @@ static void renames_that_might_do_nothing_are_tried_later(void)
     CU_ASSERT(rules_accept());
 }
 
-/* A file without a name that somebody has open takes a value, too. */
+/* A file without a name that a client has open takes a value, too. */
 static void unknown_values_of_nameless_files_pass(void)
 {
     create(0, 10, 0, 1, 1);

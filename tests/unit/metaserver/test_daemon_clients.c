@@ -470,8 +470,8 @@ static void leads_while_busy(void)
     bytes_release(&claimed.body);
 }
 
-/* S9: nobody goes on, closes, lists or asks for the answers of a session that is another client's,
- * nor opens one in his name. He is told what is told about sessions that do not exist. */
+/* S9: a client cannot renew, close or list another client's session, ask for its replies, or open a
+ * session in that client's name. It gets the same reply as for a session that does not exist. */
 static void sessions_have_owners(void)
 {
     struct bytes body = {0};

@@ -53,7 +53,8 @@ static void stay_alive(void)
     CU_ASSERT_EQUAL(session_alive(&three, false, NULL, 0, NULL), 0);
 }
 
-/* Who came first is told first, and nobody gets ahead of him; what he does not take, others do. */
+/* Waiters are answered in order, and none is overtaken. A lock that the first does not take goes to
+ * the others. */
 static void in_order(void)
 {
     struct answer second, third;
@@ -82,7 +83,7 @@ static void in_order(void)
     CU_ASSERT_EQUAL(lock(&two, 1, LOCK_NONE, 0, 9), 0);
 }
 
-/* Who gives up does not hold up those behind him. */
+/* A waiter that gives up does not delay the later ones. */
 static void taken_back(void)
 {
     struct answer second, third, leaves;

@@ -147,7 +147,7 @@ static bool waits_for(uint32_t job, uint8_t reason)
     return false;
 }
 
-/* Until somebody was given a chunk. */
+/* Until a target was given a chunk. */
 static struct rec_copy_task task_given(void)
 {
     for (uint64_t end = loop_now_ms() + WAIT_MS; loop_now_ms() < end; pause_ms(20)) {
@@ -182,8 +182,8 @@ static void tell_sets(void)
     CU_ASSERT_EQUAL(session_alive(&two, true, NULL, 0, NULL), 0);
 }
 
-/* More copies than chunkservers are refused; the table of another number is formed when somebody
- * asks for it; a file that somebody may be writing to stays as it is. */
+/* More copies than chunkservers are refused; the table of another number is formed when a client
+ * asks for it; a file that a client may be writing to stays as it is. */
 static void set(void)
 {
     uint64_t file = 0;

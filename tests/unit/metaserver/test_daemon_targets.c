@@ -94,7 +94,7 @@ static void leases(void)
     struct answer *answer = ask(MSG_meta_statfs, &body);
     CU_ASSERT_EQUAL_FATAL(answer->status, 0);
     CU_ASSERT_EQUAL_FATAL(DECODE(meta_statfs_r, answer, &space), 0);
-    CU_ASSERT_EQUAL(space.bytes_total, 930); /* 70 of each disk are somebody else's */
+    CU_ASSERT_EQUAL(space.bytes_total, 930); /* other programs use 70 of each disk */
     CU_ASSERT_EQUAL(space.bytes_free, 900);
 }
 

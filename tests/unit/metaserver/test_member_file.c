@@ -115,7 +115,7 @@ static struct {
     bool is_up[NODES];
     struct bootstrap_answer answers[NODES][NODES - 1];
     unsigned asked[NODES]; /* how many of this round have been asked */
-    uint64_t voter[NODES]; /* the life that votes, since somebody last knew of the cluster */
+    uint64_t voter[NODES]; /* the life that votes, since a node last knew of the cluster */
     uint64_t lives;
 } w;
 

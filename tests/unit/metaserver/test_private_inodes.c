@@ -298,8 +298,8 @@ static void only_its_own(void)
     CU_ASSERT_EQUAL(tell_create(&one, one.first, "g", OPEN_EXCLUSIVE, one.first + 2), -ERR_REFUSED);
 }
 
-/* It says that something is everybody's while a change of that is under way: whoever asks then is
- * not told the old state, which he could keep. */
+/* A mount gives up a private inode while a change of it is under way. A client that asks then does
+ * not get the old state, which it could cache. */
 static void given_too_early(void)
 {
     static struct answer told, said, seen;
@@ -391,8 +391,8 @@ static void at_work(void)
     bytes_release(&read.body);
 }
 
-/* Somebody has claimed a number before its file was there: its mount hears that it does not hold
- * all that it has made, whatever comes behind. */
+/* Another mount has claimed a number before its file was there: its mount hears that it does not
+ * hold all that it has made, whatever comes behind. */
 static void claimed_before(void)
 {
     static struct answer taken;
@@ -510,8 +510,8 @@ static void says_of_others(void)
     CU_ASSERT_TRUE(is_gone(kept));
 }
 
-/* Numbers, what is made with them, and the end of the session in one batch: nothing of it is
- * anybody's own, and nobody waits. */
+/* Numbers, what is made with them, and the end of the session in one batch: no inode stays private,
+ * and no client waits. */
 static void gone_at_once(void)
 {
     static struct answer numbers, made, closed, list;

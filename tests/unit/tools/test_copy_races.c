@@ -1,5 +1,5 @@
-/* S41: a user exchanges names while a copy runs. He does so just before the n-th operation of the
- * side, for each n. The copy may fail, but never changes a file outside, or mixes two files. */
+/* S41: a user exchanges names while a copy runs, just before the n-th operation of the side, for
+ * each n. The copy may fail, but never changes a file outside, or mixes two files. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@ static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF}
 /* ---- the user ---- */
 
 static const struct side_ops *real;
-static const char *victim; /* he exchanges this name with ./bait */
+static const char *victim; /* the user exchanges this name with ./bait */
 static int steps_left;     /* until then */
 
 static void step(void)

@@ -38,7 +38,7 @@ static void contents_are_judged_by_size_and_time(void)
     CU_ASSERT_FALSE(entry_same_contents(&a, &b));
 }
 
-/* The bits that make a program run as its owner go when the copy is somebody else's. */
+/* The bits that make a program run as its owner go when the copy has another owner. */
 static void modes_follow_the_owner(void)
 {
     struct entry f = {.mode = S_IFREG | 06755, .uid = 1, .gid = 2};
@@ -61,7 +61,7 @@ static void a_new_owner_needs_a_new_mode(void)
     to.uid = 5;
     CU_ASSERT_EQUAL(entry_differences(&from, &to, &root), ENTRY_OWNER | ENTRY_MODE);
     CU_ASSERT_EQUAL(entry_differences(&from, &to, &user), ENTRY_MODE); /* 0755 */
-    from.gid = 8;                                                      /* one of his */
+    from.gid = 8; /* one of the user's groups */
     CU_ASSERT_EQUAL(entry_differences(&from, &to, &user), ENTRY_OWNER | ENTRY_MODE);
     from.gid = 9;
     CU_ASSERT_EQUAL(entry_differences(&from, &to, &user), ENTRY_MODE);

@@ -328,8 +328,8 @@ static void one_voter_on_three_machines_is_an_alarm(void)
     CU_ASSERT_EQUAL(judge().line_count, 0);
 }
 
-/* What an operator asked for is no alarm: it is told, and the state stays OK. Somebody else who is
- * away at the same time is one. */
+/* What an operator asked for is no alarm: it is told, and the state stays OK. Another server that
+ * is away at the same time is one. */
 static void orders_are_no_alarm(void)
 {
     healthy();
@@ -405,8 +405,8 @@ static bool says(const char *text)
     return strstr(r.lines[0].text, text) != NULL;
 }
 
-/* R21: a metaserver without room is told before anybody is refused, with what is refused and where
- * to make room; one that nobody heard of is no news. */
+/* R21: a metaserver that is short of space is reported before any request is refused, with what is
+ * refused and where to make room. One whose space is unknown is not reported. */
 static void room_on_metaservers(void)
 {
     healthy();

@@ -60,7 +60,7 @@ static void parts_and_other_keys_are_no_lines(void)
     CU_ASSERT_EQUAL(join_line_read(line, &got, &as, NULL), -ERR_CONFIG);
 }
 
-/* S14: without asking anybody. */
+/* S14: the command finds that a line has expired without asking a server. */
 static void old_lines_say_so(void)
 {
     char line[JOIN_LINE_SIZE];

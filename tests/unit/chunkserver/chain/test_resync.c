@@ -325,8 +325,8 @@ static void resync_write(uint64_t request, uint32_t sender)
     resync_write_version(request, sender, 0);
 }
 
-/* What replaces all of a chunk does not ask what it was. Where that fails, somebody has to look
- * before the next operation; where it does not, the next one follows. */
+/* What replaces all of a chunk does not ask what it was. Where that fails, the target has to look
+ * at the chunk before the next operation; where it does not, the next one follows. */
 static void whole_chunk_asks_nothing(void)
 {
     static const int outcomes[] = {0, -ERR_IO};

@@ -77,7 +77,7 @@ static void disk_teardown(void)
     (void)unlink(image);
 }
 
-/* Takes all space but `keep` bytes with a file of somebody else. */
+/* Takes all space but `keep` bytes with a file that is not the store's. */
 static void fill_disk(uint64_t keep)
 {
     char path[400];

@@ -160,7 +160,7 @@ static void full_size_chunk(void)
 }
 
 /* P1: whether what was never flushed may be gone is told by the incarnation that began after the
- * last power cut, also when its process ended before it could tell anybody. */
+ * last power cut, also when its process ended before it could report that. */
 static void power_cuts_are_told(void)
 {
     uint64_t first = f.info.incarnation;

@@ -264,8 +264,7 @@ static void dirs_tell_what_is_there(void)
     CU_ASSERT_TRUE(dir_has_place("test-base") && dir_has_place("/x") && dir_has_place(""));
 }
 
-/* A file is replaced at once; a link that somebody put in the way of the new one is not followed.
- */
+/* A file is replaced at once; a link that a user put in the way of the new one is not followed. */
 static void files_are_put(void)
 {
     char dir[] = "/tmp/test-base-XXXXXX", path[64], fresh[96], text[16] = "";

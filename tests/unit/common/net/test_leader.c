@@ -427,7 +427,7 @@ static void addresses_can_be_replaced(void)
 }
 
 /* Started with the first address alone: the list of the leader is learnt and outlives it, without a
- * hint from anybody. It is written down for the next start. */
+ * hint from any server. It is written down for the next start. */
 static void the_list_is_learnt(void)
 {
     char file[] = "/tmp/cairn-list-XXXXXX", kept[200] = "", want[200];

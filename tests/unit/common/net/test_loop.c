@@ -244,7 +244,7 @@ static void signals_come_to_the_loop(void)
     loop_watch_signals(f.loop, NULL, NULL);
 }
 
-/* R25: somebody who sets the machine's clock moves no time limit. */
+/* R25: setting the machine's clock moves no time limit. */
 static void times_are_no_wall_clock(void)
 {
     struct timespec machine;

@@ -153,7 +153,7 @@ static void cancelled_calls_stay_silent(void)
     rpc_peer_destroy(peer);
 }
 
-/* Nobody listens: calls end with UNREACHABLE and the reason; once somebody does, they succeed. */
+/* While no server listens, calls end with UNREACHABLE and the reason. Afterwards they succeed. */
 static void unreachable_then_reconnected(void)
 {
     char address[64];

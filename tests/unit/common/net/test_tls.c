@@ -217,7 +217,7 @@ static void keys_follow_each_other(void)
     CU_ASSERT_EQUAL(tls_take(tls, slice_str("cairn1-server-12"), NULL), -ERR_CONFIG);
     CU_ASSERT_TRUE(has(tls, &a, NULL));
     CU_ASSERT_EQUAL(give(tls, &b, &a), 0);
-    CU_ASSERT_EQUAL(give(tls, &c, &a), 0); /* somebody else's */
+    CU_ASSERT_EQUAL(give(tls, &c, &a), 0); /* a concurrent change */
     CU_ASSERT_EQUAL(give(tls, &b, NULL), -ERR_REFUSED);
     CU_ASSERT_TRUE(has(tls, &c, &a));
     CU_ASSERT_EQUAL(give(tls, &c, NULL), 0);
@@ -308,7 +308,7 @@ static int tell(struct rpc_peer *peer, const struct keys *keys, bool is_first)
 }
 
 /* The whole way: a tool tells a server, which writes the keys down before it says yes. S15: only
- * who was connected gets his own; a client cannot tell anybody. */
+ * clients that were connected get their new keys; a client cannot give keys to a server. */
 static void servers_keep_what_they_take(void)
 {
     char path[] = "/tmp/cairn-test-key-XXXXXX";

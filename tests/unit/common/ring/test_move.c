@@ -38,7 +38,7 @@ static void a_slot_moves(void)
     EXPECT_SLOTS(&f, 3, 0, "1L 2I 3I +4I for 1");
     chain = shard_table_chain(&f.table, 3, 0);
     CU_ASSERT_TRUE(chain.insync_count == 4 && chain.member_count == 4 && chain.leaving == 1);
-    CU_ASSERT_TRUE(chain.member[0] == 1 && chain.member[3] == 4); /* nobody overtakes anybody */
+    CU_ASSERT_TRUE(chain.member[0] == 1 && chain.member[3] == 4); /* the order is kept */
     CU_ASSERT_TRUE(fixture_sound(&f));
     CU_ASSERT_FALSE(fixture_report(&f, 3, 0, fixture_epoch(&f, 3, 0), 1, REPORT_LEFT, 2));
     CU_ASSERT_FALSE(fixture_report(&f, 3, 0, fixture_epoch(&f, 3, 0) - 1, 1, REPORT_LEFT, 1));

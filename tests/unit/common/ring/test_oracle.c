@@ -215,7 +215,7 @@ static void remove_target(struct world *w, uint32_t id)
     }
 }
 
-/* Nobody uses the table any more, and later somebody does: it begins empty, and whatever is still
+/* The table falls out of use, and is later needed again: it begins empty, and whatever is still
  * under way about the one before must not fit it. */
 static void form_again(struct world *w)
 {

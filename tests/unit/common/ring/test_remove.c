@@ -53,7 +53,7 @@ static void what_is_needed_stays(void)
 }
 
 /* Where other copies are in sync nothing happens but that the slot is free; the target is forgotten
- * with its last slot, and when it comes back it is somebody else (D2). */
+ * with its last slot, and when it comes back it is a new target (D2). */
 static void others_have_everything(void)
 {
     start(4, 3);

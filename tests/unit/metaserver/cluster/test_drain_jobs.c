@@ -192,7 +192,7 @@ static void is_repaired_itself(void)
     finish();
 }
 
-/* Too few others: whom it waits for, when somebody could come back. */
+/* Too few other targets: the job names the target that it waits for, if one could come back. */
 static void no_target(void)
 {
     uint32_t waits_for = 77;

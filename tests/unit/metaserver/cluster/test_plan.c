@@ -66,7 +66,7 @@ static void unused_tables_go(void)
     CU_ASSERT_TRUE(l.f.table.shards[5] != NULL);
     l.unused = 1u << 5;
     run(200000, NULL);
-    l.unused = 0; /* somebody has used it meanwhile */
+    l.unused = 0; /* the table was used meanwhile */
     run(1000, NULL);
     l.unused = 1u << 5;
     run(200000, NULL);

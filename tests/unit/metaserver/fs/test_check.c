@@ -301,7 +301,7 @@ static int read_spoilt(const char *dir, uint64_t last)
     return 0;
 }
 
-/* R19: a process that served on would answer with errors until somebody starts it again; ended, it
+/* R19: a process that served on would answer with errors until the operator restarts it; ended, it
  * builds its database anew. */
 static void spoilt_pages_end_the_process(void)
 {

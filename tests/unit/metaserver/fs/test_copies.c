@@ -368,7 +368,7 @@ static void enlist(void)
                         0);
 }
 
-/* How many jobs for directories of his own the user gets. */
+/* How many jobs a user can start for directories that the user owns. */
 static unsigned start_many(uint32_t uid)
 {
     char name[32];

@@ -107,7 +107,7 @@ static void dead_stays_dead(void)
         inode[i] = make_file((const char[]){(char)('a' + i), 0});
     for (unsigned step = 0; step < STEPS; step++) {
         unsigned file = (unsigned)prng_below(&p, FILES), index = (unsigned)prng_below(&p, INDEXES);
-        if (prng_below(&p, 3) > 0) /* anybody's, however late */
+        if (prng_below(&p, 3) > 0) /* of any writer, however late */
             (void)commit(inode[file], index, (uint32_t)prng_below(&p, GENERATIONS));
         else
             (void)resize(inode[file], prng_below(&p, INDEXES + 1ul) * CHUNK_SIZE);

@@ -146,7 +146,7 @@ static void end_with_the_session(void)
     end();
 }
 
-/* A repeat gets its first answer, also when the lock is somebody else's by now. */
+/* A repeat gets its first answer, also when another owner has the lock by now. */
 static void taken_once(void)
 {
     begin();

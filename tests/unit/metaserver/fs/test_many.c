@@ -158,7 +158,7 @@ static void many_are_one(void)
     release();
 }
 
-/* Own directories, the first with a file of somebody else; the same numbers each time. */
+/* Own directories, the first with a file that is not private; the same numbers each time. */
 static uint64_t make_own(uint64_t *ret_shared)
 {
     machine_start(&m, kv_mem_create());

@@ -148,8 +148,8 @@ static void limits(void)
     end();
 }
 
-/* Whoever changes a program, or owns it now, does not get its capabilities: his kernel takes them
- * away in his name, and the server does where there is no kernel. */
+/* A user that changes a program, or becomes its owner, does not get its capabilities. The kernel
+ * removes them in that user's name, and the server does where there is no kernel. */
 static void capabilities_go_with_changes(void)
 {
     struct rec_chunk_slot slot = {.index = 0, .generation = 1};

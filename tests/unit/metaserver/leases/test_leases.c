@@ -90,7 +90,7 @@ static struct leases_change change_of(unsigned who, const uint64_t *inode)
     return (struct leases_change){.session = who, .inodes = inode, .count = 1};
 }
 
-/* Who keeps something alone changes it without a word to anybody. */
+/* The only holder of a lease changes the inode without any recall. */
 static void own_is_free(void)
 {
     start_joined();

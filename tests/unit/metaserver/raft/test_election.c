@@ -90,7 +90,7 @@ static void stickiness(void)
     CU_ASSERT_FALSE(sent(RAFT_MSG_VOTE_REPLY, 3)->rejected);
 }
 
-/* R14: nor when it has heard of the candidate's term from somebody else. */
+/* R14: nor when it has heard of the candidate's term from another node. */
 static void sticky_in_its_own_term(void)
 {
     restart(3, 1, 0, "1");
