@@ -233,7 +233,7 @@ static void release_file(struct client_file *f, void *arg)
     if (f->dirty)
         file_data_abandon(f, -ERR_CANCELLED);
     LIST_EACH(node, &f->handles)
-    client_release(CONTAINER_OF(node, struct client_handle, node));
+        client_release(CONTAINER_OF(node, struct client_handle, node));
 }
 
 static void destroy(struct client *c)

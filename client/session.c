@@ -145,8 +145,7 @@ static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
 {
     struct rec_inode_ref *set = xcalloc(c->files.count + 1, sizeof *set);
     uint32_t count = 0;
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->files) {
         const struct client_file *f = e->value;
         if (count == SET_MAX)
             break;

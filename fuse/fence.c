@@ -259,7 +259,7 @@ static void on_impatient(void *arg)
     if (f->m->ended)
         return;
     LIST_EACH(node, &f->waiting)
-    refuse(f, CONTAINER_OF(node, struct kept, node));
+        refuse(f, CONTAINER_OF(node, struct kept, node));
 }
 
 static void hold(struct fence *f, struct kept *take_k)
@@ -325,14 +325,13 @@ struct fence *fence_create(struct mount *m)
 
 void fence_destroy(struct fence *f)
 {
-    size_t cursor = 0;
     if (f->pool)
         work_pool_destroy(f->pool);
     loop_defer_cancel(&f->advance);
     loop_timer_stop(&f->patience);
     LIST_EACH(node, &f->waiting)
-    kept_destroy(CONTAINER_OF(node, struct kept, node));
-    for (const struct map_entry *e; (e = map_next(&f->running, &cursor)) != NULL;)
+        kept_destroy(CONTAINER_OF(node, struct kept, node));
+    MAP_EACH(e, &f->running)
         kept_destroy(e->value);
     map_release(&f->running);
     free(f);

@@ -369,15 +369,13 @@ void mount_destroy(struct mount *m)
     notify_destroy(m->notify);
     refusals_end(m);
     LIST_EACH(node, &m->invals)
-    free(CONTAINER_OF(node, struct invalidated, node));
+        free(CONTAINER_OF(node, struct invalidated, node));
     ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
     fence_destroy(m->fence);
     removers_destroy(m->removers);
-    LIST_EACH(node, &m->files)
-    {
-        struct open_file *file = CONTAINER_OF(node, struct open_file, node);
+    LIST_EACH_OF(struct open_file, file, &m->files, node) {
         size_watch_destroy(file->watch);
         free(file); /* the client has ended its handle */
     }

@@ -37,8 +37,7 @@ const struct moved_name *moved_from(const struct map *names, uint64_t inode, uin
 
 uint64_t moved_find(const struct map *names, uint64_t parent, const char *name)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(names, &cursor)) != NULL;)
+    MAP_EACH(e, names)
         if (is_called(e->value, parent, name))
             return e->key;
     return 0;
@@ -46,8 +45,7 @@ uint64_t moved_find(const struct map *names, uint64_t parent, const char *name)
 
 void moved_release(struct map *names)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(names, &cursor)) != NULL;)
+    MAP_EACH(e, names)
         free(e->value);
     map_release(names);
 }

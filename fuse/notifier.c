@@ -63,16 +63,14 @@ struct notifier {
 static bool is_in_work(const struct notifier *n, uint64_t inode)
 {
     LIST_EACH(node, &n->workers)
-    if (CONTAINER_OF(node, struct worker, node)->inode == inode)
-        return true;
+        if (CONTAINER_OF(node, struct worker, node)->inode == inode)
+            return true;
     return false;
 }
 
 static struct queued *next(const struct notifier *n)
 {
-    LIST_EACH(node, &n->queue)
-    {
-        struct queued *q = CONTAINER_OF(node, struct queued, node);
+    LIST_EACH_OF(struct queued, q, &n->queue, node) {
         if (!is_in_work(n, q->notice.inode))
             return q;
     }
@@ -230,7 +228,7 @@ static bool stop_workers(struct notifier *n)
     n->stop = true;
     bool is_busy = false;
     LIST_EACH(node, &n->workers)
-    is_busy |= CONTAINER_OF(node, struct worker, node)->inode != 0;
+        is_busy |= CONTAINER_OF(node, struct worker, node)->inode != 0;
     CHECK(pthread_mutex_unlock(&n->lock) == 0);
     return is_busy;
 }

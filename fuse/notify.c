@@ -44,8 +44,7 @@ static void send_unsent(void *arg)
     struct notify *n = arg;
     if (n->socket < 0)
         return;
-    LIST_EACH(node, &n->unsent)
-    {
+    LIST_EACH(node, &n->unsent) {
         const struct notice *notice = &CONTAINER_OF(node, struct pending, node)->notice;
         if (send(n->socket, notice, sizeof *notice, MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
             break;
@@ -57,12 +56,10 @@ static void send_unsent(void *arg)
 
 static void finish(struct notify *n, uint64_t id)
 {
-    LIST_EACH(node, &n->sent)
-    {
-        struct pending *p = CONTAINER_OF(node, struct pending, node);
+    LIST_EACH_OF(struct pending, p, &n->sent, node) {
         if (p->notice.id != id)
             continue;
-        list_remove(node);
+        list_remove(&p->node);
         if (p->done)
             p->done(p->arg);
         free(p);
@@ -159,7 +156,7 @@ void notify_destroy(struct notify *n)
     loop_timer_stop(&n->restart);
     disconnect(n);
     LIST_EACH(node, &n->unsent)
-    free(CONTAINER_OF(node, struct pending, node));
+        free(CONTAINER_OF(node, struct pending, node));
     free(n);
 }
 

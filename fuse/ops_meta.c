@@ -98,7 +98,7 @@ static void on_dropped(void *arg)
 void ops_end_drops(struct mount *m)
 {
     LIST_EACH(node, &m->drops)
-    on_dropped(CONTAINER_OF(node, struct drop, node));
+        on_dropped(CONTAINER_OF(node, struct drop, node));
 }
 
 /* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
@@ -133,9 +133,7 @@ static bool drop_old_name(struct request *r, uint64_t inode)
  */
 static bool waits_for_drop(struct request *r)
 {
-    LIST_EACH(node, &r->m->drops)
-    {
-        struct drop *d = CONTAINER_OF(node, struct drop, node);
+    LIST_EACH_OF(struct drop, d, &r->m->drops, node) {
         if (d->r || d->holds_retry || d->thread != fuse_req_ctx(r->req)->pid)
             continue;
         d->r = r;
@@ -213,8 +211,7 @@ static void on_getattr(void *arg, int status, const struct wire_attr *attr)
     struct request *r = arg;
     const struct wire_attr gone = {.inode = r->inode, .mode = S_IFDIR | 0555};
     if (status == -ERR_STALE_HANDLE) {
-        LIST_EACH(node, &r->m->directories)
-        {
+        LIST_EACH(node, &r->m->directories) {
             if (CONTAINER_OF(node, struct directory, node)->inode == r->inode) {
                 on_attr(r, 0, &gone);
                 return;
@@ -285,8 +282,7 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
 /* For what is asked without a handle though it is done through one. */
 static struct client_handle *open_for_writing(struct mount *m, uint64_t inode)
 {
-    LIST_EACH(node, &m->files)
-    {
+    LIST_EACH(node, &m->files) {
         struct client_handle *handle = CONTAINER_OF(node, struct open_file, node)->handle;
         if (client_handle_inode(handle) == inode && (client_handle_flags(handle) & OPEN_WRITE))
             return handle;

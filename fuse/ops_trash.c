@@ -17,9 +17,7 @@ enum { HEAD_SIZE = offsetof(struct trash_ioctl, body) };
 void ops_mark_writable(fuse_req_t req, fuse_ino_t inode)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    LIST_EACH(node, &request_mount(req)->directories)
-    {
-        struct directory *d = CONTAINER_OF(node, struct directory, node);
+    LIST_EACH_OF(struct directory, d, &request_mount(req)->directories, node) {
         if (d->inode == inode && d->opened_by == ctx->pid && d->uid == ctx->uid)
             d->is_writable = true;
     }

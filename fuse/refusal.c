@@ -52,5 +52,5 @@ void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg
 void refusals_end(struct mount *m)
 {
     LIST_EACH(node, &m->refusals)
-    on_invalidated(CONTAINER_OF(node, struct refusal, node));
+        on_invalidated(CONTAINER_OF(node, struct refusal, node));
 }

@@ -67,8 +67,7 @@ bool timing_end(struct map *calls, const struct iovec *message, int count,
 
 void timing_release(struct map *calls)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(calls, &cursor));)
+    MAP_EACH(e, calls)
         free(e->value);
     map_release(calls);
 }

@@ -37,9 +37,7 @@ struct survey {
 
 static void add_place(struct survey *s, struct slice address, bool is_metaserver)
 {
-    LIST_EACH(node, &s->places)
-    {
-        const struct place *known = CONTAINER_OF(node, struct place, node);
+    LIST_EACH_OF(const struct place, known, &s->places, node) {
         if (known->is_metaserver == is_metaserver &&
             slice_equal(slice_str(known->address), address))
             return;
@@ -145,9 +143,7 @@ static void ask(struct survey *s, struct place *p)
 static void ask_next(void *arg)
 {
     struct survey *s = arg;
-    LIST_EACH(node, &s->places)
-    {
-        struct place *p = CONTAINER_OF(node, struct place, node);
+    LIST_EACH_OF(struct place, p, &s->places, node) {
         if (!p->is_asked && s->under_way < AT_ONCE_MAX)
             ask(s, p);
     }
@@ -184,9 +180,7 @@ static bool is_at(const struct target *t, const struct place *p)
 static const struct place *place_of(const struct survey *s, const struct target *t)
 {
     const struct place *asked = NULL;
-    LIST_EACH(node, &s->places)
-    {
-        const struct place *p = CONTAINER_OF(node, struct place, node);
+    LIST_EACH_OF(const struct place, p, &s->places, node) {
         if (!p->is_metaserver && is_at(t, p))
             return p;
         if (!p->is_metaserver && strcmp(p->address, t->address) == 0)

@@ -13,9 +13,7 @@ static void refuse(struct chain *c, struct op *op, int status)
 
 static struct op *pending_find(struct chunk_state *k, struct chunk_version version)
 {
-    LIST_EACH(node, &k->pending)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->pending, node) {
         if (version_equal(op->version, version))
             return op;
     }

@@ -10,8 +10,7 @@
 
 void allowlist_release(struct allowlist *g)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&g->by_session, &cursor));)
+    MAP_EACH(e, &g->by_session)
         free(e->value);
     map_release(&g->by_session);
 }
@@ -48,8 +47,7 @@ bool allowlist_have(const struct allowlist *g, uint64_t session)
 
 bool allowlist_has_client(const struct allowlist *g, const struct uuid *client)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&g->by_session, &cursor));)
+    MAP_EACH(e, &g->by_session)
         if (memcmp(&((const struct rec_allowed *)e->value)->owner, client, sizeof *client) == 0)
             return true;
     return false;

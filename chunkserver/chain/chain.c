@@ -60,11 +60,9 @@ void chain_destroy(struct chain *c)
     struct chain_work_list sink = {0};
     // cppcheck-suppress autoVariables ; c itself is freed below
     c->work = &sink;
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->shards, &cursor));)
+    MAP_EACH(e, &c->shards)
         shard_free(c, e->value);
-    cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->actions, &cursor));)
+    MAP_EACH(e, &c->actions)
         free(e->value);
     tombstones_release(c);
     graveyard_empty(c);
@@ -210,16 +208,13 @@ static void on_tick(struct chain *c)
 {
     tombstones_expire(c);
     own_store_wake(c);
-    size_t cursor = 0;
     if (own_store_hangs(c, &c->watch, 1)) /* soon each shard gives its place up */
-        for (struct map_entry *e; (e = map_next(&c->shards, &cursor));)
+        MAP_EACH(e, &c->shards)
             shard_wake(c, e->value);
-    LIST_EACH(node, &c->awake)
-    {
-        struct shard *s = CONTAINER_OF(node, struct shard, awake_node);
+    LIST_EACH_OF(struct shard, s, &c->awake, awake_node) {
         shard_tick(c, s);
         if (shard_is_quiet(s))
-            list_remove(node);
+            list_remove(&s->awake_node);
     }
 }
 

@@ -10,9 +10,7 @@ static const char *chunk_check(const struct chunk_state *k)
     unsigned count = 0;
     bool stored_end = false;
     struct chunk_version last = {0};
-    LIST_EACH(node, &k->pending)
-    {
-        const struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(const struct op, op, &k->pending, node) {
         count++;
         if (version_compare(op->version, last) <= 0)
             return "pending operations are out of order";
@@ -26,8 +24,7 @@ static const char *chunk_check(const struct chunk_state *k)
     if (count && !k->reload && !version_equal(last, k->latest))
         return "the last pending operation is not the latest version";
     unsigned locked = 0;
-    LIST_EACH(copy_node, &k->copies)
-    {
+    LIST_EACH(copy_node, &k->copies) {
         locked += CONTAINER_OF(copy_node, struct chunk_copy, node)->locked;
     }
     if (locked != k->locked)
@@ -52,9 +49,7 @@ static const char *job_check(const struct shard *s, unsigned i)
         return "a resync without being its source";
     if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))
         return "complete in the wrong state";
-    LIST_EACH(node, &s->chunks)
-    {
-        const struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
         if ((k->mirrored & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))
             return "a chunk is mirrored and to be copied";
         if (s->members[i].is_awaited && !(k->mirrored & member_bit(i)))
@@ -68,15 +63,12 @@ static const char *shard_check(const struct shard *s)
     unsigned pending = 0;
     if (list_empty(&s->awake_node) && !shard_is_quiet(s))
         return "a shard has something to wait for, and gets no ticks";
-    LIST_EACH(node, &s->chunks)
-    {
-        const struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
         const char *broken = chunk_check(k);
         if (broken)
             return broken;
         pending += k->pending_count;
-        LIST_EACH(sync, &k->syncs)
-        {
+        LIST_EACH(sync, &k->syncs) {
             pending++;
         }
     }
@@ -95,9 +87,8 @@ const char *chain_check(const struct chain *c)
     CHECK_OBJ(c, CHAIN_MAGIC);
     if (c->chunks.count > c->options.chunks_max)
         return "too many chunks in memory";
-    size_t cursor = 0;
     unsigned watched = 0;
-    for (struct map_entry *e; (e = map_next(&c->shards, &cursor));) {
+    MAP_EACH(e, &c->shards) {
         const struct shard *s = e->value;
         const char *broken = shard_check(s);
         if (broken)

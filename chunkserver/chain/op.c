@@ -47,10 +47,8 @@ void op_destroy(struct chain *c, struct op *take_op)
 
 void graveyard_empty(struct chain *c)
 {
-    LIST_EACH(node, &c->graveyard)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
-        list_remove(node);
+    LIST_EACH_OF(struct op, op, &c->graveyard, node) {
+        list_remove(&op->node);
         buf_unref(op->payload);
         free(op->crcs);
         free(op);

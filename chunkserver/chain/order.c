@@ -16,9 +16,7 @@ bool chunk_store_is_idle(const struct chunk_state *k)
 void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status)
 {
     bool keep_deletes = status == -ERR_STALE || status == -ERR_STALE_HANDLE;
-    LIST_EACH(node, &k->arrivals)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->arrivals, node) {
         if (keep_deletes && op->kind == OP_DELETE_LOCAL)
             continue;
         CHECK(k->arrival_count > 0);
@@ -46,9 +44,7 @@ void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status)
 {
     struct list *lists[] = {&k->pending, &k->syncs};
     for (unsigned i = 0; i < 2; i++)
-        LIST_EACH(node, lists[i])
-        {
-            struct op *op = CONTAINER_OF(node, struct op, node);
+        LIST_EACH_OF(struct op, op, lists[i], node) {
             c->counters.ops_stale++;
             pending_remove(c, k, op, status);
         }
@@ -98,8 +94,7 @@ static bool arrivals_are_blocked(const struct chunk_state *k)
 
 static bool syncs_are_idle(const struct chunk_state *k)
 {
-    LIST_EACH(node, &k->syncs)
-    {
+    LIST_EACH(node, &k->syncs) {
         if (CONTAINER_OF(node, struct op, node)->storing)
             return false;
     }
@@ -155,16 +150,14 @@ static void load_failed(struct chain *c, struct chunk_state *k, int status)
 {
     k->load = CHUNK_UNKNOWN;
     chunk_fail_arrivals(c, k, status);
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 1000);
     }
 }
 
 static bool is_being_copied(const struct chunk_state *k, const struct resync *job)
 {
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         if (CONTAINER_OF(node, struct chunk_copy, node)->job == job)
             return true;
     }
@@ -179,9 +172,7 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && s->members[i].job->state == RESYNC_REPORTED)
             return false;
-    LIST_EACH(node, &k->copies)
-    {
-        struct chunk_copy *copy = CONTAINER_OF(node, struct chunk_copy, node);
+    LIST_EACH_OF(struct chunk_copy, copy, &k->copies, node) {
         if (copy->state != COPY_LOADING)
             copy_abandon(c, copy, 0);
     }
@@ -268,9 +259,7 @@ static bool waits_for_sync(const struct chunk_state *k, const struct op *change)
 {
     if (change->kind != CHAIN_DELETE)
         return false;
-    LIST_EACH(node, &k->syncs)
-    {
-        const struct op *sync = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(const struct op, sync, &k->syncs, node) {
         if (!sync->stored && version_compare(sync->version, change->version) < 0)
             return true;
     }
@@ -286,9 +275,7 @@ static void store_next(struct chain *c, struct chunk_state *k)
         return;
     }
     struct op *first = NULL; /* not yet stored */
-    LIST_EACH(node, &k->pending)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->pending, node) {
         if (!op->stored) {
             first = op;
             break;
@@ -298,9 +285,7 @@ static void store_next(struct chain *c, struct chunk_state *k)
         k->store_busy = true;
         store_emit(c, k, first);
     }
-    LIST_EACH(sync, &k->syncs)
-    {
-        struct op *op = CONTAINER_OF(sync, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->syncs, node) {
         if (!op->storing && !op->stored &&
             (!first || version_compare(op->version, first->version) < 0))
             store_emit(c, k, op);
@@ -323,9 +308,7 @@ static bool settle(struct chain *c, struct chunk_state *k)
         pending_remove(c, k, op, 0);
         progress = true;
     }
-    LIST_EACH(node, &k->syncs)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->syncs, node) {
         if (op->stored && op_remote_is_done(k->shard, op)) {
             pending_remove(c, k, op, 0);
             progress = true;
@@ -398,8 +381,7 @@ static void store_failed(struct chain *c, struct chunk_state *k, int status)
         }
         if (k->latest.seq > s->seq_floor)
             s->seq_floor = k->latest.seq;
-        LIST_EACH(node, &k->copies)
-        {
+        LIST_EACH(node, &k->copies) {
             copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
         }
     }
@@ -409,9 +391,7 @@ static void store_failed(struct chain *c, struct chunk_state *k, int status)
 
 static struct op *op_by_serial(struct list *list, uint64_t serial)
 {
-    LIST_EACH(node, list)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, list, node) {
         if (op->serial == serial)
             return op;
     }
@@ -440,8 +420,7 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
     op->reserved = done->reserved;
     if (!is_sync)
         k->blocks = done->blocks;
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         if (!is_sync)
             copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
     }

@@ -65,9 +65,7 @@ int64_t chain_rests_until_ms(const struct chain *c)
 
 static struct chunk_copy *next_turn(const struct chain *c)
 {
-    LIST_EACH(node, &c->pace.waiting)
-    {
-        struct chunk_copy *copy = CONTAINER_OF(node, struct chunk_copy, pace_node);
+    LIST_EACH_OF(struct chunk_copy, copy, &c->pace.waiting, pace_node) {
         if (may_go(c, copy))
             return copy;
     }

@@ -33,9 +33,7 @@ static void read_emit(struct chain *c, struct shard *s, struct chunk_state *k, s
 /* Some op accepted up to `version` is not stored yet. */
 static bool is_behind(const struct chunk_state *k, struct chunk_version version)
 {
-    LIST_EACH(node, &k->pending)
-    {
-        const struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(const struct op, op, &k->pending, node) {
         if (!op->stored)
             return version_compare(op->version, version) <= 0;
     }
@@ -57,12 +55,10 @@ void read_place(struct chain *c, struct shard *s, struct chunk_state *k, struct 
 
 void reads_unpark(struct chain *c, struct chunk_state *k)
 {
-    LIST_EACH(node, &k->parked)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->parked, node) {
         if (is_behind(k, op->version))
             break;
-        list_remove(node);
+        list_remove(&op->node);
         read_emit(c, k->shard, k, op);
     }
 }
@@ -135,12 +131,10 @@ void read_done(struct chain *c, const struct chain_action *a, const struct chain
 
 void reads_settle(struct chain *c, struct chunk_state *k)
 {
-    LIST_EACH(node, &k->reads)
-    {
-        struct read *r = CONTAINER_OF(node, struct read, node);
+    LIST_EACH_OF(struct read, r, &k->reads, node) {
         if (!is_acknowledged(k, r->version))
             continue;
-        list_remove(node);
+        list_remove(&r->node);
         reply(c, k->shard, r->request, r->result, 0);
         free(r);
     }
@@ -148,19 +142,15 @@ void reads_settle(struct chain *c, struct chunk_state *k)
 
 void reads_fail(struct chain *c, struct chunk_state *k, int status)
 {
-    LIST_EACH(parked, &k->parked)
-    {
-        struct op *op = CONTAINER_OF(parked, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->parked, node) {
         CHECK(c->read_count > 0);
         c->read_count--;
         op->version = (struct chunk_version){0};
         op_answer(c, op, status);
         op_destroy(c, op);
     }
-    LIST_EACH(node, &k->reads)
-    {
-        struct read *r = CONTAINER_OF(node, struct read, node);
-        list_remove(node);
+    LIST_EACH_OF(struct read, r, &k->reads, node) {
+        list_remove(&r->node);
         reply(c, k->shard, r->request, r->result, status);
         free(r);
     }

@@ -71,8 +71,7 @@ static void job_reset(struct chain *c, struct resync *job)
     job->outstanding = 0;
     job->walked = job->started = job->sealed = false;
     job->shard->members[job->member].is_awaited = false;
-    LIST_EACH(node, &job->shard->chunks)
-    {
+    LIST_EACH(node, &job->shard->chunks) {
         CONTAINER_OF(node, struct chunk_state, shard_node)->mirrored &=
             (uint16_t)~member_bit(job->member);
     }
@@ -159,8 +158,7 @@ static bool walk_may_miss(const struct resync *job, const struct chunk_id *id)
 void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, bool creates)
 {
     struct shard *s = k->shard;
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
     }
     for (unsigned i = 0; i < s->member_count; i++) {
@@ -178,8 +176,7 @@ void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, b
 void resync_touch_deleted(struct chain *c, struct chunk_state *k)
 {
     struct shard *s = k->shard;
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
     }
     for (unsigned i = 0; i < s->member_count; i++) {
@@ -193,9 +190,7 @@ void resync_touch_deleted(struct chain *c, struct chunk_state *k)
  * list. */
 static void redo_busy_chunks(struct chain *c, struct resync *job)
 {
-    LIST_EACH(node, &job->shard->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &job->shard->chunks, shard_node) {
         if (!chunk_is_idle(k) && !(k->mirrored & member_bit(job->member)))
             resync_redo(c, job, &k->id, 0);
         if (job->state != RESYNC_LISTING)
@@ -319,9 +314,7 @@ static bool walk_next(struct chain *c, struct resync *job, struct chunk_id *ret_
 
 static bool redo_next(struct chain *c, struct resync *job, struct chunk_id *ret_id)
 {
-    LIST_EACH(node, &job->redo)
-    {
-        struct redo *r = CONTAINER_OF(node, struct redo, node);
+    LIST_EACH_OF(struct redo, r, &job->redo, node) {
         if (r->not_before_ms > c->now_ms || is_copying(job, &r->id))
             continue;
         *ret_id = r->id;
@@ -333,9 +326,7 @@ static bool redo_next(struct chain *c, struct resync *job, struct chunk_id *ret_
 
 static void mirror_covered(struct resync *job)
 {
-    LIST_EACH(node, &job->shard->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &job->shard->chunks, shard_node) {
         if (resync_covers(job, &k->id))
             k->mirrored |= member_bit(job->member);
     }

@@ -336,8 +336,7 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
         (void)copy_call(c, copy, CHAIN_WORK_STORE_CRCS, STEP_OWN_CRCS);
         (void)copy_call(c, copy, CHAIN_WORK_RESYNC_CRCS, STEP_PEER_CRCS);
         /* Accepted but not stored: the CRCs may or may not show it. */
-        LIST_EACH(node, &k->pending)
-        {
+        LIST_EACH(node, &k->pending) {
             copy_mark(copy, CONTAINER_OF(node, struct op, node));
         }
         break;
@@ -363,8 +362,7 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
 
 void copies_run(struct chain *c, struct chunk_state *k)
 {
-    LIST_EACH(node, &k->copies)
-    {
+    LIST_EACH(node, &k->copies) {
         copy_run(c, CONTAINER_OF(node, struct chunk_copy, node));
     }
 }
@@ -458,9 +456,7 @@ static bool is_counted(const struct chain_action *a)
 void copy_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct chunk_copy *copy = NULL;
-    LIST_EACH(node, &a->chunk->copies)
-    {
-        struct chunk_copy *at = CONTAINER_OF(node, struct chunk_copy, node);
+    LIST_EACH_OF(struct chunk_copy, at, &a->chunk->copies, node) {
         if (at->serial == a->serial)
             copy = at;
     }

@@ -42,9 +42,7 @@ static struct chain_work *pass(struct chain *c, struct shard *s, uint64_t reques
  * it was sent for an earlier resync, and its chunk may have been deleted since. */
 static bool has_leftovers(const struct shard *s, bool is_first)
 {
-    LIST_EACH(node, &s->chunks)
-    {
-        const struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
         if (k->exclusive || (k->store_busy && (k->reload || is_first)) ||
             (is_first && !list_empty(&k->arrivals)))
             return true;

@@ -64,9 +64,7 @@ void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member)
     struct list *lists[] = {&k->pending, &k->syncs};
     k->attempt++;
     for (unsigned i = 0; i < 2; i++)
-        LIST_EACH(node, lists[i])
-        {
-            struct op *op = CONTAINER_OF(node, struct op, node);
+        LIST_EACH_OF(struct op, op, lists[i], node) {
             if (op->acked & member_bit(member))
                 continue;
             c->counters.resends++;
@@ -76,9 +74,7 @@ void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member)
 
 void shard_resend(struct chain *c, struct shard *s, unsigned member)
 {
-    LIST_EACH(node, &s->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
         if (!list_empty(&k->pending) || !list_empty(&k->syncs))
             chunk_resend(c, k, member);
     }
@@ -134,23 +130,18 @@ static void on_ack(struct chain *c, const struct chain_action *a, const struct c
     uint16_t bit = member_bit(a->member);
     a->shard->members[a->member].progress_ms = c->now_ms;
     k->gap_count = 0;
-    LIST_EACH(node, &k->syncs)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->syncs, node) {
         if (op->serial == a->serial) {
             op->acked |= bit;
             return;
         }
     }
     bool found = false;
-    LIST_EACH(pending, &k->pending)
-    {
+    LIST_EACH(pending, &k->pending) {
         found = found || CONTAINER_OF(pending, struct op, node)->serial == a->serial;
     }
     /* The member applies changes in order, so this ack covers all earlier ones. */
-    LIST_EACH(covered, &k->pending)
-    {
-        struct op *op = CONTAINER_OF(covered, struct op, node);
+    LIST_EACH_OF(struct op, op, &k->pending, node) {
         if (!found)
             break;
         op->acked |= bit;
@@ -261,16 +252,12 @@ static bool waits_for(const struct shard *s, unsigned member)
 
 static bool has_unacked(const struct shard *s, unsigned member)
 {
-    LIST_EACH(node, &s->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
-        LIST_EACH(pending, &k->pending)
-        {
+    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+        LIST_EACH(pending, &k->pending) {
             if (!(CONTAINER_OF(pending, struct op, node)->acked & member_bit(member)))
                 return true;
         }
-        LIST_EACH(sync, &k->syncs)
-        {
+        LIST_EACH(sync, &k->syncs) {
             if (!(CONTAINER_OF(sync, struct op, node)->acked & member_bit(member)))
                 return true;
         }
@@ -329,8 +316,7 @@ void members_tick(struct chain *c, struct shard *s)
 
 void members_link_up(struct chain *c, uint32_t target)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->shards, &cursor));) {
+    MAP_EACH(e, &c->shards) {
         struct shard *s = e->value;
         for (unsigned i = 0; i < s->member_count; i++)
             if (s->members[i].target == target && s->members[i].held_off && shard_is_insync(s))

@@ -78,13 +78,10 @@ uint32_t shard_predecessor(const struct shard *s)
 void shard_free(struct chain *c, struct shard *s)
 {
     resync_stop_jobs(c, s);
-    LIST_EACH(held, &s->held)
-    {
+    LIST_EACH(held, &s->held) {
         op_destroy(c, CONTAINER_OF(held, struct op, node));
     }
-    LIST_EACH(node, &s->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
         chunk_fail_arrivals(c, k, -ERR_CLOSED);
         chunk_fail_pending(c, k, -ERR_CLOSED);
         reads_fail(c, k, -ERR_CLOSED);
@@ -115,9 +112,7 @@ static struct shard *shard_create(struct chain *c, const struct chain_shard_view
 void shard_lose_place(struct chain *c, struct shard *s)
 {
     resync_stop_jobs(c, s);
-    LIST_EACH(node, &s->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
         chunk_fail_arrivals(c, k, -ERR_STALE);
         chunk_fail_pending(c, k, -ERR_STALE);
         reads_fail(c, k, -ERR_NOT_SYNCED);
@@ -147,17 +142,13 @@ static void members_set(struct chain *c, struct shard *s, const struct chain_sha
 /* Sends the pending operations down the new chain. Acks of the old chain no longer count. */
 static void shard_continue(struct chain *c, struct shard *s)
 {
-    LIST_EACH(node, &s->chunks)
-    {
-        struct chunk_state *k = CONTAINER_OF(node, struct chunk_state, shard_node);
+    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
         k->mirrored = 0;
         k->gap_count = 0;
-        LIST_EACH(pending, &k->pending)
-        {
+        LIST_EACH(pending, &k->pending) {
             CONTAINER_OF(pending, struct op, node)->acked = 0;
         }
-        LIST_EACH(sync, &k->syncs)
-        {
+        LIST_EACH(sync, &k->syncs) {
             CONTAINER_OF(sync, struct op, node)->acked = 0;
         }
     }
@@ -181,8 +172,7 @@ static bool view_is_sane(const struct chain_shard_view *view)
 
 static void shard_run_all(struct chain *c, struct shard *s)
 {
-    LIST_EACH(node, &s->chunks)
-    {
+    LIST_EACH(node, &s->chunks) {
         chunk_run(c, CONTAINER_OF(node, struct chunk_state, shard_node));
     }
 }
@@ -191,14 +181,12 @@ static void held_replay(struct chain *c, struct shard *s)
 {
     struct list take;
     list_init(&take);
-    LIST_EACH(node, &s->held)
-    {
+    LIST_EACH(node, &s->held) {
         list_remove(node);
         list_append(&take, node);
         c->held_count--;
     }
-    LIST_EACH(again, &take)
-    {
+    LIST_EACH(again, &take) {
         list_remove(again);
         entry_op(c, CONTAINER_OF(again, struct op, node));
     }
@@ -224,8 +212,7 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
     if (fence_ms > s->fence_until_ms)
         s->fence_until_ms = fence_ms;
     s->fenced = s->fence_until_ms > c->now_ms;
-    LIST_EACH(node, &s->chunks)
-    {
+    LIST_EACH(node, &s->chunks) {
         chunk_fail_arrivals(c, CONTAINER_OF(node, struct chunk_state, shard_node), -ERR_STALE);
     }
     /* What is in memory was not compared with the witnesses of this view. */
@@ -256,9 +243,7 @@ void shard_tick(struct chain *c, struct shard *s)
         s->store_retry = false;
         shard_run_all(c, s);
     }
-    LIST_EACH(node, &s->held)
-    {
-        struct op *op = CONTAINER_OF(node, struct op, node);
+    LIST_EACH_OF(struct op, op, &s->held, node) {
         if (op->held_until_ms > c->now_ms)
             break;
         op_answer(c, op, -ERR_STALE);

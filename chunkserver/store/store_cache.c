@@ -45,8 +45,7 @@ static void chunk_destroy(struct chunk *c)
 
 void cache_release(struct cache *cache)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cache->chunks, &cursor));) {
+    MAP_EACH(e, &cache->chunks) {
         struct chunk *c = e->value;
         CHECK(c->references == 0);
         chunk_destroy(c);
@@ -385,8 +384,7 @@ struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count)
     lock_mutex(&s->cache.lock);
     struct chunk **all = xcalloc(s->cache.chunks.count + 1, sizeof(struct chunk *));
     uint32_t count = 0;
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&s->cache.chunks, &cursor));) {
+    MAP_EACH(e, &s->cache.chunks) {
         struct chunk *c = e->value;
         if (dirty_only && c->write_count == c->synced_count)
             continue;

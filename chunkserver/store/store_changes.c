@@ -33,11 +33,9 @@ void changes_init(struct changes *m)
 
 void changes_release(struct changes *m)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&m->by_id, &cursor));)
+    MAP_EACH(e, &m->by_id)
         free(e->value);
-    cursor = 0;
-    for (struct map_entry *e; (e = map_next(&m->by_shard, &cursor));)
+    MAP_EACH(e, &m->by_shard)
         free(e->value);
     map_release(&m->by_id);
     map_release(&m->by_shard);
@@ -112,10 +110,9 @@ static int compare_changes(const void *a, const void *b)
 static struct index_change *copy_all(struct store *s, uint32_t *ret_count)
 {
     uint32_t count = 0;
-    size_t cursor = 0;
     lock_mutex(&s->cache.lock);
     struct index_change *all = xcalloc(s->cache.changes.by_id.count + 1, sizeof *all);
-    for (struct map_entry *e; (e = map_next(&s->cache.changes.by_id, &cursor));)
+    MAP_EACH(e, &s->cache.changes.by_id)
         all[count++] = ((const struct change *)e->value)->it;
     unlock_mutex(&s->cache.lock);
     qsort(all, count, sizeof *all, compare_changes);
@@ -181,9 +178,7 @@ static struct index_change *copy_shard(struct store *s, uint8_t copies, uint32_t
     struct shard_changes *of = map_get(&s->cache.changes.by_shard, shard_key(copies, shard));
     struct index_change *some = xcalloc((of ? of->count : 0) + 1, sizeof *some);
     if (of)
-        LIST_EACH(node, &of->all)
-        {
-            const struct change *c = CONTAINER_OF(node, struct change, of_shard);
+        LIST_EACH_OF(const struct change, c, &of->all, of_shard) {
             if (c->it.present && (!after || chunk_id_compare(&c->it.entry.id, after) > 0))
                 some[count++] = c->it;
         }

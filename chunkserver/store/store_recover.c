@@ -206,8 +206,7 @@ bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t bl
 
 void store_recover_release(struct store *s)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&s->suspicions, &cursor));)
+    MAP_EACH(e, &s->suspicions)
         free(e->value);
     map_release(&s->suspicions);
 }

@@ -181,7 +181,6 @@ void driver_done(struct chunkserver *cs, struct driver_action *take_action)
 void driver_release(struct chunkserver *cs)
 {
     struct driver *d = &cs->driver;
-    size_t cursor = 0;
     if (d->chain)
         loop_timer_stop(&d->rest);
     chain_destroy(d->chain);
@@ -191,7 +190,7 @@ void driver_release(struct chunkserver *cs)
         list_remove(&a->node);
         a->release(a);
     }
-    for (struct map_entry *e; (e = map_next(&d->kept, &cursor));) {
+    MAP_EACH(e, &d->kept) {
         struct driver_action *a = e->value;
         a->release(a);
     }

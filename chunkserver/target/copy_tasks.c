@@ -424,9 +424,7 @@ void copy_tasks_tick(struct chunkserver *cs)
     if (cs->life != LIFE_SERVING || list_empty(&all->tasks))
         return;
     bucket_refill(&all->bucket, (int64_t)loop_now_ms());
-    LIST_EACH(node, &all->tasks)
-    {
-        struct taken_task *c = CONTAINER_OF(node, struct taken_task, node);
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->step == COPY_WAITS && all->running < RUNNING_MAX) {
             all->running++;
             next_step(c, COPY_READ);
@@ -445,9 +443,7 @@ void copy_tasks_tick(struct chunkserver *cs)
 
 static struct taken_task *find(const struct copy_tasks *all, uint64_t task)
 {
-    LIST_EACH(node, &all->tasks)
-    {
-        struct taken_task *c = CONTAINER_OF(node, struct taken_task, node);
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->ask.task == task)
             return c;
     }
@@ -483,7 +479,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         bucket_set(&all->bucket, m->copy_rate, (int64_t)loop_now_ms());
     }
     LIST_EACH(node, &all->tasks)
-    CONTAINER_OF(node, struct taken_task, node)->is_unasked = true;
+        CONTAINER_OF(node, struct taken_task, node)->is_unasked = true;
     while (rec_copy_task_next(&at, &ask)) {
         struct taken_task *c = find(all, ask.task);
         if (c)
@@ -491,9 +487,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         else
             add(cs, &ask);
     }
-    LIST_EACH(node, &all->tasks)
-    {
-        struct taken_task *c = CONTAINER_OF(node, struct taken_task, node);
+    LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->is_unasked && !c->is_busy)
             copy_free(c);
     }
@@ -504,9 +498,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
 uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX])
 {
     uint32_t count = 0;
-    LIST_EACH(node, &cs->copy_tasks.tasks)
-    {
-        const struct taken_task *c = CONTAINER_OF(node, struct taken_task, node);
+    LIST_EACH_OF(const struct taken_task, c, &cs->copy_tasks.tasks, node) {
         if (c->step == COPY_ENDED && count < COPY_TASKS_TOLD_MAX)
             list[count++] = (struct rec_copy_result){
                 .task = c->ask.task, .error = (uint32_t)-c->status, .bytes = c->bytes};
@@ -517,5 +509,5 @@ uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COP
 void copy_tasks_release(struct chunkserver *cs)
 {
     LIST_EACH(node, &cs->copy_tasks.tasks)
-    copy_free(CONTAINER_OF(node, struct taken_task, node));
+        copy_free(CONTAINER_OF(node, struct taken_task, node));
 }

@@ -270,8 +270,7 @@ void dead_chunks_start(struct chunkserver *cs)
 void dead_chunks_release(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&v->doubts, &cursor));)
+    MAP_EACH(e, &v->doubts)
         free(e->value);
     map_release(&v->doubts);
     free(v->rows);

@@ -246,12 +246,10 @@ void losses_tick(struct chunkserver *cs)
 
 void losses_release(struct chunkserver *cs)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cs->losses.holders, &cursor));)
+    MAP_EACH(e, &cs->losses.holders)
         free(e->value);
     map_release(&cs->losses.holders);
-    LIST_EACH(node, &cs->losses.walks)
-    {
+    LIST_EACH(node, &cs->losses.walks) {
         walk_free(CONTAINER_OF(node, struct loss_walk, node));
     }
 }

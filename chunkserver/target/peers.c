@@ -128,8 +128,7 @@ static struct peer *peer_get(struct chunkserver *cs, uint32_t target)
 
 void peers_table_changed(struct chunkserver *cs)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cs->peers.by_target, &cursor));) {
+    MAP_EACH(e, &cs->peers.by_target) {
         struct peer *peer = e->value;
         const struct target *t = shard_table_target(&cs->table, peer->target);
         if (!t || strcmp(t->address, peer->address) != 0)
@@ -141,8 +140,7 @@ void peers_table_changed(struct chunkserver *cs)
 
 void peers_release(struct chunkserver *cs)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cs->peers.by_target, &cursor));)
+    MAP_EACH(e, &cs->peers.by_target)
         peer_destroy(e->value);
     map_release(&cs->peers.by_target);
 }

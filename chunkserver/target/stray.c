@@ -204,8 +204,7 @@ static void look(struct chunkserver *cs)
                                    .worth = STRAYS_UNASKED};
         (void)map_put(&l->shards, key, ls);
     }
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&l->shards, &cursor));) {
+    MAP_EACH(e, &l->shards) {
         struct stray_shard *ls = e->value;
         bool is_empty = store_shard_size(cs->store, ls->copies, ls->shard).chunks == 0;
         if (!is_empty && stray_is(cs, ls->copies, ls->shard))
@@ -264,8 +263,7 @@ void stray_stop(struct chunkserver *cs)
 
 void stray_release(struct chunkserver *cs)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&cs->stray.shards, &cursor));)
+    MAP_EACH(e, &cs->stray.shards)
         free(e->value);
     map_release(&cs->stray.shards);
 }

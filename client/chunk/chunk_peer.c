@@ -78,9 +78,8 @@ void chunk_peers_create(struct client *c)
 void chunk_peers_destroy(struct client *c)
 {
     struct chunk_peers *peers = c->peers;
-    size_t cursor = 0;
     loop_timer_stop(&peers->timer);
-    for (struct map_entry *e; (e = map_next(&peers->map, &cursor)) != NULL;) {
+    MAP_EACH(e, &peers->map) {
         struct chunk_peer *peer = e->value;
         rpc_peer_destroy(peer->rpc);
         free(peer->address);

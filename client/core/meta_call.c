@@ -62,9 +62,7 @@ static struct op_event event_of(const struct meta_call *call, enum op_event_kind
 /* Calls of an older session do not count: no window waits for them. */
 static uint64_t lowest_unanswered(const struct client *c)
 {
-    LIST_EACH(node, &c->calls.started[META_CHANGE])
-    {
-        const struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+    LIST_EACH_OF(const struct meta_call, call, &c->calls.started[META_CHANGE], node) {
         if (call->session == c->session.id && call->sequence != 0)
             return call->sequence;
     }
@@ -258,12 +256,10 @@ static bool start_next(struct client *c, enum meta_call_kind kind)
 {
     if (c->closing || !has_room(c, kind))
         return false;
-    LIST_EACH(node, &c->calls.queued[kind])
-    {
-        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+    LIST_EACH_OF(struct meta_call, call, &c->calls.queued[kind], node) {
         if (call->after > c->queue.answered)
             continue;
-        list_remove(node);
+        list_remove(&call->node);
         begin(call);
         return true;
     }
@@ -280,9 +276,7 @@ void meta_calls_go_on(struct client *c)
 /* Locks and commits do not depend on the changes before them. */
 void meta_calls_stop_behind(struct client *c)
 {
-    LIST_EACH(node, &c->calls.queued[META_CHANGE])
-    {
-        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+    LIST_EACH_OF(struct meta_call, call, &c->calls.queued[META_CHANGE], node) {
         bool is_alone = call->code == MSG_meta_lock || call->code == MSG_meta_commit;
         if (is_alone || call->after <= c->queue.answered)
             continue;

@@ -84,9 +84,7 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
 
 static bool removes(struct list *calls, uint64_t inode)
 {
-    LIST_EACH(node, calls)
-    {
-        struct meta_call *call = CONTAINER_OF(node, struct meta_call, node);
+    LIST_EACH_OF(struct meta_call, call, calls, node) {
         bool may_remove = call->code == MSG_meta_unlink || call->code == MSG_meta_rename;
         if (may_remove && CONTAINER_OF(call, struct meta_op, call)->inode == inode)
             return true;

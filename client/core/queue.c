@@ -162,9 +162,7 @@ static unsigned gather(const struct client_queue *q, struct rec_change *ret_chan
     unsigned taken = 0;
     size_t bytes = 0;
     *ret_count = 0;
-    LIST_EACH(node, &q->items)
-    {
-        const struct queued *item = CONTAINER_OF(node, struct queued, node);
+    LIST_EACH_OF(const struct queued, item, &q->items, node) {
         if (!item->is_ready || *ret_count == MANY_MAX || bytes > MANY_BYTES)
             break;
         taken++;
@@ -236,9 +234,7 @@ static uint64_t place_end_ms(const struct client *c, const struct queued *place)
 static void on_timer(void *arg)
 {
     struct client *c = arg;
-    LIST_EACH(node, &c->queue.items)
-    {
-        struct queued *item = CONTAINER_OF(node, struct queued, node);
+    LIST_EACH_OF(struct queued, item, &c->queue.items, node) {
         if (!item->owner)
             continue;
         if (loop_now_ms() < place_end_ms(c, item)) {

@@ -54,8 +54,7 @@ static void wake(struct client *c, int status)
 {
     struct list round;
     list_init(&round);
-    LIST_EACH(node, &c->table.waiters)
-    {
+    LIST_EACH(node, &c->table.waiters) {
         struct table_waiter *w = CONTAINER_OF(node, struct table_waiter, node);
         if (status == 0 && c->table.version <= w->than_version)
             continue;

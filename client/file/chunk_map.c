@@ -103,8 +103,7 @@ void file_chunk_unmade(struct client_file *f, uint32_t index)
 
 void file_chunks_cut(struct client_file *f, uint64_t size)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &f->chunks) {
         uint64_t start = e->key * CHUNK_SIZE;
         if (start >= size)
             map_remove(&f->chunks, e->key);
@@ -117,8 +116,7 @@ void file_chunks_cut(struct client_file *f, uint64_t size)
  * its moment, as far as they matter to it. */
 static void replace(struct client_file *f, struct map *take_map, const struct wire_attr *as_of)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;)
+    MAP_EACH(e, &f->chunks)
         if (((uintptr_t)e->value & SLOT_MADE) != 0 && !map_get(take_map, e->key))
             map_put(take_map, e->key, e->value);
         else if (f->dirty) /* the leader has not heard of all writes */

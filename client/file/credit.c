@@ -38,15 +38,14 @@ static uint64_t owed_by(const struct client_file *f)
     uint64_t bytes = f->growth - f->growth_told;
     if (f->data)
         LIST_EACH(node, &f->data->resizes)
-    bytes += CONTAINER_OF(node, struct resize, node)->growth;
+            bytes += CONTAINER_OF(node, struct resize, node)->growth;
     return bytes;
 }
 
 static uint64_t owed_to(const struct client *c, uint64_t quota)
 {
     uint64_t bytes = 0;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+    MAP_EACH(e, &c->files)
         if (((const struct client_file *)e->value)->quota == quota)
             bytes += owed_by(e->value);
     return bytes;
@@ -177,10 +176,9 @@ static bool may_ask(const struct client *c, const struct credit *credit, uint64_
 static void on_idle(void *arg)
 {
     struct client *c = arg;
-    size_t cursor = 0;
     if (c->session.is_leaving) /* its credit ends with it */
         return;
-    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         if (credit->is_asked || loop_now_ms() < credit->used_ms + IDLE_MS)
             continue;
@@ -197,8 +195,7 @@ static void on_idle(void *arg)
  * the quota is really used up. */
 static void recall(struct client *c)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         if (credit->is_held && !credit->is_asked)
             ask(c, credit, 0, 0);
@@ -337,8 +334,7 @@ bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
 
 void credits_expect_space(struct client *c)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         if (loop_now_ms() >= credit->give_up_ms)
             credit->give_up_ms = 0;
@@ -349,8 +345,7 @@ void credits_expect_space(struct client *c)
 
 void credits_reset(struct client *c, uint64_t epoch)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         credit->bytes = credit->files = credit->give_up_ms = 0;
     }
@@ -375,10 +370,9 @@ void credits_hear(struct client *c, const struct msg_session_alive_r *r)
 
 static enum backlog backlog_of(const struct client *c)
 {
-    size_t cursor = 0;
     if (!write_buffer_is_small(c->data))
         return BACKLOG_LARGE;
-    for (const struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
+    MAP_EACH(e, &c->files)
         if (owed_by(e->value) != 0)
             return BACKLOG_SMALL;
     return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
@@ -406,11 +400,10 @@ void credits_init(struct client *c)
 
 void credits_release(struct client *c)
 {
-    size_t cursor = 0;
     CHECK(list_empty(&c->quotas.waiting));
     loop_timer_stop(&c->quotas.idle);
     loop_timer_stop(&c->quotas.again);
-    for (const struct map_entry *e; (e = map_next(&c->quotas.credits, &cursor)) != NULL;)
+    MAP_EACH(e, &c->quotas.credits)
         free(e->value);
     map_release(&c->quotas.credits);
     map_release(&c->quotas.placing);

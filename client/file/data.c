@@ -116,7 +116,6 @@ struct file_data *file_data_get(struct client_file *f)
 void file_data_release(struct client_file *f)
 {
     struct file_data *fd = f->data;
-    size_t cursor = 0;
     if (!fd)
         return;
     CHECK(!fd->held && fd->piece_count == 0 && fd->windows.count == 0 && list_empty(&fd->flushes) &&
@@ -126,7 +125,7 @@ void file_data_release(struct client_file *f)
     list_remove(&fd->credit_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
-    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
+    MAP_EACH(e, &fd->chunks)
         free(e->value);
     map_release(&fd->chunks);
     map_release(&fd->windows);
@@ -177,10 +176,9 @@ void file_data_forget_read(struct client_file *f)
 
 void file_data_forget_made(struct client_file *f)
 {
-    size_t cursor = 0;
     if (!f->data)
         return;
-    for (struct map_entry *e; (e = map_next(&f->data->chunks, &cursor)) != NULL;)
+    MAP_EACH(e, &f->data->chunks)
         chunk_state_unmake(f->data, e->value);
 }
 
@@ -310,12 +308,11 @@ static void on_closed_behind(void *arg, int status)
 /* L20: the file's current and future requests do not time out while chunkservers are away. */
 static void promise(struct client_file *f)
 {
-    size_t cursor = 0;
     f->is_promised = true;
-    for (struct map_entry *e; (e = map_next(&f->data->windows, &cursor)) != NULL;) {
+    MAP_EACH(e, &f->data->windows) {
         struct window *w = e->value;
         LIST_EACH(node, &w->requests)
-        CONTAINER_OF(node, struct write_request, node)->io.deadline_ms = queue_deadline();
+            CONTAINER_OF(node, struct write_request, node)->io.deadline_ms = queue_deadline();
     }
 }
 

@@ -192,9 +192,7 @@ static uint8_t needs(const struct client_file *f)
     uint8_t most = DELEG_MODE_NONE;
     if (!f || !f->data)
         return DELEG_MODE_NONE;
-    LIST_EACH(node, &f->data->waiting)
-    {
-        const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+    LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
         uint8_t hold = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
         most = hold > most ? hold : most;
     }
@@ -352,7 +350,7 @@ static void on_written(void *arg, int status)
 static void note_invalidated_size(const struct file_data *fd)
 {
     LIST_EACH(node, &fd->waiting)
-    CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
+        CONTAINER_OF(node, struct data_call, node)->invalidated_size = file_size(fd->f);
 }
 
 static void write_out(struct file_deleg *t)
@@ -384,14 +382,12 @@ static void inval(struct file_deleg *t)
     unsigned count = 0;
     if (f && f->data)
         LIST_EACH(node, &f->data->waiting)
-    most++;
+            most++;
     struct deleg_range *locked = calloc(2 * most + DELEG_RANGES, sizeof *locked);
     struct deleg_range *ranges = locked + most;
     CHECK(locked);
     if (f && f->data)
-        LIST_EACH(node, &f->data->waiting)
-        {
-            const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+        LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
             if (delegs_fills_pages(call))
                 locked[count++] = (struct deleg_range){call->offset, call->offset + call->size};
         }
@@ -484,8 +480,7 @@ void delegs_recalled(struct client *c, uint64_t inode)
 
 void delegs_recall_all(struct client *c, bool was_silent)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->delegs.files, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->delegs.files) {
         struct file_deleg *t = e->value;
         t->was_silent = t->was_silent || was_silent;
         t->was_lost = t->was_lost || c->session.id == 0;
@@ -497,8 +492,7 @@ void delegs_recall_all(struct client *c, bool was_silent)
 
 bool delegs_hold_nothing(const struct client *c)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->delegs.files, &cursor)) != NULL;)
+    MAP_EACH(e, &c->delegs.files)
         if (((const struct file_deleg *)e->value)->deleg.hold != DELEG_MODE_NONE)
             return false;
     return true;
@@ -654,9 +648,7 @@ void client_attr_replaced(struct client *c, uint64_t inode)
     const struct client_file *f = file_find(c, inode);
     if (!f || !f->data || f->data->gate_closed)
         return;
-    LIST_EACH(node, &f->data->waiting)
-    {
-        struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+    LIST_EACH_OF(struct data_call, call, &f->data->waiting, node) {
         if (call->kind == CALL_RESIZE)
             return;
         if (call->invalidated_size < file_size(f))

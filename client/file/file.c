@@ -277,8 +277,8 @@ bool file_may_write(const struct client_file *f)
 bool file_has_writer(const struct client_file *f)
 {
     LIST_EACH(node, &f->handles)
-    if (CONTAINER_OF(node, struct client_handle, node)->flags & OPEN_WRITE)
-        return true;
+        if (CONTAINER_OF(node, struct client_handle, node)->flags & OPEN_WRITE)
+            return true;
     return f->writes_pending > 0;
 }
 

@@ -79,10 +79,9 @@ static void flush_end(struct flush *flush, int status)
 
 struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count)
 {
-    size_t cursor = 0;
     unsigned count = 0;
     struct client_slot *slots = xcalloc(fd->chunks.count + 1, sizeof *slots);
-    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->chunks) {
         struct chunk_state *state = e->value;
         if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
             continue;
@@ -100,8 +99,7 @@ struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned 
 
 static bool has_made(const struct file_data *fd)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;)
+    MAP_EACH(e, &fd->chunks)
         if (((const struct chunk_state *)e->value)->made)
             return true;
     return false;
@@ -217,8 +215,8 @@ static bool needs_no_commit(const struct flush *flush)
 static bool is_recalled(const struct file_data *fd)
 {
     LIST_EACH(node, &fd->flushes)
-    if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
-        return true;
+        if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
+            return true;
     return false;
 }
 
@@ -272,9 +270,7 @@ void flush_end_file(struct file_data *fd, uint64_t end)
 {
     if (fd->f->dirty_end > end)
         fd->f->dirty_end = end;
-    LIST_EACH(node, &fd->flushes)
-    {
-        struct flush *flush = CONTAINER_OF(node, struct flush, node);
+    LIST_EACH_OF(struct flush, flush, &fd->flushes, node) {
         flush->size = flush->size < end ? flush->size : end;
     }
 }
@@ -374,14 +370,13 @@ static void on_sync_slow(struct flush *flush)
 static void sync_all(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
-    size_t cursor = 0;
     flush->stage = FLUSH_SYNC;
     if (is_fsync(flush->kind))
         unsynced_of_others(fd);
     else
         loop_timer_start_ms(&flush->timer, RECALL_MS);
     flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
-    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->chunks) {
         const struct chunk_state *state = e->value;
         if (state->unsynced && (state->is_growing || is_fsync(flush->kind)))
             flush->todo[flush->todo_count++] = state->index;
@@ -417,9 +412,7 @@ void flush_check(struct file_data *fd)
         fd->f->dirty_end = fd->fail_floor;
     }
     fd->fail_floor = UINT64_MAX;
-    LIST_EACH(node, &fd->flushes)
-    {
-        struct flush *flush = CONTAINER_OF(node, struct flush, node);
+    LIST_EACH_OF(struct flush, flush, &fd->flushes, node) {
         if (flush->stage != FLUSH_DATA)
             continue;
         flush->stage = FLUSH_QUEUED;

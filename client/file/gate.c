@@ -138,9 +138,7 @@ static bool is_held_up(const struct file_data *fd, const struct data_call *call)
 static struct data_call *next_call(const struct file_data *fd)
 {
     bool is_first = true;
-    LIST_EACH(node, &fd->waiting)
-    {
-        struct data_call *call = CONTAINER_OF(node, struct data_call, node);
+    LIST_EACH_OF(struct data_call, call, &fd->waiting, node) {
         if (!is_held_up(fd, call) && (is_first || delegs_overtakes(call)) && delegs_may_run(call))
             return call;
         is_first = false;
@@ -212,8 +210,7 @@ void gate_fail(struct file_data *fd, int status)
     uint64_t over_ms = loop_now_ms() + OVER_MS;
     struct list all;
     list_init(&all);
-    LIST_EACH(node, &fd->waiting)
-    {
+    LIST_EACH(node, &fd->waiting) {
         const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
         if (call->kind == CALL_FLUSH || (may_pass && call->deadline_ms > over_ms))
             continue;

@@ -36,8 +36,7 @@ void growth_note(struct file_data *fd, struct chunk_state *state, const struct c
 uint64_t growth_bytes(const struct file_data *fd)
 {
     uint64_t bytes = 0;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->chunks) {
         const struct chunk_state *state = e->value;
         if (state->is_growing && length_of(fd, state) > state->grown_from)
             bytes += length_of(fd, state) - state->grown_from;
@@ -52,8 +51,7 @@ bool growth_is_ordered(const struct file_data *fd)
 
 void growth_committed(struct file_data *fd, uint64_t size)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->chunks) {
         struct chunk_state *state = e->value;
         if (!state->is_growing)
             continue;

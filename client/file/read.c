@@ -42,9 +42,7 @@ struct read {
 
 static void drop_segments(struct read *r)
 {
-    LIST_EACH(node, &r->segments)
-    {
-        struct segment *s = CONTAINER_OF(node, struct segment, node);
+    LIST_EACH_OF(struct segment, s, &r->segments, node) {
         list_remove(&s->waiter);
         list_remove(&s->node);
         if (s->fetch)
@@ -124,7 +122,7 @@ static void answer(struct read *r)
     struct pieces p = {0};
     size_t size = (size_t)(r->end - r->offset);
     LIST_EACH(node, &r->segments)
-    add_segment(&p, CONTAINER_OF(node, struct segment, node));
+        add_segment(&p, CONTAINER_OF(node, struct segment, node));
     if (p.count <= CLIENT_READ_PIECES_MAX) {
         r->done(r->arg, 0, p.slices, p.count, size);
     } else {
@@ -153,9 +151,7 @@ static void end_read(struct read *r)
 {
     list_remove(&r->node);
     if (r->is_short)
-        LIST_EACH(node, &r->f->data->reads)
-        {
-            struct read *other = CONTAINER_OF(node, struct read, node);
+        LIST_EACH_OF(struct read, other, &r->f->data->reads, node) {
             if (goes_before(r, other) && loop_timer_is_running(&other->timer))
                 loop_timer_start_ms(&other->timer, EMPTY_WAIT_MS);
         }
@@ -169,8 +165,7 @@ static void end_read(struct read *r)
 static void on_empty_timer(void *arg)
 {
     struct read *r = arg;
-    LIST_EACH(node, &r->f->data->reads)
-    {
+    LIST_EACH(node, &r->f->data->reads) {
         if (goes_before(CONTAINER_OF(node, struct read, node), r)) {
             loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
             return;

@@ -53,8 +53,7 @@ static bool make_room(struct file_data *fd, uint32_t size)
 {
     struct client *c = fd->f->c;
     struct client_data *data = c->data;
-    LIST_EACH(node, &data->fetched)
-    {
+    LIST_EACH(node, &data->fetched) {
         if (data->fetched_bytes + size <= c->read_ahead_bytes)
             break;
         struct fetch *oldest = CONTAINER_OF(node, struct fetch, lru_node);
@@ -95,9 +94,7 @@ static void on_fetched(struct chunk_io *io, int status)
 static struct fetch *find(struct file_data *fd, uint64_t offset, uint32_t generation,
                           uint64_t *ret_next)
 {
-    LIST_EACH(node, &fd->fetches)
-    {
-        struct fetch *fetch = CONTAINER_OF(node, struct fetch, node);
+    LIST_EACH_OF(struct fetch, fetch, &fd->fetches, node) {
         if (!fetch->cached || fetch->io.id.generation != generation)
             continue;
         /* Where the file ended then there are bytes now, of another client perhaps. */
@@ -233,9 +230,7 @@ void read_ahead_drop(struct file_data *fd, uint64_t offset, uint64_t end)
 {
     if (fd->fetch_count == 0)
         return;
-    LIST_EACH(node, &fd->fetches)
-    {
-        struct fetch *fetch = CONTAINER_OF(node, struct fetch, node);
+    LIST_EACH_OF(struct fetch, fetch, &fd->fetches, node) {
         if (fetch->cached && fetch->offset < end && offset < fetch->offset + fetch->size)
             uncache(fetch);
     }

@@ -103,8 +103,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0) {
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
-        size_t cursor = 0;
-        for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;) {
+        MAP_EACH(e, &r->fd->chunks) {
             struct chunk_state *state = e->value;
             if (state->index >= cut)
                 state->unsynced = state->made = false;
@@ -131,12 +130,11 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
 static void on_committed(void *arg, int status)
 {
     struct resize *r = arg;
-    size_t cursor = 0;
     if (is_abandoned(r))
         return;
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
-        for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;)
+        MAP_EACH(e, &r->fd->chunks)
             ((struct chunk_state *)e->value)->made = false;
     finish(r, status, NULL);
 }
@@ -208,8 +206,7 @@ static void on_released(struct chunk_io *io, int status)
  * Older chunks keep what they got. */
 static void release(struct resize *r)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &r->fd->chunks) {
         struct chunk_state *state = e->value;
         if (!state->reserved_new)
             continue;
@@ -307,8 +304,7 @@ static void ask_room(void *arg)
 
 static void reserve_begin(struct resize *r)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&r->fd->chunks, &cursor)) != NULL;)
+    MAP_EACH(e, &r->fd->chunks)
         ((struct chunk_state *)e->value)->reserved_new = false; /* of one that was broken off */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;

@@ -75,9 +75,8 @@ void unsynced_keep(struct file_data *fd)
 {
     struct client_data *data = fd->f->c->data;
     struct unsynced_file *u = calloc(1, sizeof *u + fd->chunks.count * sizeof u->chunk[0]);
-    size_t cursor = 0;
     CHECK(u);
-    for (struct map_entry *e; (e = map_next(&fd->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->chunks) {
         const struct chunk_state *state = e->value;
         if (!state->unsynced)
             continue;

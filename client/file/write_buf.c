@@ -183,9 +183,7 @@ void write_buf_put(struct file_data *fd, uint64_t offset, struct buf *buf, size_
 /* The piece that covers `offset`; else *ret_next = where the next one begins, if that is nearer. */
 static const struct piece *find_in(const struct list *pieces, uint64_t offset, uint64_t *ret_next)
 {
-    LIST_EACH(node, pieces)
-    {
-        const struct piece *p = CONTAINER_OF(node, struct piece, node);
+    LIST_EACH_OF(const struct piece, p, pieces, node) {
         if (p->offset + p->size <= offset)
             continue;
         if (p->offset <= offset)
@@ -207,9 +205,7 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
     if (w) {
         p = find_in(&w->pieces, offset, &next);
         if (!p) {
-            LIST_EACH(node, &w->requests)
-            {
-                const struct write_request *r = CONTAINER_OF(node, struct write_request, node);
+            LIST_EACH_OF(const struct write_request, r, &w->requests, node) {
                 if ((p = find_in(&r->pieces, offset, &next)) != NULL)
                     break;
             }
@@ -311,7 +307,7 @@ void write_buf_end_run(struct window *w, struct list *pieces)
                                      CONTAINER_OF(pieces->previous, struct piece, node));
     memset(w->is_flying + blocks.first, 0, blocks.count);
     LIST_EACH(node, pieces)
-    piece_free(w->fd, CONTAINER_OF(node, struct piece, node));
+        piece_free(w->fd, CONTAINER_OF(node, struct piece, node));
 }
 
 bool write_buf_is_one_run(struct file_data *fd)
@@ -325,11 +321,9 @@ bool write_buf_is_one_run(struct file_data *fd)
 
 void write_buf_drop_all(struct file_data *fd)
 {
-    LIST_EACH(node, &fd->windows_unsent)
-    {
-        struct window *w = CONTAINER_OF(node, struct window, node);
+    LIST_EACH_OF(struct window, w, &fd->windows_unsent, node) {
         LIST_EACH(piece_node, &w->pieces)
-        piece_free(fd, CONTAINER_OF(piece_node, struct piece, node));
+            piece_free(fd, CONTAINER_OF(piece_node, struct piece, node));
         window_tidy(w);
     }
 }

@@ -55,7 +55,7 @@ bool write_buffer_is_small(const struct client_data *data)
 {
     uint64_t most = PAUSE_BUFFERED_MAX;
     LIST_EACH(node, &data->room_waiters)
-    most += CLIENT_IO_MAX;
+        most += CLIENT_IO_MAX;
     return data->buffered_bytes <= most;
 }
 
@@ -67,9 +67,7 @@ static bool is_file_full(const struct file_data *fd)
 /* The first waiter whose file has buffer space; NULL = none. */
 static struct room_waiter *next_waiter(const struct client_data *data)
 {
-    LIST_EACH(node, &data->room_waiters)
-    {
-        struct room_waiter *waiter = CONTAINER_OF(node, struct room_waiter, node);
+    LIST_EACH_OF(struct room_waiter, waiter, &data->room_waiters, node) {
         if (!is_file_full(waiter->fd))
             return waiter;
     }
@@ -97,9 +95,7 @@ void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
     *waiter = (struct room_waiter){.fd = fd, .done = done, .arg = arg};
     file_hold(fd->f);
     list_append(&data->room_waiters, &waiter->node);
-    LIST_EACH(node, &data->dirty_files)
-    {
-        struct file_data *dirty = CONTAINER_OF(node, struct file_data, dirty_node);
+    LIST_EACH_OF(struct file_data, dirty, &data->dirty_files, dirty_node) {
         if (dirty != fd && !is_full(data))
             continue;
         dirty->push = true;
@@ -218,9 +214,7 @@ static void on_written(struct chunk_io *io, int status)
 static void fill_slices(struct write_request *r)
 {
     r->io.slice_count = 0;
-    LIST_EACH(node, &r->pieces)
-    {
-        const struct piece *p = CONTAINER_OF(node, struct piece, node);
+    LIST_EACH_OF(const struct piece, p, &r->pieces, node) {
         r->io.slices[r->io.slice_count++] = (struct net_slice){
             .buf = p->buf,
             .offset = (uint32_t)p->at,
@@ -293,15 +287,13 @@ void write_send(struct file_data *fd)
     if (c->closing || c->session.id == 0)
         return; /* nothing leaves without a session: it is opened again, or the data abandoned */
     if (fd->push)
-        LIST_EACH(node, &fd->windows_unsent)
-        {
+        LIST_EACH(node, &fd->windows_unsent) {
             if (!has_room(fd))
                 break;
             send_window(CONTAINER_OF(node, struct window, node));
         }
     else
-        LIST_EACH(node, &fd->windows_full)
-        {
+        LIST_EACH(node, &fd->windows_full) {
             if (!has_room(fd))
                 break;
             send_window(CONTAINER_OF(node, struct window, full_node));
@@ -316,9 +308,8 @@ void write_send(struct file_data *fd)
 void write_send_abandon(struct file_data *fd, int status)
 {
     struct client_data *data = fd->f->c->data;
-    size_t cursor = 0;
     write_buf_drop_all(fd);
-    for (struct map_entry *e; (e = map_next(&fd->windows, &cursor)) != NULL;) {
+    MAP_EACH(e, &fd->windows) {
         struct window *w = e->value;
         while (!list_empty(&w->requests)) {
             struct write_request *r = CONTAINER_OF(w->requests.next, struct write_request, node);
@@ -331,12 +322,10 @@ void write_send_abandon(struct file_data *fd, int status)
     }
     list_remove(&fd->sender_node);
     list_remove(&fd->dirty_node);
-    LIST_EACH(node, &data->room_waiters)
-    {
-        struct room_waiter *waiter = CONTAINER_OF(node, struct room_waiter, node);
+    LIST_EACH_OF(struct room_waiter, waiter, &data->room_waiters, node) {
         if (waiter->fd != fd)
             continue;
-        list_remove(node);
+        list_remove(&waiter->node);
         waiter->done(waiter->arg, status);
         file_drop(fd->f); /* the caller has a reference, too */
         free(waiter);

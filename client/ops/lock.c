@@ -79,9 +79,7 @@ static struct meta_op *new_op(const struct client_file *f, meta_finish_fn *finis
 
 static struct locker *find_locker(const struct client_file *f, enum lock_kind kind, uint64_t owner)
 {
-    LIST_EACH(node, &f->lockers)
-    {
-        struct locker *l = CONTAINER_OF(node, struct locker, node);
+    LIST_EACH_OF(struct locker, l, &f->lockers, node) {
         if (l->kind == kind && l->owner == owner)
             return l;
     }
@@ -151,7 +149,7 @@ static void lose(struct client *c, struct locker *l)
 void locks_lost(struct client_file *f)
 {
     LIST_EACH(node, &f->lockers)
-    lose(f->c, CONTAINER_OF(node, struct locker, node));
+        lose(f->c, CONTAINER_OF(node, struct locker, node));
 }
 
 /* True if the call would add to a lock that its owner wrongly believes to have. */
@@ -199,9 +197,7 @@ static void finish_unlocking(struct unlocking *take_u)
     struct client_file *f = take_u->f;
     free(take_u);
     if (--f->unlocks == 0) {
-        LIST_EACH(node, &f->c->lock_calls)
-        {
-            struct lock_call *call = CONTAINER_OF(node, struct lock_call, node);
+        LIST_EACH_OF(struct lock_call, call, &f->c->lock_calls, node) {
             if (call->is_behind && call->h->file == f)
                 start(call);
         }
@@ -272,9 +268,7 @@ void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
 void locks_release(const struct client_handle *h)
 {
     struct client_file *f = h->file;
-    LIST_EACH(node, &f->lockers)
-    {
-        struct locker *l = CONTAINER_OF(node, struct locker, node);
+    LIST_EACH_OF(struct locker, l, &f->lockers, node) {
         if (f->c->closing)
             drop_locker(l); /* the session has ended, or is about to */
         else if (l->handle == h)
@@ -495,9 +489,7 @@ static void interrupt(struct lock_call *call)
 
 void client_lock_interrupt(struct client *c, const void *arg)
 {
-    LIST_EACH(node, &c->lock_calls)
-    {
-        struct lock_call *call = CONTAINER_OF(node, struct lock_call, node);
+    LIST_EACH_OF(struct lock_call, call, &c->lock_calls, node) {
         if (call->arg == arg) {
             interrupt(call);
             return;

@@ -182,8 +182,7 @@ void open_ahead_init(struct client *c)
 
 void open_ahead_release(struct client *c)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->ahead.held, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->ahead.held) {
         struct held *h = e->value;
         if (h->is_busy && h->handle) /* it waits for the delegation: this ends it */
             file_data_abandon(h->handle->file, -ERR_CANCELLED);

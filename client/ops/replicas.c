@@ -47,9 +47,7 @@ static void finish(struct client_change *ch, int status, const struct wire_attr 
 
 void client_changes_cancel(struct client *c)
 {
-    LIST_EACH(node, &c->changes)
-    {
-        struct client_change *ch = CONTAINER_OF(node, struct client_change, node);
+    LIST_EACH_OF(struct client_change, ch, &c->changes, node) {
         if (ch->is_resting) /* else its call is cancelled by itself */
             finish(ch, -ERR_CANCELLED, NULL, "");
     }
@@ -249,8 +247,7 @@ void client_places(const struct client_handle *h, struct client_places *ret_plac
     struct client_places p = {.copies = f->chunks_copies,
                               .copies_now = f->chunks_copies,
                               .chunk_count = (uint32_t)f->chunks.count};
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&f->chunks, &cursor)) != NULL;) {
+    MAP_EACH(e, &f->chunks) {
         unsigned good = count_chunk(f, (uint32_t)e->key, &p);
         if (good < p.copies_now)
             p.copies_now = (uint8_t)good;

@@ -71,9 +71,9 @@ static void name_remove(struct attr_cache *cache, struct name_entry *e)
 void attr_cache_clear(struct attr_cache *cache)
 {
     LIST_EACH(node, &cache->attrs_used)
-    attr_remove(cache, CONTAINER_OF(node, struct attr_entry, node));
+        attr_remove(cache, CONTAINER_OF(node, struct attr_entry, node));
     LIST_EACH(node, &cache->names_used)
-    name_remove(cache, CONTAINER_OF(node, struct name_entry, node));
+        name_remove(cache, CONTAINER_OF(node, struct name_entry, node));
 }
 
 void attr_cache_release(struct attr_cache *cache)

@@ -61,4 +61,18 @@ static inline void list_take_all(struct list *to, struct list *from)
     for (struct list *node = (head)->next, *node##_next = node->next; node != (head); \
          node = node##_next, node##_next = node->next)
 
+/* The struct that has `node` at this offset; NULL if the node is the head. */
+static inline void *list_item(const struct list *head, struct list *node, size_t offset)
+{
+    return node == head ? NULL : (char *)node - offset;
+}
+#define LIST_AFTER(type, item, head, member) \
+    ((item) ? list_item(head, (item)->member.next, offsetof(type, member)) : NULL)
+
+/* The same over the structs that are linked by their field `member`. */
+#define LIST_EACH_OF(type, item, head, member)                                           \
+    for (__typeof__(type) *item = list_item(head, (head)->next, offsetof(type, member)), \
+                          *item##_next = LIST_AFTER(type, item, head, member);           \
+         (item) != NULL; (item) = item##_next, item##_next = LIST_AFTER(type, item, head, member))
+
 #endif

@@ -38,4 +38,9 @@ void *map_remove_bytes(struct map *m, struct slice key);
  * returned is allowed, inserting is not. */
 struct map_entry *map_next(const struct map *m, size_t *cursor);
 
+/* The same as a loop. The outer `for` only declares the cursor, so `break` works. */
+#define MAP_EACH(entry, map)                                                          \
+    for (size_t entry##_cursor = 0, entry##_once = 1; entry##_once; entry##_once = 0) \
+        for (struct map_entry * entry; ((entry) = map_next(map, &entry##_cursor)) != NULL;)
+
 #endif

@@ -266,10 +266,8 @@ static void on_advance(void *arg)
     bool is_asked = false;
     if (!leader->found)
         LIST_EACH(node, &leader->calls)
-    is_asked = is_asked || CONTAINER_OF(node, struct leader_call, node)->server == to;
-    LIST_EACH(node, &leader->calls)
-    {
-        struct leader_call *call = CONTAINER_OF(node, struct leader_call, node);
+            is_asked = is_asked || CONTAINER_OF(node, struct leader_call, node)->server == to;
+    LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
         if (call->try_id || (is_asked && call->code != MSG_session_alive))
             continue;
         leader_send_try(call, to);

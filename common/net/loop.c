@@ -83,7 +83,7 @@ void loop_destroy(struct loop *loop)
     CHECK_OBJ(loop, LOOP_MAGIC);
     CHECK(loop_is_here(loop) && !loop->is_running && loop->signal_fd < 0);
     LIST_EACH(node, &loop->defers)
-    list_remove(node);
+        list_remove(node);
     loop_timers_release(loop);
     event_free(loop->wake_event);
     event_base_free(loop->base);

@@ -221,8 +221,7 @@ static bool has_too_many(struct rpc_session *session)
 {
     const struct rpc_identity *who = &session->remote.identity;
     unsigned count = 0;
-    LIST_EACH(node, &session->server->relays)
-    {
+    LIST_EACH(node, &session->server->relays) {
         const struct rpc_identity *other = &CONTAINER_OF(node, struct relay, node)->caller;
         /* Only the key is proved. A client could state a new number each time. */
         bool is_alike = session->remote.has_client_key ||
@@ -263,9 +262,7 @@ void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size)
 {
     size_t used = 0;
     ret_text[0] = '\0';
-    LIST_EACH(node, &server->relays)
-    {
-        const struct relay *relay = CONTAINER_OF(node, struct relay, node);
+    LIST_EACH_OF(const struct relay, relay, &server->relays, node) {
         const char *port = strrchr(relay->from, ':');
         char one[96];
         int length = snprintf(one, sizeof one, "%.*s %u ", port ? (int)(port - relay->from) : 0,
@@ -288,5 +285,5 @@ void relay_forget(struct relay *relay)
 void relays_end(struct rpc_server *server)
 {
     LIST_EACH(node, &server->relays)
-    give_up(CONTAINER_OF(node, struct relay, node));
+        give_up(CONTAINER_OF(node, struct relay, node));
 }

@@ -24,10 +24,8 @@ void leader_enter(struct rpc_leader *leader)
 
 static void free_calls(struct list *calls)
 {
-    LIST_EACH(node, calls)
-    {
-        struct leader_call *call = CONTAINER_OF(node, struct leader_call, node);
-        list_remove(node);
+    LIST_EACH_OF(struct leader_call, call, calls, node) {
+        list_remove(&call->node);
         bytes_release(&call->body);
         free(call);
     }
@@ -86,9 +84,7 @@ static void set_waiting(struct leader_call *call)
 
 void leader_drop_tries(struct rpc_leader *leader, struct leader_server *server)
 {
-    LIST_EACH(node, &leader->calls)
-    {
-        struct leader_call *call = CONTAINER_OF(node, struct leader_call, node);
+    LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
         if (call->server == server && msg_may_repeat(call->code)) {
             (void)rpc_cancel(server->peer, call->try_id);
             set_waiting(call);
@@ -161,8 +157,7 @@ void leader_send_try(struct leader_call *call, struct leader_server *server)
 static uint64_t sweep(struct rpc_leader *leader, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
-    LIST_EACH(node, &leader->calls)
-    {
+    LIST_EACH(node, &leader->calls) {
         struct leader_call *call = CONTAINER_OF(node, struct leader_call, node);
         if (call->deadline_ms > now_ms) {
             if (call->deadline_ms < next_ms)
@@ -274,9 +269,7 @@ static void on_refuse(void *arg)
 
 static bool cancel_in(struct list *calls, uint64_t id)
 {
-    LIST_EACH(node, calls)
-    {
-        struct leader_call *call = CONTAINER_OF(node, struct leader_call, node);
+    LIST_EACH_OF(struct leader_call, call, calls, node) {
         if (call->id != id)
             continue;
         if (call->try_id)

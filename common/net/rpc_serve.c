@@ -95,9 +95,7 @@ static bool take_budget(struct rpc_session *session)
         session->budget = &server->chunkservers;
     if (!session->remote.has_client_key)
         return true;
-    LIST_EACH(node, &server->clients)
-    {
-        struct rpc_budget *budget = CONTAINER_OF(node, struct rpc_budget, node);
+    LIST_EACH_OF(struct rpc_budget, budget, &server->clients, node) {
         if (memcmp(&budget->client, client, sizeof *client) == 0)
             own = budget;
     }
@@ -131,9 +129,7 @@ static bool take_client_place(struct rpc_session *session)
  * one (B1). False if this connection is itself the older one: its hello was late. */
 static bool end_older(const struct rpc_session *session)
 {
-    LIST_EACH(node, &session->server->sessions)
-    {
-        struct rpc_session *other = CONTAINER_OF(node, struct rpc_session, node);
+    LIST_EACH_OF(struct rpc_session, other, &session->server->sessions, node) {
         if (other == session || session->number == 0 || other->caller != session->caller)
             continue;
         if (other->number > session->number)
@@ -270,8 +266,7 @@ static void wake_waiting(const struct rpc_server *server, struct rpc_budget *bud
     if (budget->bytes > budget->bytes_max - budget->bytes_max / 4 ||
         budget->reply_bytes > CLIENT_REPLIES_MAX)
         return;
-    LIST_EACH(node, &budget->waiting)
-    {
+    LIST_EACH(node, &budget->waiting) {
         list_remove(node);
         conn_resume(CONTAINER_OF(node, struct rpc_session, waiting)->conn);
     }
@@ -440,9 +435,7 @@ static void on_take_keys(struct rpc_session *session, const struct conn_message 
     if (status == 0)
         status = tls_take(tls, ask.keys, &why);
     bool is_given = (status == 0 || status == -ERR_BUSY) && ask.is_first;
-    LIST_EACH(node, &server->sessions)
-    {
-        struct rpc_session *other = CONTAINER_OF(node, struct rpc_session, node);
+    LIST_EACH_OF(struct rpc_session, other, &server->sessions, node) {
         other->remote.gets_new_key = other->remote.gets_new_key || is_given;
     }
     if (status != -ERR_BUSY && server->options.event)

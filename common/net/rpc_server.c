@@ -280,9 +280,7 @@ void rpc_server_destroy(struct rpc_server *server)
     CHECK(server->request_count == 0);
     stop_listening(server);
     relays_end(server);
-    LIST_EACH(node, &server->sessions)
-    {
-        struct rpc_session *session = CONTAINER_OF(node, struct rpc_session, node);
+    LIST_EACH_OF(struct rpc_session, session, &server->sessions, node) {
         detach(session);
         rpc_session_release(session);
     }
@@ -303,14 +301,14 @@ void rpc_server_quiesce(struct rpc_server *server)
     server->is_quiet = true;
     stop_listening(server);
     LIST_EACH(node, &server->sessions)
-    conn_pause(CONTAINER_OF(node, struct rpc_session, node)->conn);
+        conn_pause(CONTAINER_OF(node, struct rpc_session, node)->conn);
 }
 
 void rpc_server_close(struct rpc_server *server)
 {
     rpc_server_quiesce(server);
     LIST_EACH(node, &server->sessions)
-    loop_defer_schedule(&CONTAINER_OF(node, struct rpc_session, node)->disconnect);
+        loop_defer_schedule(&CONTAINER_OF(node, struct rpc_session, node)->disconnect);
 }
 
 const char *rpc_server_address(const struct rpc_server *server)
@@ -326,9 +324,7 @@ unsigned rpc_server_request_count(const struct rpc_server *server)
 void rpc_server_disconnect(struct rpc_server *server, uint64_t connection)
 {
     CHECK_OBJ(server, RPC_SERVER_MAGIC);
-    LIST_EACH(node, &server->sessions)
-    {
-        struct rpc_session *session = CONTAINER_OF(node, struct rpc_session, node);
+    LIST_EACH_OF(struct rpc_session, session, &server->sessions, node) {
         if (session->remote.connection == connection)
             loop_defer_schedule(&session->disconnect);
     }

@@ -159,15 +159,11 @@ static void tend_files(struct metaserver *m)
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
         moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
-    LIST_EACH(hungry, &c->files[MOVING_HUNGRY])
-    {
-        struct moving *f = CONTAINER_OF(hungry, struct moving, node);
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (!tickets_is_undisturbed(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
     }
-    LIST_EACH(node, &c->files[MOVING_ALL_ELSE])
-    {
-        struct moving *f = CONTAINER_OF(node, struct moving, node);
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_ALL_ELSE], node) {
         if (f->state == MOVING_WAITING && now >= f->due_ms)
             try_again(m, f);
         else if (f->state == MOVING_COPYING && !tickets_is_undisturbed(m, f->inode))
@@ -178,9 +174,7 @@ static void tend_files(struct metaserver *m)
     if (now < c->look_at_lost_ms)
         return;
     c->look_at_lost_ms = now + LOST_PAUSE_MS;
-    LIST_EACH(node, &c->files[MOVING_LOST])
-    {
-        struct moving *f = CONTAINER_OF(node, struct moving, node);
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_LOST], node) {
         if (now >= f->due_ms)
             try_again(m, f);
     }
@@ -308,9 +302,7 @@ static void end_run(struct metaserver *m, struct run *run)
     struct copies *c = m->copies;
     unsigned number = (unsigned)(run - c->runs);
     for (unsigned i = 0; i < MOVING_LISTS; i++)
-        LIST_EACH(node, &c->files[i])
-        {
-            struct moving *f = CONTAINER_OF(node, struct moving, node);
+        LIST_EACH_OF(struct moving, f, &c->files[i], node) {
             f->given_up.runs &= ~(UINT64_C(1) << number); /* a later run reuses this bit */
             if (f->run == number)
                 moving_drop(m, f);
@@ -441,9 +433,7 @@ void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *
     ret->chunks_left = run->left.chunks;
     ret->bytes_left = run->left.bytes;
     for (unsigned i = 0; i < MOVING_LISTS; i++)
-        LIST_EACH(node, &m->copies->files[i])
-        {
-            const struct moving *f = CONTAINER_OF(node, struct moving, node);
+        LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {
             ret->slots_moving += f->run == run - m->copies->runs && f->state != MOVING_WAITING;
         }
 }
@@ -454,9 +444,7 @@ unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job
     const struct run *run = run_of(m->copies, job);
     uint32_t files[JOB_REASONS_END] = {0};
     for (unsigned i = 0; run && i < MOVING_LISTS; i++)
-        LIST_EACH(node, &m->copies->files[i])
-        {
-            const struct moving *f = CONTAINER_OF(node, struct moving, node);
+        LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {
             files[f->reason] += f->run == run - m->copies->runs;
         }
     if (run)

@@ -297,9 +297,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
 void moving_feed(struct metaserver *m)
 {
     struct copies *c = m->copies;
-    LIST_EACH(node, &c->files[MOVING_HUNGRY])
-    {
-        struct moving *f = CONTAINER_OF(node, struct moving, node);
+    LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (c->runs[f->run].is_running)
             give_chunks(m, f);
     }

@@ -19,9 +19,7 @@ void copy_tasks_begin(struct copy_tasks *t, uint64_t term)
 
 void copy_tasks_release(struct copy_tasks *t)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&t->copiers, &cursor)))
+    MAP_EACH(e, &t->copiers)
         free(e->value);
     map_release(&t->copiers);
     memset(t->copiers_of, 0, sizeof t->copiers_of);
@@ -138,9 +136,7 @@ bool copy_tasks_take(struct copy_tasks *t, uint32_t target, uint64_t incarnation
 
 void copy_tasks_drop(struct copy_tasks *t, uint64_t file)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&t->copiers, &cursor))) {
+    MAP_EACH(e, &t->copiers) {
         struct copier *c = e->value;
         for (unsigned i = c->count; i > 0; i--)
             if (c->tasks[i - 1].file == file)
@@ -151,9 +147,7 @@ void copy_tasks_drop(struct copy_tasks *t, uint64_t file)
 
 uint64_t copy_tasks_find_lost(const struct copy_tasks *t, const struct shard_table *table)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&t->copiers, &cursor))) {
+    MAP_EACH(e, &t->copiers) {
         const struct copier *c = e->value;
         const struct target *target = shard_table_target(table, c->target);
         if (!target || target->state != TARGET_UP || target->incarnation != c->incarnation)

@@ -53,9 +53,7 @@ struct garbage *garbage_create(void)
 
 static void close_window(struct garbage *c)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&c->parts, &cursor))) {
+    MAP_EACH(e, &c->parts) {
         free(((struct part *)e->value)->chunks);
         free(e->value);
     }
@@ -145,9 +143,7 @@ static bool is_void(const struct metaserver *m, const struct garbage *c)
 
 static bool is_window_done(const struct metaserver *m, const struct garbage *c)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&c->parts, &cursor))) {
+    MAP_EACH(e, &c->parts) {
         const struct part *p = e->value;
         const struct target *target = shard_table_target(fs_shard_table(m->fs), p->target);
         const struct target_heard *heard = targets_heard(m, p->target);

@@ -91,11 +91,9 @@ void targets_start(struct metaserver *m)
 
 void targets_stop(struct metaserver *m)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
     slow_stop(m);
     allowlist_stop(m);
-    while ((e = map_next(&m->heard, &cursor)))
+    MAP_EACH(e, &m->heard)
         free(e->value);
     map_release(&m->heard);
 }
@@ -446,10 +444,8 @@ void targets_look(const struct metaserver *m, struct leader_view *ret_look)
 {
     struct target_view *views = calloc(m->heard.count + 1, sizeof *views);
     unsigned count = 0;
-    size_t cursor = 0;
-    struct map_entry *e;
     CHECK(views != NULL);
-    while ((e = map_next(&m->heard, &cursor)))
+    MAP_EACH(e, &m->heard)
         views[count++] = view_of(e->value);
     qsort(views, count, sizeof *views, compare_views);
     *ret_look = (struct leader_view){.targets = views,
@@ -481,10 +477,8 @@ bool targets_is_heard(const struct metaserver *m, const struct target *t)
 void targets_excuse(struct metaserver *m, uint64_t ms)
 {
     uint64_t now = loop_now_ms();
-    size_t cursor = 0;
-    struct map_entry *e;
     m->leader_ready_ms = m->leader_ready_ms + ms < now ? m->leader_ready_ms + ms : now;
-    while ((e = map_next(&m->heard, &cursor))) {
+    MAP_EACH(e, &m->heard) {
         struct target_heard *h = e->value;
         if (h->heard_ms != 0)
             h->heard_ms = h->heard_ms + ms < now ? h->heard_ms + ms : now;

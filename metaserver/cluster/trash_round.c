@@ -123,8 +123,7 @@ void trash_round_tally(struct trash_round *r, const struct trash_candidate *entr
 static double excess_over(const struct trash_round *r, double share)
 {
     double sum = 0;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&r->accounts, &cursor));)
+    MAP_EACH(e, &r->accounts)
         sum += *(double *)e->value > share ? *(double *)e->value - share : 0;
     return sum;
 }
@@ -141,8 +140,7 @@ static double fair_share(const struct trash_round *r, double need)
 
 static void free_all(struct map *map)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(map, &cursor));)
+    MAP_EACH(e, map)
         free(e->value);
     map_release(map);
     *map = (struct map){0};
@@ -152,8 +150,7 @@ enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
 {
     double need = 0;
     bool is_tally_wrong = false;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&r->shortages, &cursor));) {
+    MAP_EACH(e, &r->shortages) {
         struct shortage *s = e->value;
         double spare = s->trash - (s->has_refused && takes_all ? 0 : KEPT);
         r->helps |= s->has_refused && s->trash > s->deficit;

@@ -51,12 +51,10 @@ static void refuse_new(struct raft_driver *d, int status)
 /* Fails the proposals that exceeded a limit when they came. */
 static void refuse_excess(struct raft_driver *d)
 {
-    LIST_EACH(node, &d->new_proposals)
-    {
-        struct proposal *p = CONTAINER_OF(node, struct proposal, node);
+    LIST_EACH_OF(struct proposal, p, &d->new_proposals, node) {
         if (!p->refusal)
             continue;
-        list_remove(node);
+        list_remove(&p->node);
         proposal_end(d, p, p->refusal, 0);
     }
 }
@@ -167,9 +165,7 @@ void raft_driver_complete(struct raft_driver *d, uint64_t index, uint64_t term)
  * Their clients resend them to the next leader. */
 static void release_proposals(struct raft_driver *d)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&d->by_index, &cursor))) {
+    MAP_EACH(e, &d->by_index) {
         struct proposal *p = e->value;
         (void)map_remove(&d->by_index, p->index);
         proposal_end(d, p, -ERR_CLOSED, 0);
@@ -216,9 +212,7 @@ void raft_driver_serve_reads(struct raft_driver *d)
 static void take_reads(struct raft_driver *d, const struct raft_update *u)
 {
     for (unsigned i = 0; i < u->reads.count; i++) {
-        LIST_EACH(node, &d->reads)
-        {
-            struct waiting_read *r = CONTAINER_OF(node, struct waiting_read, node);
+        LIST_EACH_OF(struct waiting_read, r, &d->reads, node) {
             if (r->id != u->reads.reads[i].id)
                 continue;
             r->confirmed = true;

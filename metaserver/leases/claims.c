@@ -66,19 +66,15 @@ void claims_destroy(struct claims *c)
     if (!c)
         return;
     CHECK_OBJ(c, CLAIMS_MAGIC);
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&c->files, &cursor))) {
+    MAP_EACH(e, &c->files) {
         struct held_file *f = e->value;
         LIST_EACH(node, &f->holds)
-        free(CONTAINER_OF(node, struct hold, of_file));
+            free(CONTAINER_OF(node, struct hold, of_file));
         free(f);
     }
-    cursor = 0;
-    while ((e = map_next(&c->sessions, &cursor)))
+    MAP_EACH(e, &c->sessions)
         free(e->value);
-    cursor = 0;
-    while ((e = map_next(&c->unknown, &cursor)))
+    MAP_EACH(e, &c->unknown)
         free(e->value);
     map_release(&c->unknown);
     map_release(&c->files);
@@ -112,9 +108,7 @@ static void tidy(struct claims *c, struct held_file *f)
 
 static struct hold *find(const struct held_file *f, uint64_t session)
 {
-    LIST_EACH(node, &f->holds)
-    {
-        struct hold *h = CONTAINER_OF(node, struct hold, of_file);
+    LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
         if (h->session == session)
             return h;
     }
@@ -161,8 +155,8 @@ static bool is_against(const struct hold *h, uint64_t session, uint8_t hold)
 static bool is_free(const struct held_file *f, uint64_t session, uint8_t hold)
 {
     LIST_EACH(node, &f->holds)
-    if (is_against(CONTAINER_OF(node, struct hold, of_file), session, hold))
-        return false;
+        if (is_against(CONTAINER_OF(node, struct hold, of_file), session, hold))
+            return false;
     return true;
 }
 
@@ -181,9 +175,7 @@ static void ask(struct claims *c, struct hold *h, uint64_t now_ms)
 static void ask_back(struct claims *c, struct held_file *f, uint64_t session, uint8_t hold,
                      uint64_t now_ms)
 {
-    LIST_EACH(node, &f->holds)
-    {
-        struct hold *h = CONTAINER_OF(node, struct hold, of_file);
+    LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
         if (is_against(h, session, hold))
             ask(c, h, now_ms);
     }
@@ -245,12 +237,10 @@ static void go_on(struct claims *c, struct held_file *f, uint64_t now_ms)
 static struct list *give_up_older(struct claims *c, struct held_file *f, uint64_t session)
 {
     struct list *place = &f->waiting;
-    LIST_EACH(node, &f->waiting)
-    {
-        struct claim *older = CONTAINER_OF(node, struct claim, node);
+    LIST_EACH_OF(struct claim, older, &f->waiting, node) {
         if (older->session != session)
             continue;
-        place = node_next;
+        place = older->node.next;
         answer(c, older, DELEG_MODE_NONE);
     }
     return place;
@@ -349,9 +339,7 @@ void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t
 {
     const struct held_file *f = map_get(&c->files, inode);
     if (f)
-        LIST_EACH(node, &f->holds)
-        {
-            struct hold *h = CONTAINER_OF(node, struct hold, of_file);
+        LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
             if (h->session != session && h->session != LEADER)
                 ask(c, h, now_ms);
         }
@@ -362,9 +350,7 @@ void claims_ask_all(struct claims *c, uint64_t inode, uint64_t session, uint64_t
 static int in_its_way(const struct held_file *f)
 {
     int status = 0;
-    LIST_EACH(node, &f->holds)
-    {
-        const struct hold *h = CONTAINER_OF(node, struct hold, of_file);
+    LIST_EACH_OF(const struct hold, h, &f->holds, of_file) {
         if (h->writes)
             return -ERR_FILE_OPEN;
         if (is_against(h, LEADER, DELEG_MODE_READ))
@@ -379,9 +365,7 @@ bool claims_any_written(const struct claims *c, uint64_t session,
     struct holder *holder = map_get(&c->sessions, session);
     if (!holder)
         return false;
-    LIST_EACH(node, &holder->holds)
-    {
-        const struct hold *h = CONTAINER_OF(node, struct hold, of_session);
+    LIST_EACH_OF(const struct hold, h, &holder->holds, of_session) {
         if ((h->hold == DELEG_MODE_WRITE || h->writes) && matches(arg, h->file->inode))
             return true;
     }
@@ -451,9 +435,7 @@ bool claims_awaits_unknown(const struct claims *c, uint64_t session)
 {
     const struct unknown *u = map_get(&c->unknown, session);
     if (u)
-        LIST_EACH(node, &c->waiting)
-        {
-            const struct claim *claim = CONTAINER_OF(node, struct claim, all);
+        LIST_EACH_OF(const struct claim, claim, &c->waiting, all) {
             if (claim->session != session && may_conflict(u, claim->inode, claim->hold))
                 return true;
         }
@@ -465,9 +447,7 @@ static void take_back_reads(struct claims *c, uint64_t session, uint64_t now_ms)
 {
     struct holder *own = map_get(&c->sessions, session);
     if (own)
-        LIST_EACH(node, &own->holds)
-        {
-            struct hold *h = CONTAINER_OF(node, struct hold, of_session);
+        LIST_EACH_OF(struct hold, h, &own->holds, of_session) {
             if (h->hold != DELEG_MODE_READ)
                 continue;
             h->hold = DELEG_MODE_NONE;
@@ -487,9 +467,7 @@ void claims_drop(struct claims *c, uint64_t session, uint64_t now_ms)
         if (claim->session == session)
             claim->hold = DELEG_MODE_NONE;
     }
-    LIST_EACH(node, &c->waiting)
-    {
-        struct claim *claim = CONTAINER_OF(node, struct claim, all);
+    LIST_EACH_OF(struct claim, claim, &c->waiting, all) {
         struct held_file *f = file_of(c, claim->inode);
         if (claim->session != session)
             continue;
@@ -514,9 +492,7 @@ uint64_t claims_wanted_since(const struct claims *c, uint64_t session)
     uint64_t since = 0;
     if (!own || list_empty(&c->waiting))
         return 0;
-    LIST_EACH(node, &own->holds)
-    {
-        const struct hold *h = CONTAINER_OF(node, struct hold, of_session);
+    LIST_EACH_OF(const struct hold, h, &own->holds, of_session) {
         if (h->asked_ms == 0)
             break;
         bool is_wanted = h->hold != DELEG_MODE_NONE && !list_empty(&h->file->waiting);
@@ -554,6 +530,6 @@ void claims_forget(struct claims *c, uint64_t inode)
     if (!f || !list_empty(&f->waiting))
         return; /* the waiting request will find that the file is gone */
     LIST_EACH(node, &f->holds)
-    take_back(CONTAINER_OF(node, struct hold, of_file));
+        take_back(CONTAINER_OF(node, struct hold, of_file));
     tidy(c, f);
 }

@@ -41,9 +41,7 @@ void keepers_init(struct keepers *k, uint64_t seed)
 
 void keepers_release(struct keepers *k)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&k->inodes, &cursor)))
+    MAP_EACH(e, &k->inodes)
         if (!is_one(e->value))
             free(e->value);
     map_release(&k->inodes);

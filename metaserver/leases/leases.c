@@ -95,9 +95,7 @@ void leases_destroy(struct leases *l)
     if (!l)
         return;
     CHECK_OBJ(l, LEASES_MAGIC);
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&l->holders, &cursor)))
+    MAP_EACH(e, &l->holders)
         holder_destroy(e->value);
     map_release(&l->holders);
     map_release(&l->names);
@@ -182,12 +180,10 @@ static void told(struct leases *l, struct holder *h)
     l->unknown_count--;
     if (l->unknown_count > 1)
         return;
-    LIST_EACH(node, &l->early)
-    {
-        struct leases_change *change = CONTAINER_OF(node, struct leases_change, node);
+    LIST_EACH_OF(struct leases_change, change, &l->early, node) {
         if (is_early(l, change))
             continue;
-        list_remove(node);
+        list_remove(&change->node);
         waits_less(l, change);
     }
 }
@@ -331,9 +327,7 @@ uint64_t leases_next_asked(struct leases *l)
 
 void leases_tick(struct leases *l, uint64_t now_ms)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&l->holders, &cursor))) {
+    MAP_EACH(e, &l->holders) {
         struct holder *h = e->value;
         bool matters = h->keeper != 0 || h->is_unknown || h->recalls.count > 0;
         if (!matters || now_ms < h->heard_ms + LEASES_SILENT_MS)
@@ -479,9 +473,7 @@ static void make_room(struct leases *l)
     if (l->keepers.dead > 0 || (asked && !asked->is_said))
         return;
     struct holder *largest = NULL;
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&l->holders, &cursor))) {
+    MAP_EACH(e, &l->holders) {
         struct holder *h = e->value;
         if (h->is_said && (!largest || h->count > largest->count))
             largest = h;
@@ -517,9 +509,7 @@ uint64_t leases_count(const struct leases *l)
 
 uint64_t leases_session_at(const struct leases *l, uint64_t connection)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&l->holders, &cursor))) {
+    MAP_EACH(e, &l->holders) {
         const struct holder *h = e->value;
         if (h->is_said && h->connection == connection)
             return h->session;

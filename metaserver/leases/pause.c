@@ -33,9 +33,8 @@ void pause_leave(struct pause *p, uint64_t session)
 
 static void enter(struct pause *p, enum pause_phase phase, uint64_t until_ms)
 {
-    size_t cursor = 0;
     p->missing = 0;
-    for (struct map_entry *e; (e = map_next(&p->participants, &cursor)) != NULL;) {
+    MAP_EACH(e, &p->participants) {
         if (e->value == EXCUSED && phase == PAUSE_PREPARE)
             continue;
         e->value = NOT_VOTED;

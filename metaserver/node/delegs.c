@@ -224,8 +224,7 @@ void delegs_start(struct metaserver *m)
 
 void delegs_stop(struct metaserver *m)
 {
-    LIST_EACH(node, &m->expired)
-    {
+    LIST_EACH(node, &m->expired) {
         list_remove(node);
         free(CONTAINER_OF(node, struct expired, node));
     }

@@ -42,9 +42,7 @@ static void refuse(struct lock_wait *take_w, int status)
 
 void locks_freed(struct metaserver *m, uint64_t inode)
 {
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         if (w->request && (inode == 0 || w->wanted.inode == inode)) {
             w->until_ms = 0;
             leasing_go_on(m);
@@ -62,9 +60,7 @@ static bool is_same_owner(const struct fs_lock *a, const struct fs_lock *b)
 
 static bool is_promised(const struct metaserver *m, const struct fs_lock *wanted)
 {
-    LIST_EACH(node, &m->lock_waits)
-    {
-        const struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(const struct lock_wait, w, &m->lock_waits, node) {
         if (!w->request && fs_locks_conflict(wanted, &w->wanted))
             return true;
     }
@@ -73,9 +69,7 @@ static bool is_promised(const struct metaserver *m, const struct fs_lock *wanted
 
 static const struct lock_wait *find_wait_of(const struct metaserver *m, const struct fs_lock *owner)
 {
-    LIST_EACH(node, &m->lock_waits)
-    {
-        const struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(const struct lock_wait, w, &m->lock_waits, node) {
         if (w->request && is_same_owner(&w->wanted, owner))
             return w;
     }
@@ -128,9 +122,7 @@ void locks_go_on(struct metaserver *m)
     if (list_empty(&m->lock_waits))
         return;
     uint64_t now = loop_now_ms(), end_us = loop_now_us() + SLICE_US;
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         uint64_t inode = w->wanted.inode;
         if (w->is_passed || now < w->until_ms)
             continue;
@@ -146,9 +138,7 @@ void locks_go_on(struct metaserver *m)
             locks_freed(m, inode);
         }
     }
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         if (w->is_passed && w->until_ms == 0) /* its file was unlocked since */
             leasing_go_on(m);
         w->is_passed = false;
@@ -164,9 +154,7 @@ static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote
 {
     const struct uuid *client = &remote->identity.client;
     unsigned count = 0, of_client = 0;
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         count += w->wanted.session == session;
         of_client += remote->has_client_key && memcmp(&w->client, client, sizeof *client) == 0;
         if (w->wanted.session != session || w->number != number)
@@ -205,9 +193,7 @@ bool locks_on_find(struct metaserver *m, struct rpc_request *request)
 static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
 {
     struct fs_lock other;
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         if (!w->request && w->wanted.inode == wanted->inode && is_same_owner(&w->wanted, wanted))
             drop(w); /* the woken waiter takes its lock now */
     }
@@ -230,9 +216,7 @@ void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
 
 void locks_session_ended(struct metaserver *m, uint64_t session)
 {
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         if (w->wanted.session == session)
             refuse(w, -ERR_NO_SESSION);
     }
@@ -241,9 +225,7 @@ void locks_session_ended(struct metaserver *m, uint64_t session)
 
 void locks_stop(struct metaserver *m)
 {
-    LIST_EACH(node, &m->lock_waits)
-    {
-        struct lock_wait *w = CONTAINER_OF(node, struct lock_wait, node);
+    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
         if (w->request && m->driver)
             meta_refuse(m, w->request);
         else if (w->request)

@@ -160,12 +160,10 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
 
 void private_go_on(struct metaserver *m)
 {
-    LIST_EACH(node, &m->private_waiters)
-    {
-        struct waiter *w = CONTAINER_OF(node, struct waiter, node);
+    LIST_EACH_OF(struct waiter, w, &m->private_waiters, node) {
         if (loop_now_ms() < w->until_ms && private_is_of(m, private_session(m, w->inode), w->inode))
             continue;
-        list_remove(node);
+        list_remove(&w->node);
         if (w->request)
             w->ask(m, w->request);
         else

@@ -125,24 +125,22 @@ struct pending {
 bool meta_removes(const struct metaserver *m, uint64_t inode)
 {
     LIST_EACH(node, &m->proposals)
-    if (CONTAINER_OF(node, struct pending, node)->removes == inode)
-        return true;
+        if (CONTAINER_OF(node, struct pending, node)->removes == inode)
+            return true;
     return false;
 }
 
 bool meta_is_proposed(const struct metaserver *m, uint16_t code)
 {
     LIST_EACH(node, &m->proposals)
-    if (CONTAINER_OF(node, struct pending, node)->request->code == code)
-        return true;
+        if (CONTAINER_OF(node, struct pending, node)->request->code == code)
+            return true;
     return false;
 }
 
 bool meta_is_told(const struct metaserver *m, uint64_t session)
 {
-    LIST_EACH(node, &m->proposals)
-    {
-        const struct pending *p = CONTAINER_OF(node, struct pending, node);
+    LIST_EACH_OF(const struct pending, p, &m->proposals, node) {
         if (p->is_proposed && p->request->code == MSG_meta_many &&
             p->change.change.session == session)
             return true;
@@ -282,9 +280,7 @@ static bool is_under_way(struct metaserver *m, const struct rpc_request *request
     struct wire_caller asked, other;
     if (!read_caller(request, &asked))
         return false;
-    LIST_EACH(node, &m->proposals)
-    {
-        const struct pending *p = CONTAINER_OF(node, struct pending, node);
+    LIST_EACH_OF(const struct pending, p, &m->proposals, node) {
         if (read_caller(p->request, &other) && other.session == asked.session &&
             other.sequence == asked.sequence)
             return true;
@@ -444,9 +440,7 @@ void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body
 
 void meta_refuse_waiting(struct metaserver *m)
 {
-    LIST_EACH(node, &m->proposals)
-    {
-        struct pending *p = CONTAINER_OF(node, struct pending, node);
+    LIST_EACH_OF(struct pending, p, &m->proposals, node) {
         if (!p->is_proposed)
             meta_refuse(m, give_up(p));
     }

@@ -269,7 +269,7 @@ static void on_gathered(void *arg)
     close_gathering(q);
     unsigned count = 0;
     LIST_EACH(node, &q->gathered)
-    count++;
+        count++;
     if (count < SHARED_BLOCKS_MIN || q->options.helper_count == 0) {
         struct block *b;
         while ((b = pop(&q->gathered)) != NULL) {

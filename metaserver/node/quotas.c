@@ -111,8 +111,7 @@ void quotas_applied(struct metaserver *m, const struct fs_result *result)
 static void recall_credit(struct metaserver *m)
 {
     struct quotas *q = m->quotas;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&q->held, &cursor)) != NULL;) {
+    MAP_EACH(e, &q->held) {
         for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), e->key, s)) != 0;) {
             (void)map_put(&q->recalled, s, m);
             sessions_answer(m, s);

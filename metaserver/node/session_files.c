@@ -57,8 +57,7 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
 
 bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+    MAP_EACH(e, &m->sessions) {
         const struct session_state *s = e->value;
         if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
             return true;
@@ -68,9 +67,7 @@ bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
 
 void sessions_orphaned(struct metaserver *m)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&m->sessions, &cursor)))
+    MAP_EACH(e, &m->sessions)
         ((struct session_state *)e->value)->reconcile = true;
 }
 
@@ -122,9 +119,8 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
                                 struct session_state **ret_largest)
 {
     uint64_t count = 0;
-    size_t cursor = 0;
     *ret_largest = s;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+    MAP_EACH(e, &m->sessions) {
         struct session_state *other = e->value;
         if (other != s &&
             !(uuid_is_custom(&s->owner) && memcmp(&other->owner, &s->owner, sizeof s->owner) == 0))

@@ -55,8 +55,7 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
 
 void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+    MAP_EACH(e, &m->sessions) {
         const struct session_state *s = e->value;
         const struct session_figures *f = &s->figures;
         if (llabs(f->skew_ms) > llabs(status->client_skew_ms)) {
@@ -100,13 +99,11 @@ static void destroy(struct metaserver *m, struct session_state *s)
 
 void sessions_stop(struct metaserver *m)
 {
-    size_t cursor = 0;
-    struct map_entry *e;
     leasing_stop(m);
     quotas_stop(m);
     locks_stop(m);
     tickets_stop(m);
-    while ((e = map_next(&m->sessions, &cursor)))
+    MAP_EACH(e, &m->sessions)
         destroy(m, e->value);
     map_release(&m->sessions);
 }
@@ -163,8 +160,7 @@ void sessions_heard(struct metaserver *m, uint64_t session)
 
 void sessions_disconnected(struct metaserver *m, uint64_t connection)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));) {
+    MAP_EACH(e, &m->sessions) {
         struct session_state *s = e->value;
         if (s->connection == connection)
             s->closed_ms = loop_now_ms();
@@ -242,8 +238,7 @@ static bool is_behind(const struct metaserver *m, const struct session_state *s)
 unsigned sessions_behind(const struct metaserver *m)
 {
     unsigned count = 0;
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->sessions, &cursor));)
+    MAP_EACH(e, &m->sessions)
         count += is_behind(m, e->value);
     return count;
 }
@@ -307,9 +302,7 @@ void sessions_answer(struct metaserver *m, uint64_t session)
 void sessions_excuse(struct metaserver *m, uint64_t ms)
 {
     uint64_t now = loop_now_ms();
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&m->sessions, &cursor))) {
+    MAP_EACH(e, &m->sessions) {
         struct session_state *s = e->value;
         s->heard_ms = s->heard_ms + ms < now ? s->heard_ms + ms : now;
     }
@@ -366,9 +359,7 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms();
-    size_t cursor = 0;
-    struct map_entry *e;
-    while ((e = map_next(&m->sessions, &cursor))) {
+    MAP_EACH(e, &m->sessions) {
         struct session_state *s = e->value;
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->id, MSG_meta_commit) != 0)
             s->blocked_ms = now;

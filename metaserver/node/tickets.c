@@ -99,8 +99,7 @@ bool tickets_is_changing(const struct metaserver *m, uint64_t inode)
 
 void tickets_stop(struct metaserver *m)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&m->tickets, &cursor));)
+    MAP_EACH(e, &m->tickets)
         free(e->value);
     map_release(&m->tickets);
 }

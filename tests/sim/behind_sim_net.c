@@ -118,9 +118,7 @@ static void end_call(struct call *take_call, struct rpc_reply *reply)
 
 static struct call *find_call(const struct rpc_leader *l, uint64_t id)
 {
-    LIST_EACH(node, &l->calls)
-    {
-        struct call *call = CONTAINER_OF(node, struct call, node);
+    LIST_EACH_OF(struct call, call, &l->calls, node) {
         if (call->id == id)
             return call;
     }
@@ -215,7 +213,7 @@ static void on_connect(void *arg)
     l->connection = ++connections;
     l->options.changed(l->options.arg, "leader");
     LIST_EACH(node, &l->calls)
-    transmit(CONTAINER_OF(node, struct call, node));
+        transmit(CONTAINER_OF(node, struct call, node));
 }
 
 struct rpc_leader *rpc_leader_create(struct loop *loop, const struct rpc_leader_options *options)
@@ -398,12 +396,10 @@ uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options,
 
 bool rpc_cancel(struct rpc_peer *peer, uint64_t call_id)
 {
-    LIST_EACH(node, &peer->calls)
-    {
-        struct chunk_call *call = CONTAINER_OF(node, struct chunk_call, node);
+    LIST_EACH_OF(struct chunk_call, call, &peer->calls, node) {
         if (call->id != call_id)
             continue;
-        list_remove(node);
+        list_remove(&call->node);
         loop_timer_stop(&call->timer);
         bytes_release(&call->reply);
         free(call);

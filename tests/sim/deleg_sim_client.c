@@ -206,9 +206,7 @@ void client_request(struct request *r)
 static uint8_t needs(int mount)
 {
     uint8_t most = DELEG_MODE_NONE;
-    LIST_EACH(node, &clients[mount].waiting)
-    {
-        const struct request *r = CONTAINER_OF(node, struct request, node);
+    LIST_EACH_OF(const struct request, r, &clients[mount].waiting, node) {
         uint8_t hold = kernel_is_writer(mount) ? DELEG_MODE_WRITE : r->call.needs;
         most = hold > most ? hold : most;
     }
@@ -219,9 +217,7 @@ static void inval(struct client *c)
 {
     struct deleg_range locked[THREADS], ranges[DELEG_RANGES + THREADS];
     unsigned count = 0;
-    LIST_EACH(node, &c->waiting)
-    {
-        const struct request *r = CONTAINER_OF(node, struct request, node);
+    LIST_EACH_OF(const struct request, r, &c->waiting, node) {
         unsigned at = count;
         if (r->call.kind != DELEG_READ)
             continue;
@@ -253,12 +249,10 @@ static void claim(struct client *c)
 
 static void run_all(struct client *c)
 {
-    LIST_EACH(node, &c->waiting)
-    {
-        struct request *r = CONTAINER_OF(node, struct request, node);
+    LIST_EACH_OF(struct request, r, &c->waiting, node) {
         if (r->call.needs > c->deleg.hold)
             continue;
-        list_remove(node);
+        list_remove(&r->node);
         run(c, r);
     }
 }
@@ -267,11 +261,9 @@ static void run_all(struct client *c)
 static void run_next(struct client *c)
 {
     bool is_first = true;
-    LIST_EACH(node, &c->waiting)
-    {
-        struct request *r = CONTAINER_OF(node, struct request, node);
+    LIST_EACH_OF(struct request, r, &c->waiting, node) {
         if ((is_first || overtakes(r)) && may_run(c, r)) {
-            list_remove(node);
+            list_remove(&r->node);
             run(c, r);
         } else {
             is_first = false;

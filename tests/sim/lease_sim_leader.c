@@ -265,8 +265,7 @@ struct leader *leader_create(struct world *w)
 void leader_bequeath(struct world *w, struct leader *l)
 {
     struct answer answer;
-    LIST_EACH(node, &l->log)
-    {
+    LIST_EACH(node, &l->log) {
         if (prng_chance(&w->prng, 300))
             return;
         sim_apply(w, &CONTAINER_OF(node, struct change, node)->request->call, &answer);
@@ -275,9 +274,7 @@ void leader_bequeath(struct world *w, struct leader *l)
 
 static void destroy_changes(struct list *changes)
 {
-    LIST_EACH(node, changes)
-    {
-        struct change *c = CONTAINER_OF(node, struct change, node);
+    LIST_EACH_OF(struct change, c, changes, node) {
         free(c->request);
         free(c);
     }

@@ -100,8 +100,7 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
 
 static int examine_all(struct disks *d, const struct map *doubtful, struct damage *found)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(doubtful, &cursor));) {
+    MAP_EACH(e, doubtful) {
         struct file_report report;
         int status = examine_file(d, e->key, &(struct examine_options){0}, &report);
         if (status == -ERR_NO_ENTRY)
@@ -159,8 +158,7 @@ int damage_find(struct disks *d, struct damage *found)
 
 void damage_release(struct damage *found)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&found->files, &cursor));)
+    MAP_EACH(e, &found->files)
         free(e->value);
     map_release(&found->files);
     for (size_t i = 0; i < found->name_count; i++)

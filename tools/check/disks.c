@@ -69,8 +69,7 @@ static void peer_destroy(struct peer *p)
 
 void disks_close(struct disks *d)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&d->peers, &cursor));)
+    MAP_EACH(e, &d->peers)
         peer_destroy(e->value);
     map_release(&d->peers);
     tls_destroy(d->identity.tls);

@@ -216,7 +216,6 @@ int spool_paths(struct spool *s, const struct map *wanted, spool_path_fn *each, 
     struct name_head head;
     struct bytes path = {0};
     char text[NAME_LENGTH_MAX + 1];
-    size_t cursor = 0;
     map_init(&directories, random_u64());
     bool is_good = fseek(s->names, 0, SEEK_SET) == 0;
     while (is_good && read_name(s->names, &head, text)) {
@@ -236,7 +235,7 @@ int spool_paths(struct spool *s, const struct map *wanted, spool_path_fn *each, 
         each(arg, value, (const char *)path.data, head.is_removed);
     }
     int status = is_good && !ferror(s->names) ? 0 : temporary_error(why);
-    for (struct map_entry *e; (e = map_next(&directories, &cursor));)
+    MAP_EACH(e, &directories)
         free(e->value);
     map_release(&directories);
     bytes_release(&path);

@@ -131,13 +131,11 @@ bool links_is_taken(struct bulk_copy *c, const struct job *j)
 
 void links_release(struct bulk_copy *c)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->groups, &cursor)) != NULL;) {
+    MAP_EACH(e, &c->groups) {
         forget_first(e->value);
         free(e->value);
     }
-    cursor = 0;
-    for (struct map_entry *e; (e = map_next(&c->claims, &cursor)) != NULL;)
+    MAP_EACH(e, &c->claims)
         free(e->value);
     map_release(&c->groups);
     map_release(&c->claims);

@@ -62,8 +62,7 @@ static struct job **in_order(struct bulk_copy *c)
 
 static void find_budgets(struct bulk_copy *c, struct list *jobs)
 {
-    LIST_EACH(node, jobs)
-    {
+    LIST_EACH(node, jobs) {
         struct pair *p = CONTAINER_OF(node, struct job, node)->in;
         struct side_room room;
         if (p->budget)
@@ -103,17 +102,13 @@ void over_quota_look(struct bulk_copy *c)
     find_budgets(c, &c->over_quota);
     if (!list_empty(&c->over_quota))
         find_budgets(c, &c->victims);
-    LIST_EACH(node, &c->victims)
-    {
-        const struct job *j = CONTAINER_OF(node, struct job, node);
+    LIST_EACH_OF(const struct job, j, &c->victims, node) {
         if (!j->then || !j->in->budget)
             continue;
         j->in->budget->untried.bytes += j->then->from.size;
         j->in->budget->untried.files++;
     }
-    LIST_EACH(node, &c->over_quota)
-    {
-        const struct job *j = CONTAINER_OF(node, struct job, node);
+    LIST_EACH_OF(const struct job, j, &c->over_quota, node) {
         struct quota_budget *b = j->in->budget;
         if (b && S_ISDIR(j->from.mode) && !measure(j->in->from, j->name, j->from, 0, &b->untried))
             b->untried.files = INT64_MAX;
@@ -150,8 +145,7 @@ static bool pay_for(const struct job *j, struct map *copied)
 static bool all_fit(struct bulk_copy *c, struct job *const *jobs, bool without_victims)
 {
     struct map copied = {0};
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->budgets, &cursor));) {
+    MAP_EACH(e, &c->budgets) {
         struct quota_budget *b = e->value;
         b->left.bytes = b->room.bytes + (without_victims ? b->victims.bytes : 0);
         b->left.files = b->room.files + (without_victims ? b->victims.files : 0);
@@ -176,13 +170,11 @@ bool over_quota_needs_victims(struct bulk_copy *c)
 
 static void try_together(struct bulk_copy *c)
 {
-    LIST_EACH(node, &c->over_quota)
-    {
+    LIST_EACH(node, &c->over_quota) {
         if (CONTAINER_OF(node, struct job, node)->to.mode != 0)
             return; /* new files would take the room that it needs for a moment */
     }
-    LIST_EACH(node, &c->over_quota)
-    {
+    LIST_EACH(node, &c->over_quota) {
         list_remove(node);
         job_add(c, CONTAINER_OF(node, struct job, node));
     }
@@ -224,8 +216,7 @@ void over_quota_again(struct bulk_copy *c, bool has_more_room)
 
 void over_quota_release(struct bulk_copy *c)
 {
-    size_t cursor = 0;
-    for (const struct map_entry *e; (e = map_next(&c->budgets, &cursor));)
+    MAP_EACH(e, &c->budgets)
         free(e->value);
     map_release(&c->budgets);
     map_release(&c->victim_links);

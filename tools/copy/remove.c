@@ -77,9 +77,7 @@ static uint64_t count_victims(struct bulk_copy *c, uint64_t *ret_tops)
     static const struct entry nothing;
     *ret_tops = 0;
     c->is_counting = true;
-    LIST_EACH(node, &c->victims)
-    {
-        struct job *j = CONTAINER_OF(node, struct job, node);
+    LIST_EACH_OF(struct job, j, &c->victims, node) {
         job_add(c, job_new(j->in, j->name, j->name, &nothing, &j->to));
         ++*ret_tops;
     }

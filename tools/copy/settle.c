@@ -32,8 +32,8 @@ struct settled_device {
 void settle_names_later(struct bulk_copy *c, struct dir *d)
 {
     LIST_EACH(node, &c->devices)
-    if (CONTAINER_OF(node, struct settled_device, node)->dir->device == d->device)
-        return;
+        if (CONTAINER_OF(node, struct settled_device, node)->dir->device == d->device)
+            return;
     struct settled_device *device = xcalloc(1, sizeof *device);
     device->dir = dir_hold(d);
     list_append(&c->devices, &device->node);

@@ -204,8 +204,7 @@ int trash_listing_fetch(struct trash_listing *l, const struct trash_top *top,
 
 static void free_all(struct map *map)
 {
-    size_t cursor = 0;
-    for (struct map_entry *e; (e = map_next(map, &cursor));)
+    MAP_EACH(e, map)
         free(e->value);
     map_release(map);
 }

@@ -209,9 +209,7 @@ static void hold(struct fake_target *t, struct rpc_request *req, const struct ch
     h->is_change = true;
     h->bytes = req->payload_size;
     h->cut = prng_chance(&k->prng, k->fault_per_mille / 2);
-    LIST_EACH(node, &k->held)
-    {
-        const struct held *other = CONTAINER_OF(node, struct held, node);
+    LIST_EACH_OF(const struct held, other, &k->held, node) {
         if (is_new && length && other->bytes && chunk_id_equal(&other->id, id) &&
             other->first <= h->last && h->first <= other->last)
             k->overlaps++;
@@ -419,9 +417,7 @@ struct fake_cluster *fake_cluster_create(struct loop *loop, uint64_t seed)
 
 void fake_cluster_destroy(struct fake_cluster *k)
 {
-    LIST_EACH(node, &k->held)
-    {
-        struct held *h = CONTAINER_OF(node, struct held, node);
+    LIST_EACH_OF(struct held, h, &k->held, node) {
         loop_timer_stop(&h->timer);
         rpc_request_drop(h->req);
         free(h);
@@ -443,9 +439,7 @@ void fake_cluster_destroy(struct fake_cluster *k)
 
 bool fake_cluster_is_writing(const struct fake_cluster *k, uint64_t inode)
 {
-    LIST_EACH(node, &k->held)
-    {
-        const struct held *h = CONTAINER_OF(node, struct held, node);
+    LIST_EACH_OF(const struct held, h, &k->held, node) {
         if (h->id.inode == inode && !h->cut)
             return true;
     }

@@ -201,8 +201,7 @@ static void list_survives_removal_while_walking(void)
         list_append(&head, &items[i].link);
     }
     int sum = 0;
-    LIST_EACH(node, &head)
-    {
+    LIST_EACH(node, &head) {
         sum += CONTAINER_OF(node, struct item, link)->value;
         list_remove(node);
     }
