@@ -33,7 +33,7 @@ enum {
 };
 
 struct program {
-    struct options options;
+    struct mount_args options;
     char mount_point[OPTIONS_PATH_SIZE], cluster_dir[OPTIONS_PATH_SIZE];
     struct loop *loop;
     struct client *client;
@@ -358,7 +358,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
 
 static void run(struct program *p)
 {
-    struct options *o = &p->options;
+    struct mount_args *o = &p->options;
     p->mount = NULL;
     CHECK(p->kept != NULL);
     o->flags = p->kept->flags;

@@ -89,7 +89,7 @@ static bool is_ignored(const char *word)
     return strncasecmp(word, "x-", 2) == 0 || is_among(word, words);
 }
 
-static int set_value(struct options *o, const char *key, const char *value, struct err_text *why)
+static int set_value(struct mount_args *o, const char *key, const char *value, struct err_text *why)
 {
     int status = 0;
     for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
@@ -115,7 +115,7 @@ static int set_value(struct options *o, const char *key, const char *value, stru
 }
 
 /* The kernel's. Of two words for one flag the later one counts. */
-static bool set_flag(struct options *o, const char *word)
+static bool set_flag(struct mount_args *o, const char *word)
 {
     static const struct {
         const char *on, *off;
@@ -143,7 +143,7 @@ static bool set_flag(struct options *o, const char *word)
     return false;
 }
 
-static int set_word(struct options *o, const char *word, struct err_text *why)
+static int set_word(struct mount_args *o, const char *word, struct err_text *why)
 {
     const struct {
         const char *word;
@@ -174,7 +174,7 @@ static size_t item_size(const char *list)
     return size;
 }
 
-static int parse_list(struct options *o, const char *list, struct err_text *why)
+static int parse_list(struct mount_args *o, const char *list, struct err_text *why)
 {
     int status = 0;
     while (*list != 0 && status == 0) {
@@ -197,11 +197,11 @@ static int parse_list(struct options *o, const char *list, struct err_text *why)
     return status;
 }
 
-int options_parse(int argc, char **argv, bool is_root, struct options *ret_options,
+int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
                   struct err_text *why)
 {
-    struct options *o = ret_options;
-    *o = (struct options){
+    struct mount_args *o = ret_options;
+    *o = (struct mount_args){
         .allow_other = is_root, .flags = MS_NOSUID | MS_NODEV, .log_level = LOG_INFO};
     int status = 0;
     for (int i = 1; i < argc && status == 0; i++) {
@@ -247,7 +247,7 @@ static void add_value(struct bytes *out, const char *key, const char *value)
     bytes_append(out, ",", 1);
 }
 
-int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SIZE],
+int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS_SIZE],
                         struct err_text *why)
 {
     struct bytes values = {0};
@@ -269,7 +269,7 @@ int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SI
     return 0;
 }
 
-int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PATH_SIZE],
+int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_PATH_SIZE],
                               struct err_text *why)
 {
     struct stat st;
@@ -301,7 +301,7 @@ int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PAT
     return 0;
 }
 
-void options_resolve_cluster(struct options *o, char space[OPTIONS_PATH_SIZE])
+void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE])
 {
     struct stat st;
     char *real = dir_is_meant(o->cluster) ? realpath(o->cluster, NULL) : NULL;

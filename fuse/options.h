@@ -12,7 +12,7 @@
 
 enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096, OPTIONS_CONTEXTS = 4 };
 
-struct options {
+struct mount_args {
     const char *cluster, *mount_point;
     const char *source; /* what df shows instead of the cluster; NULL = nothing else */
     const char *log_file, *name;
@@ -28,19 +28,19 @@ struct options {
 };
 
 /* -ERR_CONFIG with a text that names the argument. Strings of argv are borrowed. */
-int options_parse(int argc, char **argv, bool is_root, struct options *ret_options,
+int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
                   struct err_text *why);
 /* For libfuse: "fsname=...,subtype=cairn,default_permissions,nosuid,nodev,...". */
-int options_mount_flags(const struct options *o, char ret_flags[OPTIONS_FLAGS_SIZE],
+int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS_SIZE],
                         struct err_text *why);
 /* The mount point is there, is a directory and is empty. A mount whose client died is taken away
  * first. */
-int options_check_mount_point(const struct options *o, char ret_path[OPTIONS_PATH_SIZE],
+int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_PATH_SIZE],
                               struct err_text *why);
 
 /* The directory of a local cluster by its whole path, in `space`, so that it is found from another
  * working directory too. Addresses stay as they are. */
-void options_resolve_cluster(struct options *o, char space[OPTIONS_PATH_SIZE]);
+void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]);
 
 extern const char options_usage[];
 

@@ -341,9 +341,9 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         if (take_request->code == MSG_raft_message)
             raft_driver_on_message(m->driver, take_request);
         else if (take_request->code == MSG_meta_space)
-            space_on_told(m, take_request);
+            space_on_report(m, take_request);
         else if (take_request->code == MSG_meta_hash)
-            hashes_on_told(m, take_request);
+            hashes_on_report(m, take_request);
         else
             raft_driver_on_snapshot_fetch(m->driver, take_request);
         return;

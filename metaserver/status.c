@@ -195,7 +195,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .trash_keep_ms = fs_trash_keep_ms(m->fs),
         .trash_early_ns = counts.trash_early_ns,
     };
-    sessions_tell_worst(m, &r);
+    sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     fill_quotas(m, take_request->remote, &fullest, &r);
     r.metas =

@@ -5,15 +5,15 @@
 
 #include "common/base/banned.h"
 
-static void refuse(struct chain *c, struct op *op, int status)
+static void refuse(struct chain *c, struct chain_op *op, int status)
 {
     op_answer(c, op, status);
     op_destroy(c, op);
 }
 
-static struct op *pending_find(struct chunk_state *k, struct chunk_version version)
+static struct chain_op *pending_find(struct chain_chunk *k, struct chunk_version version)
 {
-    LIST_EACH_OF(struct op, op, &k->pending, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->pending, node) {
         if (version_equal(op->version, version))
             return op;
     }
@@ -21,7 +21,7 @@ static struct op *pending_find(struct chunk_state *k, struct chunk_version versi
 }
 
 /* `again` repeats the pending `op`. The reply goes to the newer request. */
-static void attach(struct chain *c, struct op *op, struct op *again)
+static void attach(struct chain *c, struct chain_op *op, struct chain_op *again)
 {
     op_answer(c, op, -ERR_CANCELLED);
     op->request = again->request;
@@ -33,9 +33,9 @@ static void attach(struct chain *c, struct op *op, struct op *again)
 /* Claims the chunk's id for this table; false if another table has it. The store holds only one
  * chunk per id, and the first table keeps it (S29). The write must be refused before it is
  * forwarded, or the successors would keep a chunk that this member lacks. */
-static bool takes_id(struct chain *c, const struct chunk_state *k)
+static bool takes_id(struct chain *c, const struct chain_chunk *k)
 {
-    struct chunk_state *others[COPIES_MAX + 1] = {NULL};
+    struct chain_chunk *others[COPIES_MAX + 1] = {NULL};
     for (unsigned copies = 1; copies <= COPIES_MAX; copies++) {
         others[copies] = copies == k->shard->copies ? NULL : chunk_find(c, (uint8_t)copies, &k->id);
         if (k->is_taken || (others[copies] && others[copies]->exists))
@@ -47,7 +47,7 @@ static bool takes_id(struct chain *c, const struct chunk_state *k)
     return true;
 }
 
-static void enqueue(struct chain *c, struct chunk_state *k, struct op *op)
+static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     bool creates = !k->exists && op->kind == CHAIN_WRITE;
     if (creates && !takes_id(c, k)) {
@@ -69,7 +69,7 @@ static void enqueue(struct chain *c, struct chunk_state *k, struct op *op)
     op_forward(c, k, op);
 }
 
-static void enqueue_sync(struct chain *c, struct chunk_state *k, struct op *op)
+static void enqueue_sync(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     list_append(&k->syncs, &op->node);
     if (k->shard->pending_count++ == 0)
@@ -80,13 +80,13 @@ static void enqueue_sync(struct chain *c, struct chunk_state *k, struct op *op)
 }
 
 /* True: answered from memory, or joined to the operation under way. */
-static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
+static bool is_repeated(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     const struct op_id *known = memory_find(k, op->session, op->op);
     if (!known)
         return false;
     c->counters.ops_repeated++;
-    struct op *pending = pending_find(k, known->version);
+    struct chain_op *pending = pending_find(k, known->version);
     if (pending) {
         attach(c, pending, op);
         return true;
@@ -101,7 +101,7 @@ static bool is_repeated(struct chain *c, struct chunk_state *k, struct op *op)
     return true;
 }
 
-static int client_error(struct chain *c, struct chunk_state *k, const struct op *op)
+static int client_error(struct chain *c, struct chain_chunk *k, const struct chain_op *op)
 {
     /* The session may have ended while the request waited. Its write must not land on newer data
      * (S12). */
@@ -122,9 +122,9 @@ static int client_error(struct chain *c, struct chunk_state *k, const struct op 
     return 0;
 }
 
-static void accept_client(struct chain *c, struct chunk_state *k, struct op *op)
+static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     if (op->kind != CHAIN_SYNC && is_repeated(c, k, op))
         return;
     int error = client_error(c, k, op);
@@ -152,14 +152,14 @@ static void accept_client(struct chain *c, struct chunk_state *k, struct op *op)
 }
 
 /* A chunk left incomplete by a resync (version 0) or torn by an unclean stop follows nothing. */
-static bool is_unfit(const struct chunk_state *k)
+static bool is_unfit(const struct chain_chunk *k)
 {
     if (k->exists && version_is_zero(k->latest))
         return true;
     return k->suspect && shard_is_syncing(k->shard);
 }
 
-static void accept_peer_sync(struct chain *c, struct chunk_state *k, struct op *op)
+static void accept_peer_sync(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     if (!k->exists)
         refuse(c, op, -ERR_LOST_CHUNK);
@@ -169,7 +169,7 @@ static void accept_peer_sync(struct chain *c, struct chunk_state *k, struct op *
         enqueue_sync(c, k, op);
 }
 
-static void accept_peer(struct chain *c, struct chunk_state *k, struct op *op)
+static void accept_peer(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     if (op->kind != CHAIN_DELETE && tombstone_has(c, k) && !pending_find(k, op->version)) {
         refuse(c, op, -ERR_STALE_HANDLE);
@@ -179,7 +179,7 @@ static void accept_peer(struct chain *c, struct chunk_state *k, struct op *op)
         accept_peer_sync(c, k, op);
         return;
     }
-    struct op *pending = pending_find(k, op->version);
+    struct chain_op *pending = pending_find(k, op->version);
     if (pending) {
         attach(c, pending, op);
         return;
@@ -198,7 +198,7 @@ static void accept_peer(struct chain *c, struct chunk_state *k, struct op *op)
     enqueue(c, k, op);
 }
 
-static void accept_exclusive(struct chain *c, struct chunk_state *k, struct op *op)
+static void accept_exclusive(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     struct chain_action *a;
     struct chain_work *w;
@@ -229,7 +229,7 @@ static void accept_exclusive(struct chain *c, struct chunk_state *k, struct op *
     }
 }
 
-void op_accept(struct chain *c, struct chunk_state *k, struct op *take_op)
+void op_accept(struct chain *c, struct chain_chunk *k, struct chain_op *take_op)
 {
     CHECK(!k->exclusive);
     CHECK(k->load == CHUNK_READY || take_op->kind == OP_RESYNC_WRITE); /* is_replaced */

@@ -90,7 +90,7 @@ bool chain_has_lease(const struct chain *c)
     return c->now_ms < c->lease_expires_ms;
 }
 
-struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const struct shard *s)
+struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const struct chain_shard *s)
 {
     struct chain_work_list *list = c->work;
     if (list->count == list->capacity) {
@@ -107,8 +107,8 @@ struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const st
     return w;
 }
 
-struct chain_work *work_action(struct chain *c, enum chain_work_kind kind, const struct shard *s,
-                               const struct chain_action *a)
+struct chain_work *work_action(struct chain *c, enum chain_work_kind kind,
+                               const struct chain_shard *s, const struct chain_action *a)
 {
     struct chain_work *w = work_add(c, kind, s);
     w->id = a->id;
@@ -132,8 +132,8 @@ void work_refresh(struct chain *c)
     work_add(c, CHAIN_WORK_REFRESH, NULL);
 }
 
-struct chain_action *action_create(struct chain *c, enum action_kind kind, struct shard *s,
-                                   struct chunk_state *chunk)
+struct chain_action *action_create(struct chain *c, enum action_kind kind, struct chain_shard *s,
+                                   struct chain_chunk *chunk)
 {
     struct chain_action *a = xcalloc(1, sizeof *a);
     a->id = chain_next_id(c);
@@ -158,7 +158,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
         return;
     shard_wake(c, a->shard);
     own_store_end(c, a);
-    struct chunk_state *k = a->chunk;
+    struct chain_chunk *k = a->chunk;
     if (k) {
         CHECK_OBJ(k, CHUNK_MAGIC);
         CHECK(k->actions > 0);
@@ -211,7 +211,7 @@ static void on_tick(struct chain *c)
     if (own_store_hangs(c, &c->watch, 1)) /* soon each shard gives its place up */
         MAP_EACH(e, &c->shards)
             shard_wake(c, e->value);
-    LIST_EACH_OF(struct shard, s, &c->awake, awake_node) {
+    LIST_EACH_OF(struct chain_shard, s, &c->awake, awake_node) {
         shard_tick(c, s);
         if (shard_is_quiet(s))
             list_remove(&s->awake_node);
@@ -276,7 +276,7 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
     resync_begin_queued(c);
     pace_serve(c);
     while (!list_empty(&c->rerun)) {
-        struct chunk_state *k = CONTAINER_OF(c->rerun.next, struct chunk_state, rerun_node);
+        struct chain_chunk *k = CONTAINER_OF(c->rerun.next, struct chain_chunk, rerun_node);
         list_remove(&k->rerun_node);
         chunk_run(c, k);
     }

@@ -21,7 +21,7 @@ enum op_kind {
 
 /* One request on its way. It is in exactly one list: shard.held, chunk.arrivals, chunk.pending,
  * chunk.syncs, chunk.parked or chain.graveyard, or it is chunk.exclusive. */
-struct op {
+struct chain_op {
     struct list node;
     uint64_t serial;
     uint64_t request; /* 0: no reply is due */
@@ -65,10 +65,10 @@ struct table_id {
  * differ from what is stored. */
 enum chunk_load { CHUNK_UNKNOWN, CHUNK_LOADING, CHUNK_RESOLVING, CHUNK_READY };
 
-struct chunk_state {
+struct chain_chunk {
     uint32_t magic;
     struct chunk_id id;
-    struct shard *shard;
+    struct chain_shard *shard;
     struct list shard_node, lru_node; /* lru: linked only while idle */
     struct list rerun_node;           /* unlocked: to be run at the end of the step */
     enum chunk_load load;
@@ -88,9 +88,9 @@ struct chunk_state {
     struct list syncs; /* CHAIN_SYNC ops; version = what they wait for */
     struct list arrivals;
     unsigned arrival_count;
-    struct op *exclusive; /* resync request or local delete under way in the store */
-    struct list parked;   /* OP_READ: until the ops accepted before them are stored */
-    struct list reads;    /* struct read: done, waiting for the ack of what they saw */
+    struct chain_op *exclusive; /* resync request or local delete under way in the store */
+    struct list parked;         /* OP_READ: until the ops accepted before them are stored */
+    struct list reads;          /* struct read: done, waiting for the ack of what they saw */
     unsigned actions, pins;
     unsigned locked;   /* the number of resync copies that hold back new requests */
     uint16_t mirrored; /* syncing members that receive the ops of this chunk */
@@ -101,7 +101,7 @@ struct chunk_state {
     unsigned memory_next;
 };
 
-struct member {
+struct chain_peer {
     uint32_t target;
     uint8_t state;
     bool is_witness;
@@ -121,7 +121,7 @@ struct store_watch {
     int64_t moved_ms; /* the last completion, or when `count` rose from 0 */
 };
 
-struct shard {
+struct chain_shard {
     uint8_t copies;
     uint32_t number;
     uint64_t epoch;
@@ -136,7 +136,7 @@ struct shard {
     int64_t writes_report_ms; /* and is sent next at this time */
     uint64_t source_job; /* the source's latest resync job; requests of older jobs are refused */
     uint64_t seq_floor;  /* versions up to it may exist at a peer though they failed here */
-    struct member members[CHAIN_MEMBERS_MAX];
+    struct chain_peer members[CHAIN_MEMBERS_MAX];
     struct list chunks;
     struct list held;
     struct list awake_node; /* in chain.awake, unless it is quiet */
@@ -162,9 +162,9 @@ enum action_kind {
 struct chain_action {
     uint64_t id;
     enum action_kind kind;
-    struct shard *shard;
+    struct chain_shard *shard;
     uint64_t epoch;
-    struct chunk_state *chunk; /* counted in its actions; may be NULL */
+    struct chain_chunk *chunk; /* counted in its actions; may be NULL */
     struct chunk_id chunk_id;
     uint64_t serial; /* of the op, job or copy it belongs to */
     uint64_t job;    /* FORWARD: serial of the job that counts it, or 0 */
@@ -190,7 +190,7 @@ struct tombstone {
 };
 
 /* The rate limit of resyncs, and their pauses for clients (pace.c). */
-struct pace {
+struct resync_pace {
     struct bucket bucket;
     bool hurry;             /* nothing gives way to clients */
     struct list waiting;    /* struct chunk_copy.pace_node, in order of arrival */
@@ -213,7 +213,7 @@ struct chain {
     struct list dead;      /* tombstones, oldest first */
     struct list rerun;     /* chunk_state.rerun_node */
     struct list graveyard; /* ops freed at the next step: work items may borrow from them */
-    struct pace pace;
+    struct resync_pace pace;
     struct list awake; /* shards that get ticks: all of 32,768 would take a fifteenth of a core */
     struct list queued_jobs; /* resyncs that wait for a place among resync_jobs_max */
     unsigned held_count, read_count, job_count;
@@ -226,14 +226,15 @@ struct chain {
 uint64_t chain_next_id(struct chain *c);
 bool chain_has_lease(const struct chain *c);
 /* These four append to the current step's work list. An item is valid until the next is added. */
-struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const struct shard *s);
-struct chain_work *work_action(struct chain *c, enum chain_work_kind kind, const struct shard *s,
-                               const struct chain_action *a);
+struct chain_work *work_add(struct chain *c, enum chain_work_kind kind,
+                            const struct chain_shard *s);
+struct chain_work *work_action(struct chain *c, enum chain_work_kind kind,
+                               const struct chain_shard *s, const struct chain_action *a);
 void work_reply(struct chain *c, uint64_t request, int status);
 void work_refresh(struct chain *c);
 /* A new action; `chunk` (may be NULL) stays in memory until it ends. */
-struct chain_action *action_create(struct chain *c, enum action_kind kind, struct shard *s,
-                                   struct chunk_state *chunk);
+struct chain_action *action_create(struct chain *c, enum action_kind kind, struct chain_shard *s,
+                                   struct chain_chunk *chunk);
 
 /* own_store.c: detects that the local disk hangs */
 void own_store_begin(struct chain *c, const struct chain_action *a);
@@ -241,131 +242,137 @@ void own_store_end(struct chain *c, const struct chain_action *a);
 void own_store_wake(struct chain *c); /* at each tick, before the shards' */
 /* True if nothing of `watch` has completed for successor_ms times `members`. */
 bool own_store_hangs(const struct chain *c, const struct store_watch *watch, unsigned members);
-void own_store_check(struct chain *c, struct shard *s);
+void own_store_check(struct chain *c, struct chain_shard *s);
 
 /* op.c */
-struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event);
-void op_set_shard(struct op *op, const struct wire_shardref *ref);
+struct chain_op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event);
+void op_set_shard(struct chain_op *op, const struct wire_shardref *ref);
 /* An op without bytes may carry a struct block_map in place of CRCs: the blocks to reserve. */
-static inline bool op_has_map_or_none(const struct op *op)
+static inline bool op_has_map_or_none(const struct chain_op *op)
 {
     return op->crcs_size == 0 || op->crcs_size == sizeof(struct block_map);
 }
-void op_set_crcs(struct op *op, struct slice crcs);
-void op_destroy(struct chain *c, struct op *take_op);       /* unlinks; freed at the next step */
-void op_answer(struct chain *c, struct op *op, int status); /* at most once; keeps the op */
-void work_set_op(struct chain_work *w, const struct op *op);
+void op_set_crcs(struct chain_op *op, struct slice crcs);
+void op_destroy(struct chain *c, struct chain_op *take_op); /* unlinks; freed at the next step */
+void op_answer(struct chain *c, struct chain_op *op, int status); /* at most once; keeps the op */
+void work_set_op(struct chain_work *w, const struct chain_op *op);
 void graveyard_empty(struct chain *c);
 
 /* chunk.c */
-struct chunk_state *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id);
+struct chain_chunk *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id);
 /* NULL when all chunks in memory are busy. */
-struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chunk_id *id);
+struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
+                                    const struct chunk_id *id);
 /* Puts the chunk on the list of evictable chunks if it is idle, and takes it off otherwise. */
-void chunk_idle_check(struct chain *c, struct chunk_state *k);
-bool chunk_is_idle(const struct chunk_state *k);
-void chunk_free(struct chain *c, struct chunk_state *k);
+void chunk_idle_check(struct chain *c, struct chain_chunk *k);
+bool chunk_is_idle(const struct chain_chunk *k);
+void chunk_free(struct chain *c, struct chain_chunk *k);
 /* The chunk's last CHAIN_OP_MEMORY operation ids, by which the head recognizes a retry. */
-const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, uint64_t op);
-void memory_add(struct chunk_state *k, const struct op *op);
-void memory_forget(struct chunk_state *k);
+const struct op_id *memory_find(const struct chain_chunk *k, uint64_t session, uint64_t op);
+void memory_add(struct chain_chunk *k, const struct chain_op *op);
+void memory_forget(struct chain_chunk *k);
 /* A tombstone makes late operations on a deleted chunk fail. */
 void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id);
-bool tombstone_has(struct chain *c, const struct chunk_state *k);
+bool tombstone_has(struct chain *c, const struct chain_chunk *k);
 void tombstones_expire(struct chain *c);
 void tombstones_release(struct chain *c);
 
 /* shard.c: views */
-struct shard *shard_find(struct chain *c, uint8_t copies, uint32_t number); /* and wakes it */
+struct chain_shard *shard_find(struct chain *c, uint8_t copies, uint32_t number); /* and wakes it */
 /* Before anything is done with a shard: it gets ticks until one finds it quiet. */
-void shard_wake(struct chain *c, struct shard *s);
-bool shard_is_quiet(const struct shard *s); /* a tick would do nothing, unless the disk hangs */
-bool shard_is_insync(const struct shard *s);
+void shard_wake(struct chain *c, struct chain_shard *s);
+bool shard_is_quiet(
+    const struct chain_shard *s); /* a tick would do nothing, unless the disk hangs */
+bool shard_is_insync(const struct chain_shard *s);
 /* A leaving member still takes part in writes. It refuses reads, and reports that to the leader. */
-bool shard_is_leaving(const struct shard *s);
-bool shard_is_last(const struct shard *s); /* the last in-sync member: source of resyncs */
-bool shard_is_syncing(const struct shard *s);
-bool shard_lacks_copies(const struct shard *s);    /* too few are in sync; false in a mere move */
-uint32_t shard_predecessor(const struct shard *s); /* 0: none */
+bool shard_is_leaving(const struct chain_shard *s);
+bool shard_is_last(const struct chain_shard *s); /* the last in-sync member: source of resyncs */
+bool shard_is_syncing(const struct chain_shard *s);
+bool shard_lacks_copies(
+    const struct chain_shard *s); /* too few are in sync; false in a mere move */
+uint32_t shard_predecessor(const struct chain_shard *s); /* 0: none */
 void shard_set_view(struct chain *c, const struct chain_shard_view *view);
-void shard_lose_place(struct chain *c, struct shard *s);
-void shard_tick(struct chain *c, struct shard *s);
-void shard_free(struct chain *c, struct shard *s);
-void shard_fence_lift(struct chain *c, struct shard *s);
+void shard_lose_place(struct chain *c, struct chain_shard *s);
+void shard_tick(struct chain *c, struct chain_shard *s);
+void shard_free(struct chain *c, struct chain_shard *s);
+void shard_fence_lift(struct chain *c, struct chain_shard *s);
 
 /* proof.c: the authority after a cold start */
 /* Whether a chunk is compared with the witnesses when it is loaded. */
-bool proof_asks(const struct shard *s);
-void proof_load(struct chain *c, struct chunk_state *k);
+bool proof_asks(const struct chain_shard *s);
+void proof_load(struct chain *c, struct chain_chunk *k);
 /* Call it before an acknowledgement. True: a slot outside the in-sync set is still marked complete,
  * so the acknowledgement must wait for the next epoch. Asks the leader to clear the mark. */
-bool proof_holds_acks(struct chain *c, struct shard *s);
+bool proof_holds_acks(struct chain *c, struct chain_shard *s);
 /* Whether a client's sync must give the chunk a new version. */
-bool proof_versions_sync(const struct chunk_state *k);
+bool proof_versions_sync(const struct chain_chunk *k);
 /* True if client writes wait until the witnesses have been compared. */
-bool proof_is_urgent(const struct shard *s);
+bool proof_is_urgent(const struct chain_shard *s);
 /* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,
                 const struct chain_inventory *peer);
 /* A walk with a witness has ended. */
 void proof_walked(struct chain *c, struct resync *job);
-void proof_tick(struct chain *c, struct shard *s);
+void proof_tick(struct chain *c, struct chain_shard *s);
 
 /* entry.c: requests */
 void entry_client(struct chain *c, const struct chain_event *event);
 void entry_chain_op(struct chain *c, const struct chain_event *event);
 void entry_read(struct chain *c, const struct chain_event *event);
 void entry_delete(struct chain *c, const struct chain_event *event);
-void entry_op(struct chain *c, struct op *take_op); /* checks and queues it; also after a hold */
+void entry_op(struct chain *c,
+              struct chain_op *take_op); /* checks and queues it; also after a hold */
 
 /* order.c: one chunk's queue */
 /* Advances the chunk as far as possible: loads, accepts, stores, replies, and runs its copies. */
-void chunk_run(struct chain *c, struct chunk_state *k);
-void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status);
-void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status);
+void chunk_run(struct chain *c, struct chain_chunk *k);
+void chunk_fail_pending(struct chain *c, struct chain_chunk *k, int status);
+void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status);
 void chunk_store_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
                           const struct chain_done *done);
 /* Reloads the chunk's state from the store after an unexpected error. Does nothing while a load or
  * a change is pending. */
-void chunk_look(struct chain *c, struct chunk_state *k);
+void chunk_look(struct chain *c, struct chain_chunk *k);
 void chunk_load_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
-bool chunk_store_is_idle(const struct chunk_state *k);
-void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_op);
+bool chunk_store_is_idle(const struct chain_chunk *k);
+void chunk_delete_local(struct chain *c, struct chain_chunk *k, struct chain_op *take_op);
 /* Deletes the local copy after -ERR_STALE_HANDLE from a peer or from the store. */
-void chunk_bury(struct chain *c, struct chunk_state *k);
+void chunk_bury(struct chain *c, struct chain_chunk *k);
 
 /* accept.c */
 /* Orders, answers or refuses a request that has reached the front of the chunk's queue. */
-void op_accept(struct chain *c, struct chunk_state *k, struct op *take_op);
+void op_accept(struct chain *c, struct chain_chunk *k, struct chain_op *take_op);
 
 /* send.c: successors */
 /* True if all awaited successors have acknowledged the op. */
-bool op_remote_is_done(const struct shard *s, const struct op *op);
-void op_forward(struct chain *c, struct chunk_state *k, struct op *op);
+bool op_remote_is_done(const struct chain_shard *s, const struct chain_op *op);
+void op_forward(struct chain *c, struct chain_chunk *k, struct chain_op *op);
 /* Resend the ops of a chunk, or of a shard, that the member has not acknowledged. */
-void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member);
-void shard_resend(struct chain *c, struct shard *s, unsigned member);
+void chunk_resend(struct chain *c, struct chain_chunk *k, unsigned member);
+void shard_resend(struct chain *c, struct chain_shard *s, unsigned member);
 void forward_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 /* Stops forwarding to the member for retry_ms, or until its link is up again. */
-void member_hold_off(struct chain *c, struct shard *s, unsigned member);
+void member_hold_off(struct chain *c, struct chain_shard *s, unsigned member);
 /* Reports on the member to the leader. members_tick repeats that until the next epoch. */
-void member_report(struct chain *c, struct shard *s, unsigned member, enum shard_report_kind kind);
+void member_report(struct chain *c, struct chain_shard *s, unsigned member,
+                   enum shard_report_kind kind);
 /* Reports the member out of sync. `cause` is for the log: the error of its store or its reply,
  * -ERR_TIMEOUT if the local disk hangs, -ERR_STALE if a finished resync is no longer valid. */
-void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause);
-void members_tick(struct chain *c, struct shard *s);
+void member_accuse(struct chain *c, struct chain_shard *s, unsigned member, int cause);
+void members_tick(struct chain *c, struct chain_shard *s);
 void members_link_up(struct chain *c, uint32_t target);
 
 /* read.c */
-void read_start(struct chain *c, struct shard *s, struct op *take_op);
-void read_place(struct chain *c, struct shard *s, struct chunk_state *k, struct op *take_op);
+void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *take_op);
+void read_place(struct chain *c, struct chain_shard *s, struct chain_chunk *k,
+                struct chain_op *take_op);
 /* Starts the parked reads whose earlier ops are stored now. */
-void reads_unpark(struct chain *c, struct chunk_state *k);
+void reads_unpark(struct chain *c, struct chain_chunk *k);
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 /* Answers the finished reads whose version is acknowledged now. */
-void reads_settle(struct chain *c, struct chunk_state *k);
-void reads_fail(struct chain *c, struct chunk_state *k, int status);
+void reads_settle(struct chain *c, struct chain_chunk *k);
+void reads_fail(struct chain *c, struct chain_chunk *k, int status);
 
 /* resync.c: one syncing member of one shard, seen from its source */
 enum resync_state {
@@ -385,7 +392,7 @@ struct redo {
 struct chunk_copy;
 
 struct resync {
-    struct shard *shard;
+    struct chain_shard *shard;
     unsigned member;
     bool compares;    /* with a witness: the walk loads chunks here, and nothing is sent */
     bool is_compared; /* that has ended; the job waits for the next epoch */
@@ -410,13 +417,13 @@ struct resync {
     bool seal_gives_way; /* counted in chain.pace */
 };
 
-void resync_start_jobs(struct chain *c, struct shard *s); /* after a new view */
-void resync_stop_jobs(struct chain *c, struct shard *s);
+void resync_start_jobs(struct chain *c, struct chain_shard *s); /* after a new view */
+void resync_stop_jobs(struct chain *c, struct chain_shard *s);
 void resync_restart(struct chain *c, struct resync *job);
 void resync_run(struct chain *c, struct resync *job);
-void resync_go_on(struct chain *c, struct shard *s); /* all jobs that can */
-void resync_begin_queued(struct chain *c);           /* as far as there are places */
-void resync_tick(struct chain *c, struct shard *s);
+void resync_go_on(struct chain *c, struct chain_shard *s); /* all jobs that can */
+void resync_begin_queued(struct chain *c);                 /* as far as there are places */
+void resync_tick(struct chain *c, struct chain_shard *s);
 /* Has the job examine the chunk again after `delay_ms`. A job that seals, or whose redo list is
  * full, restarts instead. After REPORT_SYNCED the member is accused. */
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
@@ -427,8 +434,8 @@ bool resync_is_active(const struct resync *job);
 bool resync_gives_way(const struct chain *c, const struct resync *job); /* to clients, now */
 /* An op of this chunk was accepted: it will be forwarded (mirrored), or the job must look at the
  * chunk later. `creates`: the chunk did not exist before. */
-void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, bool creates);
-void resync_touch_deleted(struct chain *c, struct chunk_state *k);
+void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op *op, bool creates);
+void resync_touch_deleted(struct chain *c, struct chain_chunk *k);
 
 /* resync_copy.c: one chunk to one syncing member */
 enum copy_state {
@@ -442,7 +449,7 @@ enum copy_state {
 struct chunk_copy {
     struct list node; /* in chunk_state.copies */
     struct resync *job;
-    struct chunk_state *chunk;
+    struct chain_chunk *chunk;
     uint64_t serial;
     enum copy_state state;
     bool locked;
@@ -468,14 +475,14 @@ struct chunk_copy {
  * False: not possible now; the caller retries later. */
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id,
                 uint32_t new_length);
-void copy_run(struct chain *c, struct chunk_copy *copy);
+void resync_copy_run(struct chain *c, struct chunk_copy *copy);
 void copy_destroy(struct chain *c, struct chunk_copy *copy);
 void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms); /* to be redone */
 /* Marks the blocks that the op changes, so that the copy sends them. */
-void copy_mark(struct chunk_copy *copy, const struct op *op);
+void copy_mark(struct chunk_copy *copy, const struct chain_op *op);
 void copy_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
-void copies_run(struct chain *c, struct chunk_state *k);
-void copies_tick(struct chain *c, struct resync *job);
+void copies_run(struct chain *c, struct chain_chunk *k);
+void resync_copies_tick(struct chain *c, struct resync *job);
 
 /* pace.c: the rate limit of resyncs, and their pauses for clients */
 void pace_set(struct chain *c, uint64_t rate);

@@ -3,14 +3,14 @@
 
 #include "common/base/banned.h"
 
-static const char *chunk_check(const struct chunk_state *k)
+static const char *chunk_check(const struct chain_chunk *k)
 {
     if (k->magic != CHUNK_MAGIC)
         return "a chunk is no chunk";
     unsigned count = 0;
     bool stored_end = false;
     struct chunk_version last = {0};
-    LIST_EACH_OF(const struct op, op, &k->pending, node) {
+    LIST_EACH_OF(const struct chain_op, op, &k->pending, node) {
         count++;
         if (version_compare(op->version, last) <= 0)
             return "pending operations are out of order";
@@ -33,12 +33,12 @@ static const char *chunk_check(const struct chunk_state *k)
         return "the list of idle chunks is wrong";
     if (k->load == CHUNK_READY && !k->reload && !k->exclusive && !k->locked &&
         !list_empty(&k->arrivals) &&
-        CONTAINER_OF(k->arrivals.next, struct op, node)->kind <= CHAIN_DELETE)
+        CONTAINER_OF(k->arrivals.next, struct chain_op, node)->kind <= CHAIN_DELETE)
         return "a request waits for nothing";
     return NULL;
 }
 
-static const char *job_check(const struct shard *s, unsigned i)
+static const char *job_check(const struct chain_shard *s, unsigned i)
 {
     const struct resync *job = s->members[i].job;
     if (!job)
@@ -49,7 +49,7 @@ static const char *job_check(const struct shard *s, unsigned i)
         return "a resync without being its source";
     if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))
         return "complete in the wrong state";
-    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
         if ((k->mirrored & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))
             return "a chunk is mirrored and to be copied";
         if (s->members[i].is_awaited && !(k->mirrored & member_bit(i)))
@@ -58,12 +58,12 @@ static const char *job_check(const struct shard *s, unsigned i)
     return NULL;
 }
 
-static const char *shard_check(const struct shard *s)
+static const char *shard_check(const struct chain_shard *s)
 {
     unsigned pending = 0;
     if (list_empty(&s->awake_node) && !shard_is_quiet(s))
         return "a shard has something to wait for, and gets no ticks";
-    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
         const char *broken = chunk_check(k);
         if (broken)
             return broken;
@@ -89,7 +89,7 @@ const char *chain_check(const struct chain *c)
         return "too many chunks in memory";
     unsigned watched = 0;
     MAP_EACH(e, &c->shards) {
-        const struct shard *s = e->value;
+        const struct chain_shard *s = e->value;
         const char *broken = shard_check(s);
         if (broken)
             return broken;

@@ -12,19 +12,19 @@ static struct slice key_of(const struct table_id *id)
     return slice_of(id, sizeof *id);
 }
 
-struct chunk_state *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id)
+struct chain_chunk *chunk_find(const struct chain *c, uint8_t copies, const struct chunk_id *id)
 {
     return map_get_bytes(&c->chunks, key_of(&(struct table_id){*id, copies}));
 }
 
-bool chunk_is_idle(const struct chunk_state *k)
+bool chunk_is_idle(const struct chain_chunk *k)
 {
     return list_empty(&k->pending) && list_empty(&k->syncs) && list_empty(&k->arrivals) &&
            list_empty(&k->reads) && list_empty(&k->parked) && list_empty(&k->copies) &&
            !k->exclusive && k->actions == 0 && k->pins == 0;
 }
 
-void chunk_free(struct chain *c, struct chunk_state *k)
+void chunk_free(struct chain *c, struct chain_chunk *k)
 {
     CHECK_OBJ(k, CHUNK_MAGIC);
     (void)map_remove_bytes(&c->chunks, key_of(&(struct table_id){k->id, k->shard->copies}));
@@ -36,16 +36,17 @@ void chunk_free(struct chain *c, struct chunk_state *k)
     free(k);
 }
 
-void chunk_idle_check(struct chain *c, struct chunk_state *k)
+void chunk_idle_check(struct chain *c, struct chain_chunk *k)
 {
     list_remove(&k->lru_node);
     if (chunk_is_idle(k))
         list_append(&c->idle, &k->lru_node);
 }
 
-struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chunk_id *id)
+struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
+                                    const struct chunk_id *id)
 {
-    struct chunk_state *k = chunk_find(c, s->copies, id);
+    struct chain_chunk *k = chunk_find(c, s->copies, id);
     if (k && (k->shard == s || !chunk_is_idle(k)))
         return k->shard == s ? k : NULL;
     if (k) /* one of the two is misplaced (S28) */
@@ -53,7 +54,7 @@ struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chu
     if (c->chunks.count >= c->options.chunks_max) {
         if (list_empty(&c->idle))
             return NULL;
-        chunk_free(c, CONTAINER_OF(c->idle.next, struct chunk_state, lru_node));
+        chunk_free(c, CONTAINER_OF(c->idle.next, struct chain_chunk, lru_node));
     }
     k = xcalloc(1, sizeof *k);
     k->magic = CHUNK_MAGIC;
@@ -75,7 +76,7 @@ struct chunk_state *chunk_get(struct chain *c, struct shard *s, const struct chu
     return k;
 }
 
-const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, uint64_t op)
+const struct op_id *memory_find(const struct chain_chunk *k, uint64_t session, uint64_t op)
 {
     for (unsigned i = 0; k->memory && i < CHAIN_OP_MEMORY; i++)
         if (k->memory[i].session == session && k->memory[i].op == op &&
@@ -84,7 +85,7 @@ const struct op_id *memory_find(const struct chunk_state *k, uint64_t session, u
     return NULL;
 }
 
-void memory_add(struct chunk_state *k, const struct op *op)
+void memory_add(struct chain_chunk *k, const struct chain_op *op)
 {
     if (!k->memory) {
         k->memory = xcalloc(CHAIN_OP_MEMORY, sizeof *k->memory);
@@ -93,7 +94,7 @@ void memory_add(struct chunk_state *k, const struct op *op)
     k->memory_next = (k->memory_next + 1) % CHAIN_OP_MEMORY;
 }
 
-void memory_forget(struct chunk_state *k)
+void memory_forget(struct chain_chunk *k)
 {
     free(k->memory);
     k->memory = NULL;
@@ -122,7 +123,7 @@ void tombstone_add(struct chain *c, uint8_t copies, const struct chunk_id *id)
     (void)map_put_bytes(&c->tombstones, key_of(&key), t);
 }
 
-bool tombstone_has(struct chain *c, const struct chunk_state *k)
+bool tombstone_has(struct chain *c, const struct chain_chunk *k)
 {
     return map_get_bytes(&c->tombstones, key_of(&(struct table_id){k->id, k->shard->copies})) !=
            NULL;

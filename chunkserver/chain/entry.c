@@ -10,7 +10,7 @@ static bool range_is_sane(uint32_t offset, uint32_t length)
 }
 
 /* A write brings its bytes and one CRC per block touched. */
-static bool write_is_whole(const struct chain *c, const struct op *op)
+static bool write_is_whole(const struct chain *c, const struct chain_op *op)
 {
     if (!range_is_sane(op->offset, op->length))
         return false;
@@ -24,7 +24,7 @@ static bool write_is_whole(const struct chain *c, const struct op *op)
            op->crcs_size == (end - first) * sizeof(uint32_t);
 }
 
-static void op_refuse(struct chain *c, struct op *take_op, int status)
+static void op_refuse(struct chain *c, struct chain_op *take_op, int status)
 {
     op_answer(c, take_op, status);
     op_destroy(c, take_op);
@@ -36,7 +36,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
                                     [CHANGE_ZERO] = CHAIN_ZERO,
                                     [CHANGE_SYNC] = CHAIN_SYNC,
                                     [CHANGE_DELETE] = CHAIN_DELETE};
-    struct op *op = op_create(c, CHAIN_WRITE, event);
+    struct chain_op *op = op_create(c, CHAIN_WRITE, event);
     op->from_client = true;
     bool sane;
     if (event->kind == CHAIN_EVENT_WRITE) {
@@ -72,7 +72,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
 void entry_chain_op(struct chain *c, const struct chain_event *event)
 {
     const struct msg_chain_op *m = event->u.chain_op;
-    struct op *op = op_create(c, m->kind, event);
+    struct chain_op *op = op_create(c, m->kind, event);
     op_set_shard(op, &m->shard);
     op->sender = m->sender;
     op->id = m->id;
@@ -96,7 +96,7 @@ void entry_chain_op(struct chain *c, const struct chain_event *event)
 void entry_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_chunk_read *m = event->u.read;
-    struct op *op = op_create(c, OP_READ, event);
+    struct chain_op *op = op_create(c, OP_READ, event);
     op_set_shard(op, &m->shard);
     op->from_client = true;
     op->id = m->id;
@@ -112,17 +112,17 @@ void entry_read(struct chain *c, const struct chain_event *event)
 
 void entry_delete(struct chain *c, const struct chain_event *event)
 {
-    struct op *op = op_create(c, OP_DELETE_LOCAL, event);
+    struct chain_op *op = op_create(c, OP_DELETE_LOCAL, event);
     op->id = event->u.delete.id;
     op->absent = event->u.delete.quarantine;
-    struct shard *s = shard_find(c, event->u.delete.copies, event->u.delete.shard);
-    struct chunk_state *k = chunk_find(c, event->u.delete.copies, &op->id);
+    struct chain_shard *s = shard_find(c, event->u.delete.copies, event->u.delete.shard);
+    struct chain_chunk *k = chunk_find(c, event->u.delete.copies, &op->id);
     if (k && s && k->shard != s) {
         op_refuse(c, op, 0); /* the chunk with this id is in another shard, and stays */
         return;
     }
     tombstone_add(c, event->u.delete.copies, &op->id);
-    k = s ? chunk_get(c, s, &op->id) : NULL;
+    k = s ? chain_chunk_get(c, s, &op->id) : NULL;
     if (!k) {
         op_refuse(c, op, s ? -ERR_BUSY : -ERR_STALE);
         return;
@@ -132,7 +132,7 @@ void entry_delete(struct chain *c, const struct chain_event *event)
 }
 
 /* The sender's table is newer than this target's. Holds the request until that table arrives. */
-static void op_hold(struct chain *c, struct shard *s, struct op *op)
+static void op_hold(struct chain *c, struct chain_shard *s, struct chain_op *op)
 {
     work_refresh(c);
     if (!s || c->held_count >= c->options.held_max) {
@@ -144,7 +144,7 @@ static void op_hold(struct chain *c, struct shard *s, struct op *op)
     list_append(&s->held, &op->node);
 }
 
-static int client_check(const struct chain *c, const struct shard *s)
+static int client_check(const struct chain *c, const struct chain_shard *s)
 {
     if (!shard_is_insync(s))
         return -ERR_NOT_SYNCED;
@@ -153,17 +153,17 @@ static int client_check(const struct chain *c, const struct shard *s)
     return chain_has_lease(c) ? 0 : -ERR_NO_LEASE;
 }
 
-static int peer_check(const struct shard *s, const struct op *op)
+static int peer_check(const struct chain_shard *s, const struct chain_op *op)
 {
     if (s->self < 0)
         return -ERR_STALE;
     return op->sender != 0 && op->sender == shard_predecessor(s) ? 0 : -ERR_STALE;
 }
 
-void entry_op(struct chain *c, struct op *take_op)
+void entry_op(struct chain *c, struct chain_op *take_op)
 {
-    struct op *op = take_op;
-    struct shard *s = shard_find(c, op->copies, op->shard);
+    struct chain_op *op = take_op;
+    struct chain_shard *s = shard_find(c, op->copies, op->shard);
     if (!s || op->epoch > s->epoch) {
         op_hold(c, s, op);
         return;
@@ -177,7 +177,7 @@ void entry_op(struct chain *c, struct op *take_op)
         return;
     }
     if (op->kind == OP_READ) {
-        read_start(c, s, op);
+        chain_read_start(c, s, op);
         return;
     }
     int error = op->from_client ? client_check(c, s) : peer_check(s, op);
@@ -185,7 +185,7 @@ void entry_op(struct chain *c, struct op *take_op)
         op_refuse(c, op, error);
         return;
     }
-    struct chunk_state *k = chunk_get(c, s, &op->id);
+    struct chain_chunk *k = chain_chunk_get(c, s, &op->id);
     if (!k || k->arrival_count >= c->options.chunk_pending_max) {
         op_refuse(c, op, -ERR_BUSY);
         return;

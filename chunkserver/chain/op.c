@@ -1,4 +1,4 @@
-/* struct op, one request in the core: its memory, its reply, and its form as a work item. */
+/* struct chain_op, one request in the core: its memory, its reply, and its form as a work item. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -7,9 +7,9 @@
 
 #include "common/base/banned.h"
 
-struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event)
+struct chain_op *op_create(struct chain *c, uint8_t kind, const struct chain_event *event)
 {
-    struct op *op = xcalloc(1, sizeof *op);
+    struct chain_op *op = xcalloc(1, sizeof *op);
     list_init(&op->node);
     op->serial = chain_next_id(c);
     op->kind = kind;
@@ -21,14 +21,14 @@ struct op *op_create(struct chain *c, uint8_t kind, const struct chain_event *ev
     return op;
 }
 
-void op_set_shard(struct op *op, const struct wire_shardref *ref)
+void op_set_shard(struct chain_op *op, const struct wire_shardref *ref)
 {
     op->copies = ref->copies;
     op->shard = ref->shard;
     op->epoch = ref->epoch;
 }
 
-void op_set_crcs(struct op *op, struct slice crcs)
+void op_set_crcs(struct chain_op *op, struct slice crcs)
 {
     if (crcs.size == 0)
         return;
@@ -37,7 +37,7 @@ void op_set_crcs(struct op *op, struct slice crcs)
     op->crcs_size = crcs.size;
 }
 
-void op_destroy(struct chain *c, struct op *take_op)
+void op_destroy(struct chain *c, struct chain_op *take_op)
 {
     CHECK(c->op_count > 0);
     c->op_count--;
@@ -47,7 +47,7 @@ void op_destroy(struct chain *c, struct op *take_op)
 
 void graveyard_empty(struct chain *c)
 {
-    LIST_EACH_OF(struct op, op, &c->graveyard, node) {
+    LIST_EACH_OF(struct chain_op, op, &c->graveyard, node) {
         list_remove(&op->node);
         buf_unref(op->payload);
         free(op->crcs);
@@ -55,7 +55,7 @@ void graveyard_empty(struct chain *c)
     }
 }
 
-void op_answer(struct chain *c, struct op *op, int status)
+void op_answer(struct chain *c, struct chain_op *op, int status)
 {
     if (op->request == 0)
         return;
@@ -66,7 +66,7 @@ void op_answer(struct chain *c, struct op *op, int status)
     op->request = 0;
 }
 
-void work_set_op(struct chain_work *w, const struct op *op)
+void work_set_op(struct chain_work *w, const struct chain_op *op)
 {
     w->op_kind = (enum chain_kind)op->kind;
     w->session = op->session;

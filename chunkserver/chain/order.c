@@ -4,19 +4,20 @@
 
 #include "common/base/banned.h"
 
-bool chunk_store_is_idle(const struct chunk_state *k)
+bool chunk_store_is_idle(const struct chain_chunk *k)
 {
     if (k->store_busy || k->exclusive)
         return false;
     /* Ops are stored in order, so only the last one needs a check. */
-    return list_empty(&k->pending) || CONTAINER_OF(k->pending.previous, struct op, node)->stored;
+    return list_empty(&k->pending) ||
+           CONTAINER_OF(k->pending.previous, struct chain_op, node)->stored;
 }
 
 /* Local deletes survive a new epoch and another delete: they do not depend on the chain. */
-void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status)
+void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status)
 {
     bool keep_deletes = status == -ERR_STALE || status == -ERR_STALE_HANDLE;
-    LIST_EACH_OF(struct op, op, &k->arrivals, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->arrivals, node) {
         if (keep_deletes && op->kind == OP_DELETE_LOCAL)
             continue;
         CHECK(k->arrival_count > 0);
@@ -26,7 +27,7 @@ void chunk_fail_arrivals(struct chain *c, struct chunk_state *k, int status)
     }
 }
 
-static void pending_remove(struct chain *c, struct chunk_state *k, struct op *op, int status)
+static void pending_remove(struct chain *c, struct chain_chunk *k, struct chain_op *op, int status)
 {
     op->blocks = k->blocks;
     op->reserved_behind = op->reserved_behind || shard_is_last(k->shard);
@@ -40,11 +41,11 @@ static void pending_remove(struct chain *c, struct chunk_state *k, struct op *op
     op_destroy(c, op);
 }
 
-void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status)
+void chunk_fail_pending(struct chain *c, struct chain_chunk *k, int status)
 {
     struct list *lists[] = {&k->pending, &k->syncs};
     for (unsigned i = 0; i < 2; i++)
-        LIST_EACH_OF(struct op, op, lists[i], node) {
+        LIST_EACH_OF(struct chain_op, op, lists[i], node) {
             c->counters.ops_stale++;
             pending_remove(c, k, op, status);
         }
@@ -53,7 +54,7 @@ void chunk_fail_pending(struct chain *c, struct chunk_state *k, int status)
 }
 
 /* Fails the chunk's queued and pending operations, and queues the delete of the local copy. */
-void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_op)
+void chunk_delete_local(struct chain *c, struct chain_chunk *k, struct chain_op *take_op)
 {
     chunk_fail_arrivals(c, k, -ERR_STALE_HANDLE);
     chunk_fail_pending(c, k, -ERR_STALE_HANDLE);
@@ -64,10 +65,10 @@ void chunk_delete_local(struct chain *c, struct chunk_state *k, struct op *take_
 
 /* A peer's word is enough, because ids are never reused. The same reply means that a chunk of
  * another table has the id (S29). The copy stays in trash/ for a day. */
-void chunk_bury(struct chain *c, struct chunk_state *k)
+void chunk_bury(struct chain *c, struct chain_chunk *k)
 {
     struct chain_event none = {0};
-    struct op *op = op_create(c, OP_DELETE_LOCAL, &none);
+    struct chain_op *op = op_create(c, OP_DELETE_LOCAL, &none);
     op->id = k->id;
     op->absent = true;
     tombstone_add(c, k->shard->copies, &k->id);
@@ -75,33 +76,33 @@ void chunk_bury(struct chain *c, struct chunk_state *k)
 }
 
 /* True if the next request replaces the whole chunk, which then needs no load. */
-static bool is_replaced(const struct chunk_state *k)
+static bool is_replaced(const struct chain_chunk *k)
 {
     if (k->load != CHUNK_UNKNOWN || list_empty(&k->arrivals))
         return false;
-    const struct op *op = CONTAINER_OF(k->arrivals.next, struct op, node);
+    const struct chain_op *op = CONTAINER_OF(k->arrivals.next, struct chain_op, node);
     return op->kind == OP_RESYNC_WRITE && !version_is_zero(op->version);
 }
 
-static bool arrivals_are_blocked(const struct chunk_state *k)
+static bool arrivals_are_blocked(const struct chain_chunk *k)
 {
     if (list_empty(&k->arrivals) || k->reload || k->exclusive || k->locked ||
         (k->load != CHUNK_READY && !is_replaced(k)))
         return true;
-    const struct op *op = CONTAINER_OF(k->arrivals.next, struct op, node);
+    const struct chain_op *op = CONTAINER_OF(k->arrivals.next, struct chain_op, node);
     return op->kind > CHAIN_DELETE && op->kind != OP_READ && !chunk_store_is_idle(k);
 }
 
-static bool syncs_are_idle(const struct chunk_state *k)
+static bool syncs_are_idle(const struct chain_chunk *k)
 {
     LIST_EACH(node, &k->syncs) {
-        if (CONTAINER_OF(node, struct op, node)->storing)
+        if (CONTAINER_OF(node, struct chain_op, node)->storing)
             return false;
     }
     return true;
 }
 
-static void load_if_needed(struct chain *c, struct chunk_state *k)
+static void load_if_needed(struct chain *c, struct chain_chunk *k)
 {
     if (k->reload && !k->store_busy && !k->exclusive && k->load == CHUNK_READY) {
         k->load = CHUNK_UNKNOWN;
@@ -123,7 +124,7 @@ static void load_if_needed(struct chain *c, struct chunk_state *k)
     work_action(c, CHAIN_WORK_STORE_LOAD, k->shard, a)->listed = !list_empty(&k->copies);
 }
 
-void chunk_look(struct chain *c, struct chunk_state *k)
+void chunk_look(struct chain *c, struct chain_chunk *k)
 {
     if (k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING || !list_empty(&k->pending))
         return;
@@ -134,9 +135,9 @@ void chunk_look(struct chain *c, struct chunk_state *k)
 
 /* The only in-sync member has a suspect or damaged copy. Has it repaired as far as possible. The
  * result gets a new version, so that equal versions still mean equal content (D5). */
-static void resolve(struct chain *c, struct chunk_state *k)
+static void resolve(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     k->load = CHUNK_RESOLVING;
     uint64_t seq = k->latest.seq > s->seq_floor ? k->latest.seq : s->seq_floor;
     k->latest = (struct chunk_version){s->epoch, seq + 1};
@@ -146,7 +147,7 @@ static void resolve(struct chain *c, struct chunk_state *k)
     w->target = s->member_count > 1 ? s->members[1].target : 0;
 }
 
-static void load_failed(struct chain *c, struct chunk_state *k, int status)
+static void load_failed(struct chain *c, struct chain_chunk *k, int status)
 {
     k->load = CHUNK_UNKNOWN;
     chunk_fail_arrivals(c, k, status);
@@ -155,7 +156,7 @@ static void load_failed(struct chain *c, struct chunk_state *k, int status)
     }
 }
 
-static bool is_being_copied(const struct chunk_state *k, const struct resync *job)
+static bool is_being_copied(const struct chain_chunk *k, const struct resync *job)
 {
     LIST_EACH(node, &k->copies) {
         if (CONTAINER_OF(node, struct chunk_copy, node)->job == job)
@@ -166,9 +167,9 @@ static bool is_being_copied(const struct chunk_state *k, const struct resync *jo
 
 /* Makes all resyncs examine this chunk again, since they may have passed it. False: a member was
  * already reported SYNCED, and may be in sync by now. The next epoch decides. */
-static bool jobs_look_again(struct chain *c, struct chunk_state *k)
+static bool jobs_look_again(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && s->members[i].job->state == RESYNC_REPORTED)
             return false;
@@ -184,9 +185,9 @@ static bool jobs_look_again(struct chain *c, struct chunk_state *k)
 
 /* The local copy is unusable. If other members are in sync, this target reports itself. The only
  * in-sync member resolves the chunk. A member that is not in sync gets a new copy by resync. */
-static void loaded_damaged(struct chain *c, struct chunk_state *k)
+static void loaded_damaged(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     if (k->reload || !shard_is_insync(s) || s->proof.waits || tombstone_has(c, k)) {
         k->latest = (struct chunk_version){0};
         return;
@@ -207,7 +208,7 @@ static void loaded_damaged(struct chain *c, struct chunk_state *k)
 
 void chunk_load_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk;
+    struct chain_chunk *k = a->chunk;
     CHECK(k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING);
     /* Even a failed adoption may have left a suspect chunk in the store. */
     if (a->kind == ACTION_ADOPT && (done->status || done->suspect))
@@ -238,7 +239,7 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
         resolve(c, k);
 }
 
-static void store_emit(struct chain *c, struct chunk_state *k, struct op *op)
+static void store_emit(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     static const enum chain_work_kind kinds[] = {[CHAIN_WRITE] = CHAIN_WORK_STORE_WRITE,
                                                  [CHAIN_TRUNCATE] = CHAIN_WORK_STORE_TRUNCATE,
@@ -255,18 +256,18 @@ static void store_emit(struct chain *c, struct chunk_state *k, struct op *op)
 
 /* Syncs run beside the changes that follow them. One that a delete overtakes would fail, and this
  * member would report itself out of sync (S33). */
-static bool waits_for_sync(const struct chunk_state *k, const struct op *change)
+static bool waits_for_sync(const struct chain_chunk *k, const struct chain_op *change)
 {
     if (change->kind != CHAIN_DELETE)
         return false;
-    LIST_EACH_OF(const struct op, sync, &k->syncs, node) {
+    LIST_EACH_OF(const struct chain_op, sync, &k->syncs, node) {
         if (!sync->stored && version_compare(sync->version, change->version) < 0)
             return true;
     }
     return false;
 }
 
-static void store_next(struct chain *c, struct chunk_state *k)
+static void store_next(struct chain *c, struct chain_chunk *k)
 {
     if (k->load != CHUNK_READY || k->reload || k->exclusive)
         return;
@@ -274,8 +275,8 @@ static void store_next(struct chain *c, struct chunk_state *k)
         k->shard->store_retry = true;
         return;
     }
-    struct op *first = NULL; /* not yet stored */
-    LIST_EACH_OF(struct op, op, &k->pending, node) {
+    struct chain_op *first = NULL; /* not yet stored */
+    LIST_EACH_OF(struct chain_op, op, &k->pending, node) {
         if (!op->stored) {
             first = op;
             break;
@@ -285,14 +286,14 @@ static void store_next(struct chain *c, struct chunk_state *k)
         k->store_busy = true;
         store_emit(c, k, first);
     }
-    LIST_EACH_OF(struct op, op, &k->syncs, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->syncs, node) {
         if (!op->storing && !op->stored &&
             (!first || version_compare(op->version, first->version) < 0))
             store_emit(c, k, op);
     }
 }
 
-static bool settle(struct chain *c, struct chunk_state *k)
+static bool settle(struct chain *c, struct chain_chunk *k)
 {
     bool progress = false;
     if (k->shard->fenced && shard_is_insync(k->shard))
@@ -300,7 +301,7 @@ static bool settle(struct chain *c, struct chunk_state *k)
     if ((!list_empty(&k->pending) || !list_empty(&k->syncs)) && proof_holds_acks(c, k->shard))
         return false;
     while (!list_empty(&k->pending)) {
-        struct op *op = CONTAINER_OF(k->pending.next, struct op, node);
+        struct chain_op *op = CONTAINER_OF(k->pending.next, struct chain_op, node);
         if (!op->stored || !op_remote_is_done(k->shard, op))
             break;
         if (op->kind == CHAIN_DELETE && k->pending.next == k->pending.previous && !k->exists)
@@ -308,7 +309,7 @@ static bool settle(struct chain *c, struct chunk_state *k)
         pending_remove(c, k, op, 0);
         progress = true;
     }
-    LIST_EACH_OF(struct op, op, &k->syncs, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->syncs, node) {
         if (op->stored && op_remote_is_done(k->shard, op)) {
             pending_remove(c, k, op, 0);
             progress = true;
@@ -317,7 +318,7 @@ static bool settle(struct chain *c, struct chunk_state *k)
     return progress;
 }
 
-void chunk_run(struct chain *c, struct chunk_state *k)
+void chunk_run(struct chain *c, struct chain_chunk *k)
 {
     CHECK_OBJ(k, CHUNK_MAGIC);
     if (k->running)
@@ -328,7 +329,7 @@ void chunk_run(struct chain *c, struct chunk_state *k)
     do {
         load_if_needed(c, k);
         while (!arrivals_are_blocked(k)) {
-            struct op *op = CONTAINER_OF(k->arrivals.next, struct op, node);
+            struct chain_op *op = CONTAINER_OF(k->arrivals.next, struct chain_op, node);
             list_remove(&op->node);
             k->arrival_count--;
             op_accept(c, k, op);
@@ -348,9 +349,9 @@ void chunk_run(struct chain *c, struct chunk_state *k)
 
 /* An operation has failed here, but syncing members may have stored it. Their resyncs must examine
  * the chunk again. False: a member was already reported SYNCED, and may be in sync by now. */
-static bool mirrors_take_back(struct chain *c, struct chunk_state *k)
+static bool mirrors_take_back(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
         if (!job || !(k->mirrored & member_bit(i)))
@@ -367,9 +368,9 @@ static bool mirrors_take_back(struct chain *c, struct chunk_state *k)
 /* The store has failed a change. If other members are in sync, this target reports itself (D1,
  * D21). It keeps the operation until the next epoch decides, because a successor may have shown it
  * to a reader. The only in-sync member fails the operation, and does not reuse its version. */
-static void store_failed(struct chain *c, struct chunk_state *k, int status)
+static void store_failed(struct chain *c, struct chain_chunk *k, int status)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     if (shard_is_insync(s)) {
         bool alone = s->insync_count == 1;
         if (!alone)
@@ -389,9 +390,9 @@ static void store_failed(struct chain *c, struct chunk_state *k, int status)
     chunk_fail_pending(c, k, status);
 }
 
-static struct op *op_by_serial(struct list *list, uint64_t serial)
+static struct chain_op *op_by_serial(struct list *list, uint64_t serial)
 {
-    LIST_EACH_OF(struct op, op, list, node) {
+    LIST_EACH_OF(struct chain_op, op, list, node) {
         if (op->serial == serial)
             return op;
     }
@@ -400,11 +401,11 @@ static struct op *op_by_serial(struct list *list, uint64_t serial)
 
 void chunk_store_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk;
+    struct chain_chunk *k = a->chunk;
     bool is_sync = a->step == CHAIN_SYNC;
     if (!is_sync)
         k->store_busy = false;
-    struct op *op = op_by_serial(is_sync ? &k->syncs : &k->pending, a->serial);
+    struct chain_op *op = op_by_serial(is_sync ? &k->syncs : &k->pending, a->serial);
     if (!op)
         return;
     op->storing = false;
@@ -429,8 +430,8 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
 void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
                           const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk;
-    struct op *op = k->exclusive;
+    struct chain_chunk *k = a->chunk;
+    struct chain_op *op = k->exclusive;
     CHECK(op && op->serial == a->serial);
     k->exclusive = NULL;
     if (op->kind == OP_RESYNC_CRCS) {

@@ -22,7 +22,7 @@ void pace_set(struct chain *c, uint64_t rate)
 /* True if both limits allow this copy a run now. */
 static bool may_go(const struct chain *c, const struct chunk_copy *copy)
 {
-    const struct pace *p = &c->pace;
+    const struct resync_pace *p = &c->pace;
     bool rests = p->giving_way >= GIVING_WAY_MAX || c->now_ms < p->rests_until_ms;
     if (rests && resync_gives_way(c, copy->job))
         return false;
@@ -31,7 +31,7 @@ static bool may_go(const struct chain *c, const struct chunk_copy *copy)
 
 bool pace_grants(struct chain *c, struct chunk_copy *copy)
 {
-    struct pace *p = &c->pace;
+    struct resync_pace *p = &c->pace;
     if (copy->granted) {
         copy->granted = false;
         return true;
@@ -59,7 +59,7 @@ void pace_rest(struct chain *c, int64_t begun_ms)
 
 int64_t chain_rests_until_ms(const struct chain *c)
 {
-    const struct pace *p = &c->pace;
+    const struct resync_pace *p = &c->pace;
     return list_empty(&p->waiting) || p->rests_until_ms <= c->now_ms ? 0 : p->rests_until_ms;
 }
 

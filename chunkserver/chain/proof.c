@@ -39,14 +39,14 @@ bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_c
 
 /* ---- loads ---- */
 
-bool proof_asks(const struct shard *s)
+bool proof_asks(const struct chain_shard *s)
 {
     return s->proof.present > 0 && !s->proof.waits;
 }
 
-void proof_load(struct chain *c, struct chunk_state *k)
+void proof_load(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     struct chain_action *a = action_create(c, ACTION_ADOPT, s, k);
     struct chain_work *w = work_action(c, CHAIN_WORK_STORE_ADOPT, s, a);
     w->went_back = s->proof.went_back;
@@ -69,7 +69,7 @@ static struct chain_copy copy_of(const struct chain_inventory *entry)
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,
                 const struct chain_inventory *peer)
 {
-    const struct shard *s = job->shard;
+    const struct chain_shard *s = job->shard;
     struct chain_copy ours = copy_of(own), theirs = copy_of(peer);
     if (own && own->version.epoch < s->first_epoch && chain_copy_is_lacking(&ours, &theirs)) {
         struct chain_work *w = work_add(c, CHAIN_WORK_LACKING, s);
@@ -83,7 +83,7 @@ bool proof_look(struct chain *c, const struct resync *job, const struct chain_in
 
 void proof_walked(struct chain *c, struct resync *job)
 {
-    struct shard *s = job->shard;
+    struct chain_shard *s = job->shard;
     job->is_compared = true;
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].is_witness && !(s->members[i].job && s->members[i].job->is_compared))
@@ -93,22 +93,22 @@ void proof_walked(struct chain *c, struct resync *job)
 
 /* ---- acknowledgements ---- */
 
-bool proof_is_urgent(const struct shard *s)
+bool proof_is_urgent(const struct chain_shard *s)
 {
     return s->wants_writes && proof_asks(s);
 }
 
 /* A witness misses this sync. After a power cut it may have the same or a later header over older
  * blocks, and its copy would win (D37). A version of this epoch beats all of the witness's. */
-bool proof_versions_sync(const struct chunk_state *k)
+bool proof_versions_sync(const struct chain_chunk *k)
 {
-    const struct shard *s = k->shard;
+    const struct chain_shard *s = k->shard;
     return s->proof.present + s->proof.away > 0 && k->latest.epoch < s->epoch;
 }
 
 /* Asks the leader to clear the "complete" marks, but only after all witnesses were compared. A
  * witness without the mark would not be asked after another crash. */
-static void report_writes(struct chain *c, struct shard *s)
+static void report_writes(struct chain *c, struct chain_shard *s)
 {
     if (!s->wants_writes || c->now_ms < s->writes_report_ms || proof_asks(s))
         return;
@@ -118,7 +118,7 @@ static void report_writes(struct chain *c, struct shard *s)
     s->writes_report_ms = c->now_ms + REPORT_REPEAT * (int64_t)c->options.retry_ms;
 }
 
-bool proof_holds_acks(struct chain *c, struct shard *s)
+bool proof_holds_acks(struct chain *c, struct chain_shard *s)
 {
     if (!s->proof.has_complete)
         return false;
@@ -130,7 +130,7 @@ bool proof_holds_acks(struct chain *c, struct shard *s)
     return true;
 }
 
-void proof_tick(struct chain *c, struct shard *s)
+void proof_tick(struct chain *c, struct chain_shard *s)
 {
     report_writes(c, s);
 }

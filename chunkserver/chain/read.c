@@ -8,7 +8,7 @@
 
 #include "common/base/banned.h"
 
-static int serve_check(const struct chain *c, const struct shard *s)
+static int serve_check(const struct chain *c, const struct chain_shard *s)
 {
     bool may_serve = shard_is_insync(s) && !shard_is_leaving(s);
     if (!may_serve)
@@ -16,7 +16,8 @@ static int serve_check(const struct chain *c, const struct shard *s)
     return chain_has_lease(c) ? 0 : -ERR_NO_LEASE;
 }
 
-static void read_emit(struct chain *c, struct shard *s, struct chunk_state *k, struct op *take_op)
+static void read_emit(struct chain *c, struct chain_shard *s, struct chain_chunk *k,
+                      struct chain_op *take_op)
 {
     struct chain_action *a = action_create(c, ACTION_READ, s, k);
     a->chunk_id = take_op->id;
@@ -31,16 +32,17 @@ static void read_emit(struct chain *c, struct shard *s, struct chunk_state *k, s
 }
 
 /* Some op accepted up to `version` is not stored yet. */
-static bool is_behind(const struct chunk_state *k, struct chunk_version version)
+static bool is_behind(const struct chain_chunk *k, struct chunk_version version)
 {
-    LIST_EACH_OF(const struct op, op, &k->pending, node) {
+    LIST_EACH_OF(const struct chain_op, op, &k->pending, node) {
         if (!op->stored)
             return version_compare(op->version, version) <= 0;
     }
     return false;
 }
 
-void read_place(struct chain *c, struct shard *s, struct chunk_state *k, struct op *take_op)
+void read_place(struct chain *c, struct chain_shard *s, struct chain_chunk *k,
+                struct chain_op *take_op)
 {
     c->read_count++;
     c->counters.reads++;
@@ -53,9 +55,9 @@ void read_place(struct chain *c, struct shard *s, struct chunk_state *k, struct 
     list_append(&k->parked, &take_op->node);
 }
 
-void reads_unpark(struct chain *c, struct chunk_state *k)
+void reads_unpark(struct chain *c, struct chain_chunk *k)
 {
-    LIST_EACH_OF(struct op, op, &k->parked, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->parked, node) {
         if (is_behind(k, op->version))
             break;
         list_remove(&op->node);
@@ -63,15 +65,15 @@ void reads_unpark(struct chain *c, struct chunk_state *k)
     }
 }
 
-void read_start(struct chain *c, struct shard *s, struct op *take_op)
+void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *take_op)
 {
     int error = serve_check(c, s);
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
-    struct chunk_state *k = chunk_find(c, s->copies, &take_op->id);
+    struct chain_chunk *k = chunk_find(c, s->copies, &take_op->id);
     bool loads = c->options.has_suspects || proof_asks(s) || (k && k->load == CHUNK_RESOLVING);
     if (!error && loads) {
-        k = chunk_get(c, s, &take_op->id);
+        k = chain_chunk_get(c, s, &take_op->id);
         if (!k || k->arrival_count >= c->options.chunk_pending_max)
             error = -ERR_BUSY;
     }
@@ -86,7 +88,7 @@ void read_start(struct chain *c, struct shard *s, struct op *take_op)
         read_place(c, s, k && k->shard == s ? k : NULL, take_op);
 }
 
-static void reply(struct chain *c, const struct shard *s, uint64_t request, uint64_t result,
+static void reply(struct chain *c, const struct chain_shard *s, uint64_t request, uint64_t result,
                   int status)
 {
     CHECK(c->read_count > 0);
@@ -98,20 +100,20 @@ static void reply(struct chain *c, const struct shard *s, uint64_t request, uint
     c->work->items[c->work->count - 1].result = result;
 }
 
-static bool is_acknowledged(const struct chunk_state *k, struct chunk_version version)
+static bool is_acknowledged(const struct chain_chunk *k, struct chunk_version version)
 {
     if (!k || list_empty(&k->pending))
         return true;
-    const struct op *first = CONTAINER_OF(k->pending.next, struct op, node);
+    const struct chain_op *first = CONTAINER_OF(k->pending.next, struct chain_op, node);
     return version_compare(version, first->version) < 0;
 }
 
 void read_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk ? a->chunk : chunk_find(c, a->shard->copies, &a->chunk_id);
+    struct chain_chunk *k = a->chunk ? a->chunk : chunk_find(c, a->shard->copies, &a->chunk_id);
     int status = done->status;
     if (status && done->damaged && shard_is_insync(a->shard)) {
-        k = k ? k : chunk_get(c, a->shard, &a->chunk_id);
+        k = k ? k : chain_chunk_get(c, a->shard, &a->chunk_id);
         if (k && k->shard == a->shard)
             chunk_look(c, k);
         /* The client has no other copy to read. It must retry: a syncing member may have the
@@ -129,7 +131,7 @@ void read_done(struct chain *c, const struct chain_action *a, const struct chain
     c->counters.reads_waited++;
 }
 
-void reads_settle(struct chain *c, struct chunk_state *k)
+void reads_settle(struct chain *c, struct chain_chunk *k)
 {
     LIST_EACH_OF(struct read, r, &k->reads, node) {
         if (!is_acknowledged(k, r->version))
@@ -140,9 +142,9 @@ void reads_settle(struct chain *c, struct chunk_state *k)
     }
 }
 
-void reads_fail(struct chain *c, struct chunk_state *k, int status)
+void reads_fail(struct chain *c, struct chain_chunk *k, int status)
 {
-    LIST_EACH_OF(struct op, op, &k->parked, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->parked, node) {
         CHECK(c->read_count > 0);
         c->read_count--;
         op->version = (struct chunk_version){0};

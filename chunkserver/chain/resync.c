@@ -72,7 +72,7 @@ static void job_reset(struct chain *c, struct resync *job)
     job->walked = job->started = job->sealed = false;
     job->shard->members[job->member].is_awaited = false;
     LIST_EACH(node, &job->shard->chunks) {
-        CONTAINER_OF(node, struct chunk_state, shard_node)->mirrored &=
+        CONTAINER_OF(node, struct chain_chunk, shard_node)->mirrored &=
             (uint16_t)~member_bit(job->member);
     }
 }
@@ -87,7 +87,7 @@ void resync_restart(struct chain *c, struct resync *job)
     c->counters.resync_restarts++;
 }
 
-void resync_stop_jobs(struct chain *c, struct shard *s)
+void resync_stop_jobs(struct chain *c, struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
@@ -101,7 +101,7 @@ void resync_stop_jobs(struct chain *c, struct shard *s)
     }
 }
 
-void resync_start_jobs(struct chain *c, struct shard *s)
+void resync_start_jobs(struct chain *c, struct chain_shard *s)
 {
     if (!shard_is_last(s) || s->proof.waits)
         return;
@@ -125,7 +125,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
 {
     if (!resync_is_active(job))
         return;
-    struct chunk_state *k = chunk_find(c, job->shard->copies, id);
+    struct chain_chunk *k = chunk_find(c, job->shard->copies, id);
     if (job->state == RESYNC_REPORTED) {
         member_accuse(c, job->shard, job->member, -ERR_STALE);
         return;
@@ -155,9 +155,9 @@ static bool walk_may_miss(const struct resync *job, const struct chunk_id *id)
     return job->window_end || chunk_id_compare(id, &job->window) <= 0;
 }
 
-void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, bool creates)
+void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op *op, bool creates)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     LIST_EACH(node, &k->copies) {
         copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
     }
@@ -173,9 +173,9 @@ void resync_touch(struct chain *c, struct chunk_state *k, const struct op *op, b
     }
 }
 
-void resync_touch_deleted(struct chain *c, struct chunk_state *k)
+void resync_touch_deleted(struct chain *c, struct chain_chunk *k)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     LIST_EACH(node, &k->copies) {
         copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
     }
@@ -190,7 +190,7 @@ void resync_touch_deleted(struct chain *c, struct chunk_state *k)
  * list. */
 static void redo_busy_chunks(struct chain *c, struct resync *job)
 {
-    LIST_EACH_OF(struct chunk_state, k, &job->shard->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &job->shard->chunks, shard_node) {
         if (!chunk_is_idle(k) && !(k->mirrored & member_bit(job->member)))
             resync_redo(c, job, &k->id, 0);
         if (job->state != RESYNC_LISTING)
@@ -326,7 +326,7 @@ static bool redo_next(struct chain *c, struct resync *job, struct chunk_id *ret_
 
 static void mirror_covered(struct resync *job)
 {
-    LIST_EACH_OF(struct chunk_state, k, &job->shard->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &job->shard->chunks, shard_node) {
         if (resync_covers(job, &k->id))
             k->mirrored |= member_bit(job->member);
     }
@@ -335,7 +335,7 @@ static void mirror_covered(struct resync *job)
 static void seal(struct chain *c, struct resync *job)
 {
     job->state = RESYNC_SEALING;
-    struct member *m = &job->shard->members[job->member];
+    struct chain_peer *m = &job->shard->members[job->member];
     m->is_awaited = true;
     m->progress_ms = c->now_ms;
     /* Pending ops that a copy has carried over were never forwarded. Now they need an ack. */
@@ -434,7 +434,7 @@ static bool list_take(struct chain_inventory *to, uint32_t *ret_count, const str
 
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct shard *s = a->shard;
+    struct chain_shard *s = a->shard;
     if (a->epoch != s->epoch || a->member >= s->member_count)
         return;
     struct resync *job = s->members[a->member].job;
@@ -468,19 +468,19 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
     resync_run(c, job);
 }
 
-void resync_tick(struct chain *c, struct shard *s)
+void resync_tick(struct chain *c, struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
         if (!job)
             continue;
-        copies_tick(c, job);
+        resync_copies_tick(c, job);
         if (job->state == RESYNC_WAITING || job->state == RESYNC_COPYING)
             resync_run(c, job);
     }
 }
 
-void resync_go_on(struct chain *c, struct shard *s)
+void resync_go_on(struct chain *c, struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job)

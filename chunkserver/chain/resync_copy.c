@@ -49,7 +49,7 @@ static void mark_truncated(struct chunk_copy *copy, uint32_t block)
         copy->truncated_block = block;
 }
 
-void copy_mark(struct chunk_copy *copy, const struct op *op)
+void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
 {
     if (copy->state == COPY_LOADING || copy->state == COPY_HEALING)
         return; /* its CRCs are read later */
@@ -83,7 +83,7 @@ static void unlock(struct chunk_copy *copy)
 void copy_destroy(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
-    struct chunk_state *k = copy->chunk;
+    struct chain_chunk *k = copy->chunk;
     unlock(copy);
     k->late_sends += copy->inflight;
     c->pace.giving_way -= copy->giving_way; /* a silent target must not block other copies */
@@ -117,7 +117,7 @@ bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, 
      * way, clients must not wait for more than one run. */
     uint32_t blocks_max =
         resync_gives_way(c, job) ? c->options.resync_run_blocks : c->options.resync_lock_blocks;
-    struct chunk_state *k = chunk_get(c, job->shard, id);
+    struct chain_chunk *k = chain_chunk_get(c, job->shard, id);
     if (k && k->late_sends > 0)
         return false; /* they would destroy what is sent now */
     if (!k)
@@ -140,7 +140,7 @@ bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, 
 static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
                                     enum chain_work_kind kind, unsigned step)
 {
-    struct shard *s = copy->job->shard;
+    struct chain_shard *s = copy->job->shard;
     struct chain_action *a = action_create(c, ACTION_COPY, s, copy->chunk);
     a->serial = copy->serial;
     a->member = copy->job->member;
@@ -218,7 +218,7 @@ static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
 
 static void finish(struct chain *c, struct chunk_copy *copy)
 {
-    struct chunk_state *k = copy->chunk;
+    struct chain_chunk *k = copy->chunk;
     copy->state = COPY_FINISHING;
     struct chain_work *w = copy_call(c, copy, CHAIN_WORK_RESYNC_FINISH, STEP_FINISH);
     copy->inflight++;
@@ -251,7 +251,7 @@ static void send_whole(struct chain *c, struct chunk_copy *copy)
 
 static void run_blocks(struct chain *c, struct chunk_copy *copy)
 {
-    struct chunk_state *k = copy->chunk;
+    struct chain_chunk *k = copy->chunk;
     uint32_t lock_blocks = c->options.resync_lock_blocks;
     if (!k->exists) {
         memset(copy->dirty, 0, sizeof copy->dirty);
@@ -309,9 +309,9 @@ static void heal(struct chain *c, struct chunk_copy *copy)
     w->length = CHUNK_SIZE;
 }
 
-void copy_run(struct chain *c, struct chunk_copy *copy)
+void resync_copy_run(struct chain *c, struct chunk_copy *copy)
 {
-    struct chunk_state *k = copy->chunk;
+    struct chain_chunk *k = copy->chunk;
     if (k->load != CHUNK_READY || k->reload || k->exclusive)
         return;
     switch (copy->state) {
@@ -337,7 +337,7 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
         (void)copy_call(c, copy, CHAIN_WORK_RESYNC_CRCS, STEP_PEER_CRCS);
         /* Accepted but not stored: the CRCs may or may not show it. */
         LIST_EACH(node, &k->pending) {
-            copy_mark(copy, CONTAINER_OF(node, struct op, node));
+            copy_mark(copy, CONTAINER_OF(node, struct chain_op, node));
         }
         break;
     case COPY_COMPARING:
@@ -360,10 +360,10 @@ void copy_run(struct chain *c, struct chunk_copy *copy)
     }
 }
 
-void copies_run(struct chain *c, struct chunk_state *k)
+void copies_run(struct chain *c, struct chain_chunk *k)
 {
     LIST_EACH(node, &k->copies) {
-        copy_run(c, CONTAINER_OF(node, struct chunk_copy, node));
+        resync_copy_run(c, CONTAINER_OF(node, struct chunk_copy, node));
     }
 }
 
@@ -389,7 +389,7 @@ static void crcs_take(struct chunk_copy *copy, bool own, const struct chain_done
 static void copied(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
-    struct chunk_state *k = copy->chunk;
+    struct chain_chunk *k = copy->chunk;
     copy_destroy(c, copy);
     if (!map_get_bytes(&job->redo_map, chunk_key(&k->id)))
         k->mirrored |= member_bit(job->member);
@@ -507,11 +507,11 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
 
 /* Abandons a copy whose lock has delayed requests for too long. The chunk is compared again later,
  * so it does not matter what the target has stored. */
-void copies_tick(struct chain *c, struct resync *job)
+void resync_copies_tick(struct chain *c, struct resync *job)
 {
     for (unsigned i = 0; i < job->copy_count; i++) {
         struct chunk_copy *copy = job->copies[i];
-        struct chunk_state *k = copy->chunk;
+        struct chain_chunk *k = copy->chunk;
         if (!copy->locked || c->now_ms - copy->locked_at_ms < c->options.resync_lock_ms)
             continue;
         if (list_empty(&k->arrivals))

@@ -7,8 +7,8 @@
 /* INSYNC_LEAST: the fewest in-sync members with which a hung disk is reported. */
 enum { INVENTORY_MAX = 1024, INSYNC_LEAST = 2 };
 
-static int source_check(struct chain *c, const struct shard *s, const struct wire_shardref *ref,
-                        uint32_t sender)
+static int source_check(struct chain *c, const struct chain_shard *s,
+                        const struct wire_shardref *ref, uint32_t sender)
 {
     if (!s || ref->epoch > s->epoch) {
         work_refresh(c);
@@ -21,12 +21,12 @@ static int source_check(struct chain *c, const struct shard *s, const struct wir
 
 /* Refuses requests of an abandoned resync. They may arrive after the next one has begun, and would
  * overwrite newer blocks. */
-static int job_check(const struct shard *s, uint64_t job)
+static int job_check(const struct chain_shard *s, uint64_t job)
 {
     return job == s->source_job ? 0 : -ERR_STALE;
 }
 
-static struct chain_work *pass(struct chain *c, struct shard *s, uint64_t request,
+static struct chain_work *pass(struct chain *c, struct chain_shard *s, uint64_t request,
                                enum chain_work_kind kind, bool keep)
 {
     struct chain_action *a = action_create(c, ACTION_PASS, s, NULL);
@@ -40,9 +40,9 @@ static struct chain_work *pass(struct chain *c, struct shard *s, uint64_t reques
 /* True if a change of an earlier source or an abandoned resync is not stored yet. A listing would
  * then show a state that is about to change. Before a resync's first listing, every write counts:
  * it was sent for an earlier resync, and its chunk may have been deleted since. */
-static bool has_leftovers(const struct shard *s, bool is_first)
+static bool has_leftovers(const struct chain_shard *s, bool is_first)
 {
-    LIST_EACH_OF(const struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
         if (k->exclusive || (k->store_busy && (k->reload || is_first)) ||
             (is_first && !list_empty(&k->arrivals)))
             return true;
@@ -59,7 +59,7 @@ static bool store_answers(const struct chain *c)
 static void on_inventory(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_inventory *m = event->u.inventory;
-    struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && m->job < s->source_job)
         error = -ERR_STALE;
@@ -78,7 +78,7 @@ static void on_inventory(struct chain *c, const struct chain_event *event)
 static void on_seal(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_seal *m = event->u.seal;
-    struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error)
         error = job_check(s, m->job);
@@ -94,7 +94,7 @@ static void on_seal(struct chain *c, const struct chain_event *event)
 static void on_repair_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_repair_read *m = event->u.repair_read;
-    struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
     bool member = false;
     for (unsigned i = 0; s && i < s->member_count; i++)
         member = member || s->members[i].target == m->sender;
@@ -113,8 +113,8 @@ static void on_repair_read(struct chain *c, const struct chain_event *event)
 static void on_witness_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_witness_read *m = event->u.witness_read;
-    struct shard *s = shard_find(c, m->shard.copies, m->shard.shard);
-    const struct chunk_state *k = chunk_find(c, m->shard.copies, &m->id);
+    struct chain_shard *s = shard_find(c, m->shard.copies, m->shard.shard);
+    const struct chain_chunk *k = chunk_find(c, m->shard.copies, &m->id);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && k && !chunk_store_is_idle(k))
         error = -ERR_BUSY;
@@ -128,9 +128,9 @@ static void on_witness_read(struct chain *c, const struct chain_event *event)
     w->length = m->length;
 }
 
-static struct op *change_op(struct chain *c, const struct chain_event *event)
+static struct chain_op *change_op(struct chain *c, const struct chain_event *event)
 {
-    struct op *op;
+    struct chain_op *op;
     if (event->kind == CHAIN_EVENT_RESYNC_CRCS) {
         op = op_create(c, OP_RESYNC_CRCS, event);
         op->id = event->u.crcs->id;
@@ -166,7 +166,7 @@ static struct op *change_op(struct chain *c, const struct chain_event *event)
     return op;
 }
 
-static bool change_is_sane(const struct chain *c, const struct op *op)
+static bool change_is_sane(const struct chain *c, const struct chain_op *op)
 {
     if (op->kind == OP_RESYNC_FINISH)
         return op->length <= CHUNK_SIZE && op_has_map_or_none(op) &&
@@ -183,15 +183,15 @@ static bool change_is_sane(const struct chain *c, const struct op *op)
 
 static void on_change(struct chain *c, const struct chain_event *event)
 {
-    struct op *op = change_op(c, event);
-    struct shard *s = shard_find(c, op->copies, op->shard);
+    struct chain_op *op = change_op(c, event);
+    struct chain_shard *s = shard_find(c, op->copies, op->shard);
     struct wire_shardref ref = {op->copies, op->shard, op->epoch};
     int error = source_check(c, s, &ref, op->sender);
     if (!error)
         error = job_check(s, op->job);
     if (!error && !change_is_sane(c, op))
         error = -ERR_INVALID;
-    struct chunk_state *k = error ? NULL : chunk_get(c, s, &op->id);
+    struct chain_chunk *k = error ? NULL : chain_chunk_get(c, s, &op->id);
     if (!error && (!k || k->arrival_count >= c->options.chunk_pending_max))
         error = -ERR_BUSY;
     if (error) {

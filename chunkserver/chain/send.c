@@ -10,7 +10,7 @@
 
 enum { GAPS_MAX = 3, REPORT_REPEAT = 5 };
 
-bool op_remote_is_done(const struct shard *s, const struct op *op)
+bool op_remote_is_done(const struct chain_shard *s, const struct chain_op *op)
 {
     if (!shard_is_insync(s))
         return true;
@@ -24,10 +24,10 @@ bool op_remote_is_done(const struct shard *s, const struct op *op)
 }
 
 /* Forwards the op to member `i`. A member that is held off gets it later, from hold_off_lift. */
-static void send_to(struct chain *c, struct chunk_state *k, struct op *op, unsigned i)
+static void send_to(struct chain *c, struct chain_chunk *k, struct chain_op *op, unsigned i)
 {
-    struct shard *s = k->shard;
-    struct member *m = &s->members[i];
+    struct chain_shard *s = k->shard;
+    struct chain_peer *m = &s->members[i];
     if (m->held_off)
         return;
     struct chain_action *a = action_create(c, ACTION_FORWARD, s, k);
@@ -44,9 +44,9 @@ static void send_to(struct chain *c, struct chunk_state *k, struct op *op, unsig
     w->target = m->target;
 }
 
-void op_forward(struct chain *c, struct chunk_state *k, struct op *op)
+void op_forward(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
-    struct shard *s = k->shard;
+    struct chain_shard *s = k->shard;
     if (!shard_is_insync(s))
         return;
     unsigned next = (unsigned)s->self + 1;
@@ -59,12 +59,12 @@ void op_forward(struct chain *c, struct chunk_state *k, struct op *op)
             send_to(c, k, op, i);
 }
 
-void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member)
+void chunk_resend(struct chain *c, struct chain_chunk *k, unsigned member)
 {
     struct list *lists[] = {&k->pending, &k->syncs};
     k->attempt++;
     for (unsigned i = 0; i < 2; i++)
-        LIST_EACH_OF(struct op, op, lists[i], node) {
+        LIST_EACH_OF(struct chain_op, op, lists[i], node) {
             if (op->acked & member_bit(member))
                 continue;
             c->counters.resends++;
@@ -72,22 +72,22 @@ void chunk_resend(struct chain *c, struct chunk_state *k, unsigned member)
         }
 }
 
-void shard_resend(struct chain *c, struct shard *s, unsigned member)
+void shard_resend(struct chain *c, struct chain_shard *s, unsigned member)
 {
-    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         if (!list_empty(&k->pending) || !list_empty(&k->syncs))
             chunk_resend(c, k, member);
     }
 }
 
-void member_hold_off(struct chain *c, struct shard *s, unsigned member)
+void member_hold_off(struct chain *c, struct chain_shard *s, unsigned member)
 {
-    struct member *m = &s->members[member];
+    struct chain_peer *m = &s->members[member];
     m->held_off = true;
     m->retry_at_ms = c->now_ms + c->options.retry_ms;
 }
 
-static void report_emit(struct chain *c, struct shard *s, struct member *m,
+static void report_emit(struct chain *c, struct chain_shard *s, struct chain_peer *m,
                         enum shard_report_kind kind)
 {
     struct chain_work *w = work_add(c, CHAIN_WORK_REPORT, s);
@@ -101,9 +101,10 @@ static void report_emit(struct chain *c, struct shard *s, struct member *m,
  * acknowledged writes. The leader may also ignore an accusation of a syncing member. So an
  * accusation is sent once, and SYNCED is repeated: a new epoch comes either way. In that epoch the
  * member can be accused again. */
-void member_report(struct chain *c, struct shard *s, unsigned member, enum shard_report_kind kind)
+void member_report(struct chain *c, struct chain_shard *s, unsigned member,
+                   enum shard_report_kind kind)
 {
-    struct member *m = &s->members[member];
+    struct chain_peer *m = &s->members[member];
     if (m->report == REPORT_SYNCED && kind != REPORT_SYNCED) {
         if (!m->accused)
             report_emit(c, s, m, kind);
@@ -116,7 +117,7 @@ void member_report(struct chain *c, struct shard *s, unsigned member, enum shard
     report_emit(c, s, m, kind);
 }
 
-void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause)
+void member_accuse(struct chain *c, struct chain_shard *s, unsigned member, int cause)
 {
     if (s->members[member].report != REPORT_OUT_OF_SYNC)
         s->members[member].cause = cause;
@@ -126,11 +127,11 @@ void member_accuse(struct chain *c, struct shard *s, unsigned member, int cause)
 /* Records the member's ack. The ack of a sync covers only that sync. */
 static void on_ack(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct chunk_state *k = a->chunk;
+    struct chain_chunk *k = a->chunk;
     uint16_t bit = member_bit(a->member);
     a->shard->members[a->member].progress_ms = c->now_ms;
     k->gap_count = 0;
-    LIST_EACH_OF(struct op, op, &k->syncs, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->syncs, node) {
         if (op->serial == a->serial) {
             op->acked |= bit;
             return;
@@ -138,10 +139,10 @@ static void on_ack(struct chain *c, const struct chain_action *a, const struct c
     }
     bool found = false;
     LIST_EACH(pending, &k->pending) {
-        found = found || CONTAINER_OF(pending, struct op, node)->serial == a->serial;
+        found = found || CONTAINER_OF(pending, struct chain_op, node)->serial == a->serial;
     }
     /* The member applies changes in order, so this ack covers all earlier ones. */
-    LIST_EACH_OF(struct op, op, &k->pending, node) {
+    LIST_EACH_OF(struct chain_op, op, &k->pending, node) {
         if (!found)
             break;
         op->acked |= bit;
@@ -189,7 +190,7 @@ static bool is_gap(int status)
  * reports the member. Ignores gaps from before the last resend. */
 static void on_gap(struct chain *c, const struct chain_action *a, int status)
 {
-    struct chunk_state *k = a->chunk;
+    struct chain_chunk *k = a->chunk;
     if (a->chunk_attempt != k->attempt)
         return;
     if (++k->gap_count > GAPS_MAX)
@@ -201,7 +202,7 @@ static void on_gap(struct chain *c, const struct chain_action *a, int status)
 /* A forward has failed to a member that is in sync, or reported SYNCED. */
 static void on_successor_error(struct chain *c, const struct chain_action *a, int status)
 {
-    struct member *m = &a->shard->members[a->member];
+    struct chain_peer *m = &a->shard->members[a->member];
     if (a->attempt != m->attempt || status == -ERR_CANCELLED)
         return;
     /* ERR_LIMIT: the send queue is full, or the member lacks a resource for a moment. If the
@@ -221,7 +222,7 @@ static void on_successor_error(struct chain *c, const struct chain_action *a, in
 
 void forward_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    struct shard *s = a->shard;
+    struct chain_shard *s = a->shard;
     if (a->epoch != s->epoch || !shard_is_insync(s))
         return;
     struct resync *job = s->members[a->member].job;
@@ -242,7 +243,7 @@ void forward_done(struct chain *c, const struct chain_action *a, const struct ch
 }
 
 /* True if this target needs the member's ack before it acknowledges an op. */
-static bool waits_for(const struct shard *s, unsigned member)
+static bool waits_for(const struct chain_shard *s, unsigned member)
 {
     unsigned next = (unsigned)s->self + 1;
     if (next < s->insync_count)
@@ -250,15 +251,15 @@ static bool waits_for(const struct shard *s, unsigned member)
     return s->members[member].is_awaited;
 }
 
-static bool has_unacked(const struct shard *s, unsigned member)
+static bool has_unacked(const struct chain_shard *s, unsigned member)
 {
-    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         LIST_EACH(pending, &k->pending) {
-            if (!(CONTAINER_OF(pending, struct op, node)->acked & member_bit(member)))
+            if (!(CONTAINER_OF(pending, struct chain_op, node)->acked & member_bit(member)))
                 return true;
         }
         LIST_EACH(sync, &k->syncs) {
-            if (!(CONTAINER_OF(sync, struct op, node)->acked & member_bit(member)))
+            if (!(CONTAINER_OF(sync, struct chain_op, node)->acked & member_bit(member)))
                 return true;
         }
     }
@@ -268,9 +269,9 @@ static bool has_unacked(const struct shard *s, unsigned member)
 /* Reports a member that has owed an ack for too long. The limit grows with the rest of the chain,
  * so that the member nearest the fault reports first. Time does not count while the chain holds
  * back its acks on purpose. */
-static void progress_check(struct chain *c, struct shard *s, unsigned member)
+static void progress_check(struct chain *c, struct chain_shard *s, unsigned member)
 {
-    struct member *m = &s->members[member];
+    struct chain_peer *m = &s->members[member];
     if (s->fenced || s->proof.has_complete || s->pending_count == 0) {
         m->progress_ms = c->now_ms;
         return;
@@ -286,19 +287,19 @@ static void progress_check(struct chain *c, struct shard *s, unsigned member)
 }
 
 /* Ends a hold-off and resends. Errors of earlier forwards are ignored from now on. */
-static void hold_off_lift(struct chain *c, struct shard *s, unsigned member)
+static void hold_off_lift(struct chain *c, struct chain_shard *s, unsigned member)
 {
-    struct member *m = &s->members[member];
+    struct chain_peer *m = &s->members[member];
     m->held_off = false;
     m->attempt++;
     if (waits_for(s, member))
         shard_resend(c, s, member);
 }
 
-void members_tick(struct chain *c, struct shard *s)
+void members_tick(struct chain *c, struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++) {
-        struct member *m = &s->members[i];
+        struct chain_peer *m = &s->members[i];
         if (m->report && c->now_ms >= m->report_at_ms)
             report_emit(c, s, m, (enum shard_report_kind)m->report);
         if (!shard_is_insync(s))
@@ -317,7 +318,7 @@ void members_tick(struct chain *c, struct shard *s)
 void members_link_up(struct chain *c, uint32_t target)
 {
     MAP_EACH(e, &c->shards) {
-        struct shard *s = e->value;
+        struct chain_shard *s = e->value;
         for (unsigned i = 0; i < s->member_count; i++)
             if (s->members[i].target == target && s->members[i].held_off && shard_is_insync(s))
                 hold_off_lift(c, s, i);

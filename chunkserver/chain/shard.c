@@ -12,7 +12,7 @@ static uint64_t shard_key(uint8_t copies, uint32_t number)
     return (uint64_t)copies << 32 | number;
 }
 
-void shard_wake(struct chain *c, struct shard *s)
+void shard_wake(struct chain *c, struct chain_shard *s)
 {
     if (!list_empty(&s->awake_node))
         return;
@@ -21,10 +21,10 @@ void shard_wake(struct chain *c, struct shard *s)
         s->members[i].progress_ms = c->now_ms;
 }
 
-bool shard_is_quiet(const struct shard *s)
+bool shard_is_quiet(const struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++) {
-        const struct member *m = &s->members[i];
+        const struct chain_peer *m = &s->members[i];
         if (m->report || m->held_off || (m->job && list_empty(&m->job->queue_node)))
             return false;
     }
@@ -32,40 +32,40 @@ bool shard_is_quiet(const struct shard *s)
            s->pending_count == 0 && s->watch.count == 0;
 }
 
-struct shard *shard_find(struct chain *c, uint8_t copies, uint32_t number)
+struct chain_shard *shard_find(struct chain *c, uint8_t copies, uint32_t number)
 {
-    struct shard *s = map_get(&c->shards, shard_key(copies, number));
+    struct chain_shard *s = map_get(&c->shards, shard_key(copies, number));
     if (s)
         shard_wake(c, s);
     return s;
 }
 
-bool shard_is_insync(const struct shard *s)
+bool shard_is_insync(const struct chain_shard *s)
 {
     return s->self >= 0 && (unsigned)s->self < s->insync_count;
 }
 
-bool shard_is_leaving(const struct shard *s)
+bool shard_is_leaving(const struct chain_shard *s)
 {
     return s->self >= 0 && s->members[s->self].state == SLOT_LEAVING;
 }
 
-bool shard_is_last(const struct shard *s)
+bool shard_is_last(const struct chain_shard *s)
 {
     return shard_is_insync(s) && (unsigned)s->self + 1 == s->insync_count;
 }
 
-bool shard_is_syncing(const struct shard *s)
+bool shard_is_syncing(const struct chain_shard *s)
 {
     return s->self >= 0 && (unsigned)s->self >= s->insync_count;
 }
 
-bool shard_lacks_copies(const struct shard *s)
+bool shard_lacks_copies(const struct chain_shard *s)
 {
     return s->insync_count < s->copies;
 }
 
-uint32_t shard_predecessor(const struct shard *s)
+uint32_t shard_predecessor(const struct chain_shard *s)
 {
     if (s->self < 0 || s->self == 0)
         return 0;
@@ -75,13 +75,13 @@ uint32_t shard_predecessor(const struct shard *s)
     return s->insync_count ? s->members[s->insync_count - 1].target : 0;
 }
 
-void shard_free(struct chain *c, struct shard *s)
+void shard_free(struct chain *c, struct chain_shard *s)
 {
     resync_stop_jobs(c, s);
     LIST_EACH(held, &s->held) {
-        op_destroy(c, CONTAINER_OF(held, struct op, node));
+        op_destroy(c, CONTAINER_OF(held, struct chain_op, node));
     }
-    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         chunk_fail_arrivals(c, k, -ERR_CLOSED);
         chunk_fail_pending(c, k, -ERR_CLOSED);
         reads_fail(c, k, -ERR_CLOSED);
@@ -93,9 +93,9 @@ void shard_free(struct chain *c, struct shard *s)
     free(s);
 }
 
-static struct shard *shard_create(struct chain *c, const struct chain_shard_view *view)
+static struct chain_shard *shard_create(struct chain *c, const struct chain_shard_view *view)
 {
-    struct shard *s = xcalloc(1, sizeof *s);
+    struct chain_shard *s = xcalloc(1, sizeof *s);
     s->copies = view->copies;
     s->number = view->shard;
     s->self = -1;
@@ -109,10 +109,10 @@ static struct shard *shard_create(struct chain *c, const struct chain_shard_view
 
 /* Fails the shard's pending requests and distrusts its chunk states. The remembered operation ids
  * go, too: they may not be in the history that the shard continues with. */
-void shard_lose_place(struct chain *c, struct shard *s)
+void shard_lose_place(struct chain *c, struct chain_shard *s)
 {
     resync_stop_jobs(c, s);
-    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         chunk_fail_arrivals(c, k, -ERR_STALE);
         chunk_fail_pending(c, k, -ERR_STALE);
         reads_fail(c, k, -ERR_NOT_SYNCED);
@@ -122,16 +122,16 @@ void shard_lose_place(struct chain *c, struct shard *s)
     }
 }
 
-static void members_set(struct chain *c, struct shard *s, const struct chain_shard_view *view)
+static void members_set(struct chain *c, struct chain_shard *s, const struct chain_shard_view *view)
 {
     s->self = -1;
     s->insync_count = 0;
     s->member_count = view->member_count;
     for (unsigned i = 0; i < view->member_count; i++) {
-        s->members[i] = (struct member){.target = view->members[i].target,
-                                        .state = view->members[i].state,
-                                        .is_witness = view->members[i].is_witness,
-                                        .progress_ms = c->now_ms};
+        s->members[i] = (struct chain_peer){.target = view->members[i].target,
+                                            .state = view->members[i].state,
+                                            .is_witness = view->members[i].is_witness,
+                                            .progress_ms = c->now_ms};
         if (s->members[i].target == c->options.target)
             s->self = (int)i;
         if (s->members[i].state != SLOT_SYNCING)
@@ -140,16 +140,16 @@ static void members_set(struct chain *c, struct shard *s, const struct chain_sha
 }
 
 /* Sends the pending operations down the new chain. Acks of the old chain no longer count. */
-static void shard_continue(struct chain *c, struct shard *s)
+static void shard_continue(struct chain *c, struct chain_shard *s)
 {
-    LIST_EACH_OF(struct chunk_state, k, &s->chunks, shard_node) {
+    LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         k->mirrored = 0;
         k->gap_count = 0;
         LIST_EACH(pending, &k->pending) {
-            CONTAINER_OF(pending, struct op, node)->acked = 0;
+            CONTAINER_OF(pending, struct chain_op, node)->acked = 0;
         }
         LIST_EACH(sync, &k->syncs) {
-            CONTAINER_OF(sync, struct op, node)->acked = 0;
+            CONTAINER_OF(sync, struct chain_op, node)->acked = 0;
         }
     }
     if ((unsigned)s->self + 1 < s->insync_count)
@@ -170,14 +170,14 @@ static bool view_is_sane(const struct chain_shard_view *view)
     return true;
 }
 
-static void shard_run_all(struct chain *c, struct shard *s)
+static void shard_run_all(struct chain *c, struct chain_shard *s)
 {
     LIST_EACH(node, &s->chunks) {
-        chunk_run(c, CONTAINER_OF(node, struct chunk_state, shard_node));
+        chunk_run(c, CONTAINER_OF(node, struct chain_chunk, shard_node));
     }
 }
 
-static void held_replay(struct chain *c, struct shard *s)
+static void held_replay(struct chain *c, struct chain_shard *s)
 {
     struct list take;
     list_init(&take);
@@ -188,13 +188,13 @@ static void held_replay(struct chain *c, struct shard *s)
     }
     LIST_EACH(again, &take) {
         list_remove(again);
-        entry_op(c, CONTAINER_OF(again, struct op, node));
+        entry_op(c, CONTAINER_OF(again, struct chain_op, node));
     }
 }
 
 void shard_set_view(struct chain *c, const struct chain_shard_view *view)
 {
-    struct shard *s = shard_find(c, view->copies, view->shard);
+    struct chain_shard *s = shard_find(c, view->copies, view->shard);
     if (view->incarnation != c->options.incarnation || !view_is_sane(view))
         return;
     if (s && view->epoch <= s->epoch)
@@ -213,7 +213,7 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
         s->fence_until_ms = fence_ms;
     s->fenced = s->fence_until_ms > c->now_ms;
     LIST_EACH(node, &s->chunks) {
-        chunk_fail_arrivals(c, CONTAINER_OF(node, struct chunk_state, shard_node), -ERR_STALE);
+        chunk_fail_arrivals(c, CONTAINER_OF(node, struct chain_chunk, shard_node), -ERR_STALE);
     }
     /* What is in memory was not compared with the witnesses of this view. */
     bool loads_anew = has_waited || s->proof.waits || proof_asks(s);
@@ -228,7 +228,7 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
     held_replay(c, s);
 }
 
-void shard_fence_lift(struct chain *c, struct shard *s)
+void shard_fence_lift(struct chain *c, struct chain_shard *s)
 {
     if (!s->fenced || c->now_ms < s->fence_until_ms)
         return;
@@ -236,14 +236,14 @@ void shard_fence_lift(struct chain *c, struct shard *s)
     shard_run_all(c, s);
 }
 
-void shard_tick(struct chain *c, struct shard *s)
+void shard_tick(struct chain *c, struct chain_shard *s)
 {
     shard_fence_lift(c, s);
     if (s->store_retry) {
         s->store_retry = false;
         shard_run_all(c, s);
     }
-    LIST_EACH_OF(struct op, op, &s->held, node) {
+    LIST_EACH_OF(struct chain_op, op, &s->held, node) {
         if (op->held_until_ms > c->now_ms)
             break;
         op_answer(c, op, -ERR_STALE);

@@ -231,7 +231,7 @@ static void note_entry(struct store *s, struct chunk *c, bool for_index)
     if (c->entry_present)
         sizes_add(s, &c->entry);
     if (for_index)
-        changes_note(&s->cache.changes, &c->entry, c->entry_present);
+        store_changes_note(&s->cache.changes, &c->entry, c->entry_present);
 }
 
 void chunk_publish(struct store *s, struct chunk *c, bool changed)

@@ -25,13 +25,13 @@ struct shard_changes {
     uint32_t count;
 };
 
-void changes_init(struct changes *m)
+void changes_init(struct store_changes *m)
 {
     map_init(&m->by_id, random_u64());
     map_init(&m->by_shard, random_u64());
 }
 
-void changes_release(struct changes *m)
+void changes_release(struct store_changes *m)
 {
     MAP_EACH(e, &m->by_id)
         free(e->value);
@@ -53,7 +53,7 @@ static uint64_t shard_key(uint8_t copies, uint32_t shard)
 
 /* ---- all of these under cache.lock ---- */
 
-static void join_shard(struct changes *m, struct change *c)
+static void join_shard(struct store_changes *m, struct change *c)
 {
     uint64_t key = shard_key(c->it.entry.copies, c->it.entry.shard);
     struct shard_changes *of = map_get(&m->by_shard, key);
@@ -66,7 +66,7 @@ static void join_shard(struct changes *m, struct change *c)
     of->count++;
 }
 
-static void leave_shard(struct changes *m, struct change *c)
+static void leave_shard(struct store_changes *m, struct change *c)
 {
     uint64_t key = shard_key(c->it.entry.copies, c->it.entry.shard);
     struct shard_changes *of = map_get(&m->by_shard, key);
@@ -76,7 +76,7 @@ static void leave_shard(struct changes *m, struct change *c)
         free(map_remove(&m->by_shard, key));
 }
 
-void changes_note(struct changes *m, const struct store_entry *e, bool present)
+void store_changes_note(struct store_changes *m, const struct store_entry *e, bool present)
 {
     struct change *c = map_get_bytes(&m->by_id, key_of(&e->id));
     bool stays = c && c->it.entry.shard == e->shard && c->it.entry.copies == e->copies;
@@ -93,7 +93,7 @@ void changes_note(struct changes *m, const struct store_entry *e, bool present)
         join_shard(m, c);
 }
 
-const struct index_change *changes_find(const struct changes *m, const struct chunk_id *id)
+const struct index_change *changes_find(const struct store_changes *m, const struct chunk_id *id)
 {
     const struct change *c = map_get_bytes(&m->by_id, key_of(id));
     return c ? &c->it : NULL;
@@ -123,7 +123,7 @@ static struct index_change *copy_all(struct store *s, uint32_t *ret_count)
 /* Drops the committed changes, except for chunks that have changed again meanwhile. */
 static void forget(struct store *s, const struct index_change *told, uint32_t count)
 {
-    struct changes *m = &s->cache.changes;
+    struct store_changes *m = &s->cache.changes;
     lock_mutex(&s->cache.lock);
     for (uint32_t i = 0; i < count; i++) {
         struct change *c = map_get_bytes(&m->by_id, key_of(&told[i].entry.id));

@@ -162,7 +162,7 @@ struct index_change {
     uint64_t number; /* of the change; in memory only */
 };
 
-struct changes {
+struct store_changes {
     struct map by_id, by_shard;
     uint64_t number;
     atomic_uint count; /* may be read without the lock */
@@ -172,7 +172,7 @@ struct cache {
     pthread_mutex_t lock;
     struct map chunks; /* by id */
     struct list idle;
-    struct changes changes; /* which the index does not know yet */
+    struct store_changes changes; /* which the index does not know yet */
     uint32_t count_max;
 };
 
@@ -359,10 +359,10 @@ typedef void index_visit(struct store *s, const struct store_entry *entry);
 int index_each(struct store *s, index_visit *visit);
 
 /* store_changes.c. These two need cache.lock; a result is valid while it is held. */
-void changes_note(struct changes *m, const struct store_entry *e, bool present);
-const struct index_change *changes_find(const struct changes *m, const struct chunk_id *id);
-void changes_init(struct changes *m);
-void changes_release(struct changes *m);
+void store_changes_note(struct store_changes *m, const struct store_entry *e, bool present);
+const struct index_change *changes_find(const struct store_changes *m, const struct chunk_id *id);
+void changes_init(struct store_changes *m);
+void changes_release(struct store_changes *m);
 uint32_t changes_count(struct store *s);
 /* All changes so far are in the index on return. -ERR_NO_SPACE: they stay here. */
 int index_commit(struct store *s);

@@ -190,7 +190,7 @@ static void on_tick(void *arg)
     losses_tick(cs);
     dead_chunks_tick(cs);
     scrub_tick(cs);
-    copy_tasks_tick(cs);
+    copier_tick(cs);
     if (cs->life == LIFE_DRAINING)
         drain_tick(cs);
     loop_timer_start_ms(&cs->tick, TICK_MS);
@@ -327,7 +327,7 @@ static int release(struct chunkserver *cs, bool abandon)
     losses_release(cs);
     dead_chunks_release(cs);
     free(cs->scrub);
-    copy_tasks_release(cs);
+    copier_release(cs);
     driver_release(cs);
     strangers_drop(cs);
     allowlist_release(&cs->allowlist);

@@ -78,7 +78,7 @@ static void copy_free(struct taken_task *c)
  * reports the result and starts other tasks. */
 static void end(struct taken_task *c, int status)
 {
-    struct copy_tasks *all = &c->cs->copy_tasks;
+    struct target_copy_tasks *all = &c->cs->copy_tasks;
     char chunk[CHUNK_ID_TEXT_SIZE];
     all->running -= c->step != COPY_WAITS;
     c->step = COPY_ENDED;
@@ -389,7 +389,7 @@ static bool may_be_lost(const struct taken_task *c)
 /* Starts the task's next action. Must not be called from inside a step of the core. */
 static void go_on(struct taken_task *c)
 {
-    const struct copy_tasks *all = &c->cs->copy_tasks;
+    const struct target_copy_tasks *all = &c->cs->copy_tasks;
     /* Start over only in these steps. No write is in flight then that could land after the new
      * ones. */
     if ((c->step == COPY_READ || c->step == COPY_SYNC) && may_be_lost(c)) {
@@ -417,9 +417,9 @@ static void go_on(struct taken_task *c)
         change_chunk(c, CHANGE_SYNC, ++c->cs->copy_tasks.next_op);
 }
 
-void copy_tasks_tick(struct chunkserver *cs)
+void copier_tick(struct chunkserver *cs)
 {
-    struct copy_tasks *all = &cs->copy_tasks;
+    struct target_copy_tasks *all = &cs->copy_tasks;
     uint64_t now = loop_now_ms();
     if (cs->life != LIFE_SERVING || list_empty(&all->tasks))
         return;
@@ -441,7 +441,7 @@ void copy_tasks_tick(struct chunkserver *cs)
 
 /* ---- the leader ---- */
 
-static struct taken_task *find(const struct copy_tasks *all, uint64_t task)
+static struct taken_task *find(const struct target_copy_tasks *all, uint64_t task)
 {
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->ask.task == task)
@@ -452,7 +452,7 @@ static struct taken_task *find(const struct copy_tasks *all, uint64_t task)
 
 static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
 {
-    struct copy_tasks *all = &cs->copy_tasks;
+    struct target_copy_tasks *all = &cs->copy_tasks;
     struct taken_task *c = xcalloc(1, sizeof *c);
     c->cs = cs;
     c->ask = *ask;
@@ -467,9 +467,9 @@ static void add(struct chunkserver *cs, const struct rec_copy_task *ask)
     all->last = ask->task > all->last ? ask->task : all->last;
 }
 
-void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
+void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
 {
-    struct copy_tasks *all = &cs->copy_tasks;
+    struct target_copy_tasks *all = &cs->copy_tasks;
     struct rec_copy_task ask;
     struct slice at = m->copies.raw;
     if (m->copies.count > COPY_TASKS_TOLD_MAX)
@@ -495,7 +495,7 @@ void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         loop_timer_start_ms(&cs->tick, 1);
 }
 
-uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX])
+uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX])
 {
     uint32_t count = 0;
     LIST_EACH_OF(const struct taken_task, c, &cs->copy_tasks.tasks, node) {
@@ -506,7 +506,7 @@ uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COP
     return count;
 }
 
-void copy_tasks_release(struct chunkserver *cs)
+void copier_release(struct chunkserver *cs)
 {
     LIST_EACH(node, &cs->copy_tasks.tasks)
         copy_free(CONTAINER_OF(node, struct taken_task, node));

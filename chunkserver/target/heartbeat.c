@@ -258,7 +258,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
         stray_heard(cs, m);
         deletes_take(cs, m);
-        copy_tasks_take(cs, m);
+        copier_take(cs, m);
     }
     if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && cs->life == LIFE_SERVING)
         loop_timer_start_ms(&h->timer, m->beat_ms);
@@ -331,7 +331,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                                           .blocks_repaired = store.blocks_repaired},
                               .deleted_batch = cs->deletes.batch_done,
                               .failed = failed,
-                              .copied = {.count = copy_tasks_tell(cs, copied), .items = copied},
+                              .copied = {.count = copier_report(cs, copied), .items = copied},
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
                               .wall_ns = wall_now_ns(),

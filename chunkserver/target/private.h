@@ -153,7 +153,7 @@ struct deletes {
 };
 
 /* The chunks that this target copies for a change of replicas (copy_tasks.c). */
-struct copy_tasks {
+struct target_copy_tasks {
     struct list tasks; /* struct taken_task, in the order of their numbers */
     uint64_t last;     /* highest task number taken; no task up to it is started again */
     uint64_t next_op;
@@ -345,7 +345,7 @@ struct chunkserver {
     struct peers peers;
     struct heartbeat heartbeat;
     struct deletes deletes;
-    struct copy_tasks copy_tasks;
+    struct target_copy_tasks copy_tasks;
     struct table_fetch table_fetch;
     struct kept_table kept_table;
     struct reports reports;
@@ -462,11 +462,11 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 
 enum { COPY_TASKS_TOLD_MAX = 256 }; /* tasks that are taken from one answer */
 /* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
-void copy_tasks_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
+void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 /* Lists the results of ended tasks for a heartbeat. Returns their number. */
-uint32_t copy_tasks_tell(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX]);
-void copy_tasks_tick(struct chunkserver *cs);
-void copy_tasks_release(struct chunkserver *cs);
+uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX]);
+void copier_tick(struct chunkserver *cs);
+void copier_release(struct chunkserver *cs);
 
 /* ---- stray.c ---- */
 

@@ -22,7 +22,7 @@ struct meta_call {
     uint16_t code;
     uint64_t deadline_ms; /* of the enclosing call; 0 = the call has its own */
     struct bytes body;    /* released when the call ends */
-    struct op op;
+    struct client_op op;
     struct loop_timer timer;
     uint64_t session, sequence; /* of the last send */
     uint64_t asked_in;          /* the session when it was started; 0 = there was none */

@@ -12,38 +12,38 @@ enum {
     PAUSE_MAX_MS = 500,
 };
 
-void op_init(struct op *op, bool is_change, uint64_t deadline_ms)
+void op_init(struct client_op *op, bool is_change, uint64_t deadline_ms)
 {
-    *op = (struct op){.state = OP_NEW, .is_change = is_change, .deadline_ms = deadline_ms};
+    *op = (struct client_op){.state = OP_NEW, .is_change = is_change, .deadline_ms = deadline_ms};
 }
 
-static unsigned finish(struct op *op, int status)
+static unsigned finish(struct client_op *op, int status)
 {
     op->state = OP_DONE;
     op->status = status;
     return OP_FINISH;
 }
 
-static unsigned send(struct op *op)
+static unsigned send(struct client_op *op)
 {
     op->state = OP_SENT;
     op->sends++;
     return OP_SEND;
 }
 
-static unsigned stall(struct op *op)
+static unsigned stall(struct client_op *op)
 {
     op->state = OP_STALLED;
     op->wake_at_ms = op->deadline_ms;
     return OP_WAIT;
 }
 
-static unsigned send_or_stall(struct op *op, const struct op_event *ev)
+static unsigned send_or_stall(struct client_op *op, const struct op_event *ev)
 {
     return ev->session_up ? send(op) : stall(op);
 }
 
-static unsigned pause(struct op *op, const struct op_event *ev)
+static unsigned pause(struct client_op *op, const struct op_event *ev)
 {
     op->pause_ms = op->pause_ms == 0 ? PAUSE_FIRST_MS : op->pause_ms * 2;
     if (op->pause_ms > PAUSE_MAX_MS)
@@ -55,7 +55,7 @@ static unsigned pause(struct op *op, const struct op_event *ev)
     return OP_WAIT;
 }
 
-static unsigned on_no_session(struct op *op, const struct op_event *ev)
+static unsigned on_no_session(struct client_op *op, const struct op_event *ev)
 {
     bool surely_not_run = !op->is_change || (op->sends == 1 && ev->sent_once);
     if (!surely_not_run)
@@ -67,7 +67,7 @@ static unsigned on_no_session(struct op *op, const struct op_event *ev)
     return stall(op) | OP_TELL_LOST;
 }
 
-static unsigned on_reply(struct op *op, const struct op_event *ev)
+static unsigned on_reply(struct client_op *op, const struct op_event *ev)
 {
     CHECK(op->state == OP_SENT);
     op->status = ev->status;
@@ -85,7 +85,7 @@ static unsigned on_reply(struct op *op, const struct op_event *ev)
     return finish(op, ev->status);
 }
 
-unsigned op_step(struct op *op, const struct op_event *ev)
+unsigned op_step(struct client_op *op, const struct op_event *ev)
 {
     CHECK(op->state != OP_DONE);
     switch (ev->kind) {

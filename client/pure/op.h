@@ -44,7 +44,7 @@ enum op_todo {
     OP_FINISH = 1u << 3,    /* finish with op->status */
 };
 
-struct op {
+struct client_op {
     enum op_state state;
     bool is_change;
     unsigned sends;
@@ -54,8 +54,8 @@ struct op {
     uint64_t held_until_ms; /* it waits for credit of other clients until then; or 0 */
 };
 
-void op_init(struct op *op, bool is_change, uint64_t deadline_ms);
+void op_init(struct client_op *op, bool is_change, uint64_t deadline_ms);
 /* Handles one event, and returns a set of enum op_todo. Must not be called in OP_DONE. */
-unsigned op_step(struct op *op, const struct op_event *ev);
+unsigned op_step(struct client_op *op, const struct op_event *ev);
 
 #endif

@@ -15,7 +15,7 @@ struct search {
 
 static bool is_open(const struct search *s, uint32_t member)
 {
-    const struct member *m = &s->ring->members[member];
+    const struct ring_member *m = &s->ring->members[member];
     return m->has_points && !ring_is_among(member, s->taken, s->taken_count) &&
            s->pending(s->arg, m->id) != RING_CLOSED;
 }

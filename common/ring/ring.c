@@ -106,7 +106,7 @@ static void number_domains(struct ring *r, const struct ring_target *const *sort
     struct domain *domains = xcalloc((size_t)3 * r->member_count + 1, sizeof *domains);
     struct domain *racks = domains + r->member_count, *hosts = racks + r->member_count;
     for (uint32_t i = 0; i < r->member_count; i++) {
-        struct member *m = &r->members[i];
+        struct ring_member *m = &r->members[i];
         m->zone = number_of(domains, &r->zone_count, 0, sorted[i]->zone);
         m->rack = number_of(racks, &r->rack_count, m->zone, sorted[i]->rack);
         m->host = number_of(hosts, &r->host_count, m->rack, sorted[i]->host);
@@ -152,7 +152,7 @@ struct ring *ring_create(const struct ring_target *targets, unsigned target_coun
     r->member_count = target_count;
     for (uint32_t i = 0; i < target_count; i++) {
         uint32_t weight = sorted[i]->weight;
-        r->members[i] = (struct member){
+        r->members[i] = (struct ring_member){
             .id = sorted[i]->id, .weight = weight, .has_points = points_of(weight) > 0};
         add_points(r, i, &sorted[i]->uuid);
     }

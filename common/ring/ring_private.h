@@ -13,7 +13,7 @@ struct point {
     uint32_t target; /* index into members */
 };
 
-struct member {
+struct ring_member {
     uint32_t id, weight;
     uint32_t host, rack, zone; /* equal numbers = one failure domain */
     bool has_points;
@@ -24,7 +24,7 @@ struct id_member {
 };
 
 struct ring {
-    struct member *members; /* by uuid */
+    struct ring_member *members; /* by uuid */
     unsigned member_count, host_count, rack_count, zone_count;
     struct id_member *by_id; /* ascending */
     struct point *points;

@@ -36,7 +36,7 @@ static void build(struct tree *t, const struct ring *r, uint32_t shard_count)
     t->shard_scaled = (uint64_t)shard_count << SHARE_BITS;
     t->nodes = xcalloc(t->end, sizeof *t->nodes);
     for (uint32_t i = 0; i < r->member_count; i++) {
-        const struct member *m = &r->members[i];
+        const struct ring_member *m = &r->members[i];
         t->nodes[t->zones + m->zone].above = 0;
         t->nodes[t->racks + m->rack].above = t->zones + m->zone;
         t->nodes[t->hosts + m->host].above = t->racks + m->rack;
@@ -49,7 +49,7 @@ static void build(struct tree *t, const struct ring *r, uint32_t shard_count)
 
 enum kind { KIND_ZONE, KIND_RACK, KIND_HOST };
 
-static uint32_t domain_of(const struct member *m, enum kind kind)
+static uint32_t domain_of(const struct ring_member *m, enum kind kind)
 {
     return kind == KIND_ZONE ? m->zone : kind == KIND_RACK ? m->rack : m->host;
 }

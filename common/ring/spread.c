@@ -12,7 +12,7 @@ enum { PAIRS = 128 };
 
 uint64_t ring_nearness(const struct ring *r, uint32_t a, uint32_t b)
 {
-    const struct member *x = &r->members[a], *y = &r->members[b];
+    const struct ring_member *x = &r->members[a], *y = &r->members[b];
     uint64_t nearness = 0;
     if (x->host == y->host)
         nearness += (uint64_t)PAIRS * PAIRS;
@@ -62,7 +62,7 @@ static void count_domains(const struct ring *r, struct placement_spread *spread)
     bool *seen = xcalloc((size_t)3 * r->member_count + 1, sizeof *seen);
     bool *racks = seen + r->member_count, *hosts = racks + r->member_count;
     for (uint32_t i = 0; i < r->member_count; i++) {
-        const struct member *m = &r->members[i];
+        const struct ring_member *m = &r->members[i];
         if (!m->has_points)
             continue;
         spread->zones += !seen[m->zone];
@@ -79,9 +79,9 @@ static void count_shard(const struct ring *r, const uint32_t *members, unsigned 
     bool host = false, rack = false, zone = false;
     uint64_t nearness = 0;
     for (unsigned i = 0; i < count; i++) {
-        const struct member *x = &r->members[members[i]];
+        const struct ring_member *x = &r->members[members[i]];
         for (unsigned j = 0; j < i; j++) {
-            const struct member *y = &r->members[members[j]];
+            const struct ring_member *y = &r->members[members[j]];
             nearness += ring_nearness(r, members[i], members[j]);
             host = host || x->host == y->host;
             rack = rack || x->rack == y->rack;

@@ -40,7 +40,7 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-void copies_less_left(struct run *run, const struct copies_left *done)
+void copies_less_left(struct copies_run *run, const struct copies_left *done)
 {
     struct copies_left *counts[] = {&run->counted, &run->left};
     for (unsigned i = 0; i < 2; i++)
@@ -51,7 +51,7 @@ void copies_less_left(struct run *run, const struct copies_left *done)
 
 /* ---- inodes that change without copying ---- */
 
-static void clear(struct metaserver *m, struct changes *ch)
+static void clear(struct metaserver *m, struct inode_changes *ch)
 {
     for (unsigned i = 0; i < ch->count; i++)
         if (ch->has_ticket[i] && copies_is_of_this_term(m, ch->term))
@@ -61,7 +61,7 @@ static void clear(struct metaserver *m, struct changes *ch)
 
 static void on_changed(struct metaserver *m, void *arg, int status)
 {
-    struct changes *ch = arg;
+    struct inode_changes *ch = arg;
     ch->is_proposed = false;
     if (status == 0)
         copies_less_left(ch->run, &(struct copies_left){.files = ch->files});
@@ -70,7 +70,7 @@ static void on_changed(struct metaserver *m, void *arg, int status)
 
 static void propose_changes(struct metaserver *m)
 {
-    struct changes *ch = &m->copies->changes;
+    struct inode_changes *ch = &m->copies->changes;
     struct bytes body = {0};
     if (ch->count == 0 || ch->is_proposed)
         return;
@@ -83,16 +83,16 @@ static void propose_changes(struct metaserver *m)
 }
 
 /* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
-static bool may_change(const struct copies *c, const struct run *run)
+static bool may_change(const struct copies *c, const struct copies_run *run)
 {
-    const struct changes *ch = &c->changes;
+    const struct inode_changes *ch = &c->changes;
     return !ch->is_proposed &&
            (ch->count == 0 || (ch->run == run && ch->count < COPIES_CHANGES_MAX));
 }
 
-static void add_change(struct metaserver *m, struct run *run, const struct copies_item *item)
+static void add_change(struct metaserver *m, struct copies_run *run, const struct copies_item *item)
 {
-    struct changes *ch = &m->copies->changes;
+    struct inode_changes *ch = &m->copies->changes;
     bool is_file = S_ISREG(item->attr.mode);
     ch->run = run;
     ch->term = m->leader_term;
@@ -105,7 +105,7 @@ static void add_change(struct metaserver *m, struct run *run, const struct copie
 
 /* Starts on an inode that needs the change: adds it to the batch, begins its copy, or lets it wait
  * for its ticket. `f` is NULL if the file is not in hand yet. */
-static void take_item(struct metaserver *m, struct run *run, struct moving *f,
+static void take_item(struct metaserver *m, struct copies_run *run, struct moving *f,
                       const struct copies_item *item)
 {
     struct copies *c = m->copies;
@@ -129,7 +129,7 @@ static void take_item(struct metaserver *m, struct run *run, struct moving *f,
         moving_begin(m, f, item);
 }
 
-static bool has_room(const struct copies *c, const struct run *run)
+static bool has_room(const struct copies *c, const struct copies_run *run)
 {
     return may_change(c, run) && run->copying < FILES_MAX;
 }
@@ -138,7 +138,7 @@ static bool has_room(const struct copies *c, const struct run *run)
 static void try_again(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
-    struct run *run = &c->runs[f->run];
+    struct copies_run *run = &c->runs[f->run];
     struct copies_item item;
     if (!run->is_running || !has_room(c, run))
         return;
@@ -180,7 +180,7 @@ static void tend_files(struct metaserver *m)
     }
 }
 
-static void count(struct metaserver *m, struct run *run, unsigned looks)
+static void count(struct metaserver *m, struct copies_run *run, unsigned looks)
 {
     struct copies_item item;
     if (run->count.is_over)
@@ -200,8 +200,8 @@ static void count(struct metaserver *m, struct run *run, unsigned looks)
 
 /* True if this run has given up this version of the file. Another run's failure does not count,
  * because a server may have returned with the lost bytes since. */
-static bool has_given_up(const struct copies *c, const struct run *run, const struct moving *f,
-                         const struct copies_item *item)
+static bool has_given_up(const struct copies *c, const struct copies_run *run,
+                         const struct moving *f, const struct copies_item *item)
 {
     return f && f->given_up.data_version == item->attr.data_version &&
            (f->given_up.runs & UINT64_C(1) << (run - c->runs)) != 0;
@@ -210,7 +210,7 @@ static bool has_given_up(const struct copies *c, const struct run *run, const st
 /* Starts afresh on a file that is already in hand: another run has given it up or is paused, or
  * this run gave it up and it was written since. `given_up` is kept, so that no run tries it
  * twice. */
-static void take_over(struct metaserver *m, struct run *run, struct moving *f,
+static void take_over(struct metaserver *m, struct copies_run *run, struct moving *f,
                       const struct copies_item *item)
 {
     struct given_up given_up = f->given_up;
@@ -221,7 +221,7 @@ static void take_over(struct metaserver *m, struct run *run, struct moving *f,
         f->given_up = given_up;
 }
 
-static void walk(struct metaserver *m, struct run *run, unsigned looks)
+static void walk(struct metaserver *m, struct copies_run *run, unsigned looks)
 {
     struct copies_item item;
     while (!run->walk.is_over && looks > 0 && has_room(m->copies, run)) {
@@ -245,7 +245,7 @@ static void walk(struct metaserver *m, struct run *run, unsigned looks)
     }
 }
 
-static void begin_walk(struct run *run)
+static void begin_walk(struct copies_run *run)
 {
     struct job_copies wanted = run->walk.wanted;
     copies_walk_begin(&run->walk, &wanted);
@@ -261,11 +261,11 @@ static void begin_walk(struct run *run)
 static void on_job_ended(struct metaserver *m, void *arg, int status)
 {
     (void)m, (void)status; /* refused or lost: the next tick asks again */
-    struct run *run = arg;
+    struct copies_run *run = arg;
     run->is_ending = false;
 }
 
-static void end_job(struct metaserver *m, struct run *run)
+static void end_job(struct metaserver *m, struct copies_run *run)
 {
     struct bytes body = {0};
     const struct job *j = fs_job(m->fs, run->job);
@@ -280,7 +280,7 @@ static void end_job(struct metaserver *m, struct run *run)
     bytes_release(&body);
 }
 
-static void go_on(struct metaserver *m, struct run *run, unsigned looks)
+static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)
 {
     const struct copies *c = m->copies;
     count(m, run, looks); /* first, so that the count stays ahead of the walk */
@@ -297,7 +297,7 @@ static void go_on(struct metaserver *m, struct run *run, unsigned looks)
 
 /* ---- jobs ---- */
 
-static void end_run(struct metaserver *m, struct run *run)
+static void end_run(struct metaserver *m, struct copies_run *run)
 {
     struct copies *c = m->copies;
     unsigned number = (unsigned)(run - c->runs);
@@ -311,21 +311,21 @@ static void end_run(struct metaserver *m, struct run *run)
         clear(m, &c->changes);
     copies_walk_release(&run->walk);
     copies_walk_release(&run->count);
-    *run = (struct run){.job = 0, .is_ending = run->is_ending};
+    *run = (struct copies_run){.job = 0, .is_ending = run->is_ending};
 }
 
-static struct run *run_of(const struct copies *c, uint32_t job)
+static struct copies_run *run_of(const struct copies *c, uint32_t job)
 {
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         if (job != 0 && c->runs[i].job == job)
-            return (struct run *)(uintptr_t)&c->runs[i];
+            return (struct copies_run *)(uintptr_t)&c->runs[i];
     return NULL;
 }
 
 static void begin_run(struct copies *c, const struct job *j)
 {
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        struct run *run = &c->runs[i];
+        struct copies_run *run = &c->runs[i];
         if (run->job != 0 || run->is_ending)
             continue;
         run->job = j->number;
@@ -351,7 +351,7 @@ static void look_at_jobs(struct metaserver *m)
             continue;
         if (!run_of(c, jobs[i].number))
             begin_run(c, &jobs[i]);
-        struct run *run = run_of(c, jobs[i].number);
+        struct copies_run *run = run_of(c, jobs[i].number);
         if (run)
             run->is_running = jobs[i].state == JOB_RUNNING;
         c->running += jobs[i].state == JOB_RUNNING;
@@ -363,7 +363,7 @@ static void look_at_jobs(struct metaserver *m)
 static bool may_begin(struct metaserver *m)
 {
     return space_refusal(m, 0, MSG_meta_set_copies) == 0 &&
-           !sessions_may_write_untold(m, ROOT_INODE);
+           !sessions_may_write_unreported(m, ROOT_INODE);
 }
 
 void copies_hurry(struct copies *c)
@@ -390,7 +390,7 @@ void copies_tick(struct metaserver *m)
     tend_files(m);
     c->turn++;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
-        struct run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
+        struct copies_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
         if (run->job && run->is_running)
             go_on(m, run, LOOKS_MAX / c->running + 1);
         else if (run->job) /* paused: the operator still wants to see what is left */
@@ -425,7 +425,7 @@ void copies_destroy(struct metaserver *m)
 
 void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *ret)
 {
-    const struct run *run = run_of(m->copies, job);
+    const struct copies_run *run = run_of(m->copies, job);
     ret->is_counting = !run || !run->is_counted;
     if (!run)
         return;
@@ -441,7 +441,7 @@ void copies_info(const struct metaserver *m, uint32_t job, struct rec_job_info *
 unsigned copies_blocked(const struct metaserver *m, uint32_t job, struct rec_job_blocked *rows,
                         unsigned count, uint32_t *ret_files)
 {
-    const struct run *run = run_of(m->copies, job);
+    const struct copies_run *run = run_of(m->copies, job);
     uint32_t files[JOB_REASONS_END] = {0};
     for (unsigned i = 0; run && i < MOVING_LISTS; i++)
         LIST_EACH_OF(const struct moving, f, &m->copies->files[i], node) {

@@ -75,7 +75,7 @@ void copies_destroy(struct metaserver *m); /* no proposal may be pending */
 void copies_begin(struct metaserver *m);   /* a new term as leader */
 void copies_tick(struct metaserver *m);
 /* Takes the results of tasks from the heartbeat of a target that is up. */
-void copies_heard(struct metaserver *m, const struct msg_heartbeat *ask);
+void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);
 /* True if a replica job runs, and is not paused. */
 bool copies_are_running(const struct metaserver *m);
 /* Puts the target's unfinished tasks and their rate limit into a heartbeat reply. The reply points

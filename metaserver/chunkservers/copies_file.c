@@ -26,7 +26,7 @@ static void set_state(struct copies *c, struct moving *f, enum moving_state stat
     list_append(&c->files[state == MOVING_COPYING ? MOVING_HUNGRY : MOVING_ALL_ELSE], &f->node);
 }
 
-struct moving *moving_add(struct copies *c, struct run *run, uint64_t inode)
+struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t inode)
 {
     struct moving *f = xcalloc(1, sizeof *f);
     f->run = (unsigned)(run - c->runs);
@@ -216,7 +216,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct copies_it
 static void on_ended(struct metaserver *m, void *arg, int status)
 {
     struct moving *f = arg;
-    struct run *run = &m->copies->runs[f->run];
+    struct copies_run *run = &m->copies->runs[f->run];
     if (!is_answered(m, f))
         return;
     if (status != 0) {
@@ -260,7 +260,7 @@ static uint32_t length_in_file(uint64_t size, uint32_t index)
 static void give_chunks(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
-    const struct run *run = &c->runs[f->run];
+    const struct copies_run *run = &c->runs[f->run];
     const struct job *job = fs_job(m->fs, run->job);
     struct chunk_id id;
     int status = 0;
@@ -309,7 +309,7 @@ static int error_of(uint32_t error)
     return error == ERR_NO_SPACE || error == ERR_LOST_CHUNK ? -(int)error : -ERR_UNAVAILABLE;
 }
 
-void copies_heard(struct metaserver *m, const struct msg_heartbeat *ask)
+void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
 {
     struct copies *c = m->copies;
     struct slice cursor = ask->copied.raw;

@@ -54,8 +54,8 @@ static inline bool moving_is_lost(const struct moving *f)
 enum moving_list { MOVING_ALL_ELSE, MOVING_HUNGRY, MOVING_LOST, MOVING_LISTS };
 
 /* A batch of directories, and of files without chunks. One log entry changes them all. */
-struct changes {
-    struct run *run;
+struct inode_changes {
+    struct copies_run *run;
     uint64_t term;
     unsigned count, files;
     bool is_proposed;
@@ -67,7 +67,7 @@ struct copies_left {
     uint64_t files, chunks, bytes;
 };
 
-struct run {
+struct copies_run {
     uint32_t job; /* 0 = free */
     bool is_running, is_ending;
     struct copies_walk walk;
@@ -86,14 +86,14 @@ struct run {
 
 struct copies {
     struct loop_timer soon;
-    struct run runs[JOBS_RUNNING_MAX];
+    struct copies_run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
     struct map by_inode; /* inode -> struct moving */
     struct list files[MOVING_LISTS];
     uint64_t look_at_lost_ms;
     unsigned waiting; /* files in MOVING_WAITING */
     unsigned lost;    /* files in hand that are given up */
-    struct changes changes;
+    struct inode_changes changes;
     unsigned running; /* jobs that are not paused */
     unsigned turn;    /* rotates the run that goes first, so that none starves */
 };
@@ -101,7 +101,7 @@ struct copies {
 /* ---- copies_file.c ---- */
 
 /* Puts a file into the run's hand, in the state MOVING_WAITING. */
-struct moving *moving_add(struct copies *c, struct run *run, uint64_t inode);
+struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t inode);
 /* Removes a file that is finished or no longer wanted, with its ticket, tasks and unused new
  * chunks. The caller must not use `f` afterwards. */
 void moving_drop(struct metaserver *m, struct moving *f);
@@ -120,6 +120,6 @@ void moving_feed(struct metaserver *m);
 void copies_hurry(struct copies *c);
 bool copies_is_of_this_term(const struct metaserver *m, uint64_t term);
 /* copies.c. Subtracts finished work from the run's counts. */
-void copies_less_left(struct run *run, const struct copies_left *done);
+void copies_less_left(struct copies_run *run, const struct copies_left *done);
 
 #endif

@@ -247,7 +247,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
             returns_heard(m, &ask);
-            copies_heard(m, &ask);
+            copies_on_heartbeat(m, &ask);
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);

@@ -77,7 +77,8 @@ static void chunk_put(struct op *o, struct inode *i, const struct rec_chunk_slot
     i->first_length = slot->length;
 }
 
-void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot, bool may_add)
+void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
+                       bool may_add)
 {
     struct rec_chunk_slot now, old = {0};
     int status = chunk_get(o->view, i, slot->index, &old);
@@ -245,6 +246,6 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     uint32_t left = (uint32_t)blocks_of(size % CHUNK_SIZE);
     if (is_cut && left > 0 && chunk_get(o->view, i, (uint32_t)(size / CHUNK_SIZE), &last) == 0) {
         last.blocks = last.blocks < left ? last.blocks : left;
-        chunk_told(o, i, &last, false);
+        chunk_commit_slot(o, i, &last, false);
     }
 }

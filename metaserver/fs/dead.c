@@ -20,7 +20,7 @@ static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t
 int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t session, bool *ret_dead)
 {
     struct fs_state s;
-    struct window w;
+    struct session_window w;
     struct inode i;
     struct rec_chunk_slot slot;
     int status = inode_get(v, id->inode, &i);

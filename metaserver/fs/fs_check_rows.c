@@ -94,7 +94,7 @@ static int see_client(struct walk *w, struct slice key, struct slice value)
 static int see_answer(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1), sequence = key_u64(key, 9);
-    struct window window;
+    struct session_window window;
     w->counts->answers++;
     if (key.size == 17 &&
         sequence == UINT64_MAX) /* harmless; release 0.3.0 let a client leave it */
@@ -111,7 +111,7 @@ static int see_answer(struct walk *w, struct slice key, struct slice value)
 static int see_window(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
-    struct window window;
+    struct session_window window;
     (void)value;
     if (key.size != 9 || window_get(w->view, key_u64(key, 1), &window) != 0 ||
         window.number >= w->state.inode_next ||

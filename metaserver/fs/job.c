@@ -171,7 +171,7 @@ struct job *job_of(struct fs *fs, uint32_t number)
 
 /* The next number follows from the list, because the newest job is never dropped. Only jobs that
  * ran beside it can end later, and they are fewer than JOBS_ENDED_KEPT. */
-struct job *job_add(struct fs *fs)
+struct job *job_append(struct fs *fs)
 {
     struct job_list *jobs = &fs->jobs;
     CHECK(jobs->count < JOBS_MAX);

@@ -44,12 +44,12 @@ struct lmdb_view {
     struct kv_view view;
     struct lmdb *store;
     MDB_txn *txn;
-    struct pair at; /* for get, put and remove */
+    struct kv_pair at; /* for get, put and remove */
 };
 
 struct lmdb_cursor {
     struct kv_cursor cursor;
-    struct pair at;
+    struct kv_pair at;
 };
 
 /* ---- damage ---- */

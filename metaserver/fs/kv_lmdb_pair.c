@@ -8,14 +8,14 @@
 
 #include "common/base/banned.h"
 
-void pair_close(struct pair *p)
+void pair_close(struct kv_pair *p)
 {
     mdb_cursor_close(p->rows);
     mdb_cursor_close(p->crcs);
-    *p = (struct pair){0};
+    *p = (struct kv_pair){0};
 }
 
-int pair_open(struct pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs)
+int pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs)
 {
     int code = mdb_cursor_open(txn, rows, &p->rows);
     if (code == 0)
@@ -36,7 +36,7 @@ static bool is_row(MDB_val key, MDB_val value, MDB_val crc_key, MDB_val crc)
            checksum_crc32(0, value.mv_data, value.mv_size) == wanted;
 }
 
-int pair_move(struct pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
+int pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
               struct slice *ret_value)
 {
     MDB_val k = val_of(key), crc_key = k, value, crc;
@@ -52,7 +52,7 @@ int pair_move(struct pair *p, struct slice key, MDB_cursor_op how, struct slice 
 }
 
 /* A key is absent only if both trees have the same next one. */
-int pair_find(struct pair *p, struct slice key, struct slice *ret_value)
+int pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value)
 {
     struct slice found, value;
     int code = pair_move(p, key, MDB_SET_RANGE, &found, &value);
@@ -77,7 +77,7 @@ static bool may_be_freed(struct slice value)
 
 /* It looks first, so that LMDB does not work with the size of a damaged row. The caller's bytes may
  * lie in "rows", so that tree changes last. */
-int pair_put(struct pair *p, struct slice key, struct slice value)
+int pair_put(struct kv_pair *p, struct slice key, struct slice value)
 {
     struct slice next, old;
     uint32_t sum = checksum_crc32(0, value.data, value.size);
@@ -93,7 +93,7 @@ int pair_put(struct pair *p, struct slice key, struct slice value)
     return code ? code : mdb_cursor_put(p->rows, &k, &v, flags);
 }
 
-int pair_remove(struct pair *p, struct slice key)
+int pair_remove(struct kv_pair *p, struct slice key)
 {
     struct slice old;
     int code = pair_find(p, key, &old);

@@ -12,18 +12,18 @@
 #include "common/base/slice.h"
 
 /* The same place in both trees. */
-struct pair {
+struct kv_pair {
     MDB_cursor *rows, *crcs;
 };
 
-int pair_open(struct pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs); /* `p` is zeroed */
-void pair_close(struct pair *p); /* before a write transaction ends; also if it is not open */
-int pair_move(struct pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
+int pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs); /* `p` is zeroed */
+void pair_close(struct kv_pair *p); /* before a write transaction ends; also if it is not open */
+int pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
               struct slice *ret_value);
-int pair_find(struct pair *p, struct slice key, struct slice *ret_value);
+int pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value);
 /* After another error than MDB_NOTFOUND the transaction must be aborted. */
-int pair_put(struct pair *p, struct slice key, struct slice value);
-int pair_remove(struct pair *p, struct slice key);
+int pair_put(struct kv_pair *p, struct slice key, struct slice value);
+int pair_remove(struct kv_pair *p, struct slice key);
 
 static inline MDB_val val_of(struct slice s)
 {

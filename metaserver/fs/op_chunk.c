@@ -58,9 +58,9 @@ static void take_slots(struct op *o, struct inode *i, const struct msg_meta_comm
     struct rec_chunk_slot slot;
     struct slice added = m->added.raw, touched = m->touched.raw;
     while (rec_chunk_slot_next(&added, &slot))
-        chunk_told(o, i, &slot, true);
+        chunk_commit_slot(o, i, &slot, true);
     while (rec_chunk_slot_next(&touched, &slot))
-        chunk_told(o, i, &slot, false);
+        chunk_commit_slot(o, i, &slot, false);
 }
 
 int op_meta_commit(struct op *o, const struct msg_meta_commit *m)

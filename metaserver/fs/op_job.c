@@ -141,7 +141,7 @@ int op_job_start(struct op *o, const struct msg_job_start *m)
         return o->check_only ? 0 : reply_start(o, number, false);
     if (status || o->check_only)
         return status;
-    struct job *j = job_add(o->fs);
+    struct job *j = job_append(o->fs);
     wanted.number = j->number;
     wanted.state = JOB_RUNNING;
     wanted.rate_max = m->rate_max;

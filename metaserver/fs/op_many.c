@@ -8,14 +8,14 @@
 
 uint64_t fs_block_of(struct fs_view *v, uint64_t session)
 {
-    struct window w;
+    struct session_window w;
     return window_get(v, session, &w) == 0 ? block_of_inode(w.number) : 0;
 }
 
 int number_use(struct op *o, uint64_t number, uint64_t parent)
 {
     uint64_t session = o->result->session, plain = number_of_inode(number);
-    struct window w;
+    struct session_window w;
     int status = window_get(o->view, session, &w);
     if (status)
         return status;
@@ -37,7 +37,7 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
 int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
 {
     struct fs_state *s = &o->fs->state;
-    struct window w;
+    struct session_window w;
     int status = window_get(o->view, m->caller.session, &w);
     if (status == 0 && s->inode_next >= (uint64_t)1 << (EXPORT_SHIFT - 1))
         status = -ERR_LIMIT;
@@ -117,7 +117,7 @@ static bool ignores_depth(struct op *o)
 
 static void note_progress(struct op *o, uint64_t batch, uint8_t done)
 {
-    struct window w;
+    struct session_window w;
     if (window_get(o->view, o->result->session, &w) != 0)
         return;
     w.batch = batch;
@@ -137,7 +137,7 @@ static int refuse(struct op *o, const struct msg_meta_many *m, int status)
  * time: two would undo each other's progress for ever. */
 int op_meta_many(struct op *o, const struct msg_meta_many *m)
 {
-    struct window w;
+    struct session_window w;
     o->block = window_get(o->view, m->caller.session, &w) == 0 ? block_of_inode(w.number) : 0;
     if (o->block == 0 || m->changes.count > MANY_MAX ||
         (w.batch != 0 && w.batch != m->caller.sequence))

@@ -15,7 +15,7 @@ bool session_exists(struct fs_view *v, uint64_t session)
     return row_get(v, key_of_u64('W', session), &value) == 0;
 }
 
-int window_get(struct fs_view *v, uint64_t session, struct window *ret)
+int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('W', session), &value);
@@ -23,9 +23,9 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret)
         status = -ERR_CORRUPT;
     if (status)
         return status;
-    *ret = (struct window){.lowest = load_u64(value.data),
-                           .number = load_u64(value.data + 8),
-                           .generation = load_u32(value.data + 16)};
+    *ret = (struct session_window){.lowest = load_u64(value.data),
+                                   .number = load_u64(value.data + 8),
+                                   .generation = load_u32(value.data + 16)};
     if (value.size == WINDOW_BATCH_SIZE) {
         ret->batch = load_u64(value.data + 20);
         ret->batch_done = value.data[28];
@@ -33,7 +33,7 @@ int window_get(struct fs_view *v, uint64_t session, struct window *ret)
     return 0;
 }
 
-void window_put(struct fs *fs, uint64_t session, const struct window *w)
+void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 {
     uint8_t row[WINDOW_BATCH_SIZE];
     store_u64(row, w->lowest);
@@ -48,7 +48,7 @@ void window_put(struct fs *fs, uint64_t session, const struct window *w)
 
 int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *ret_answer)
 {
-    struct window w;
+    struct session_window w;
     int status = window_get(v, c->session, &w);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_NO_SESSION : status;
@@ -79,7 +79,7 @@ void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest)
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
                       struct slice body)
 {
-    struct window w;
+    struct session_window w;
     if (window_get(&fs->writer, c->session, &w))
         return;
     if (c->lowest_unanswered > w.lowest) {
@@ -147,7 +147,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     store_u64(id, session);
     row_put(o->fs, key_of_u64('S', session), bytes_slice(&row));
     row_put(o->fs, key_of_uuid('U', &m->client), slice_of(id, sizeof id));
-    window_put(o->fs, session, &(struct window){.lowest = 0});
+    window_put(o->fs, session, &(struct session_window){.lowest = 0});
     bytes_release(&row);
     s->session_count++;
     client_count(o, &m->owner, 1);

@@ -25,7 +25,7 @@
  *   T target               a target of the shard table
  *   U uuid                 u64 session
  *   V row                  a name in the trash: struct trash_row (trash.h)
- *   W session              struct window: u64 lowest, u64 number, u32 generation;
+ *   W session              struct session_window: u64 lowest, u64 number, u32 generation;
  *                          within a batch also u64 its sequence, u8 changes done
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
@@ -346,7 +346,8 @@ int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
  * with `may_add`. Ignores a chunk of another generation. */
-void chunk_told(struct op *o, struct inode *i, const struct rec_chunk_slot *slot, bool may_add);
+void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
+                       bool may_add);
 /* Blocks of 4 KiB up to `size`. */
 uint64_t blocks_of(uint64_t size);
 /* Drops all slots >= first; their chunks become garbage, now or by a sweep. True when there was
@@ -451,7 +452,7 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
                       struct slice body);
 bool session_exists(struct fs_view *v, uint64_t session);
 /* Row W: the part of a session that changes with its requests. */
-struct window {
+struct session_window {
     uint64_t lowest; /* the lowest sequence whose reply the client still awaits */
     /* The last inode number that the client has used of its block, or the one before the first of
      * them; 0 = it has no block. */
@@ -462,8 +463,8 @@ struct window {
     uint64_t batch;
     uint8_t batch_done;
 };
-int window_get(struct fs_view *v, uint64_t session, struct window *ret); /* -ERR_NO_ENTRY */
-void window_put(struct fs *fs, uint64_t session, const struct window *w);
+int window_get(struct fs_view *v, uint64_t session, struct session_window *ret); /* -ERR_NO_ENTRY */
+void window_put(struct fs *fs, uint64_t session, const struct session_window *w);
 void answer_drop(struct op *o, uint64_t session, uint64_t sequence);
 void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowest);
 /* Ends a session, and releases its holds, locks, credit and replies. Some may become leftovers. */
@@ -530,7 +531,7 @@ void job_put(struct fs *fs, const struct job *j);
 bool job_has_target(const struct job *j, uint32_t target);
 struct job *job_of(struct fs *fs, uint32_t number); /* NULL = none */
 /* Appends a job with the next number. The caller has checked that the list has room. */
-struct job *job_add(struct fs *fs);
+struct job *job_append(struct fs *fs);
 /* Ends a job. This may drop an old job and shift the list, so `j` is invalid afterwards. */
 void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_ns);
 

@@ -214,7 +214,7 @@ struct fs_view *meta_view(struct metaserver *m);
 /* Sends this node's state hash to its peers. The leader also compares theirs. */
 void hashes_tick(struct metaserver *m);
 /* Records a peer's state hash. There is no reply. */
-void hashes_on_told(struct metaserver *m, struct rpc_request *take_request);
+void hashes_on_report(struct metaserver *m, struct rpc_request *take_request);
 /* Aborts the process, whose state differs from the others'. The next start rebuilds the state. */
 _Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
 
@@ -279,7 +279,7 @@ void sessions_closed(struct metaserver *m, uint64_t session);
  * FS_HOLDERS_MAX. */
 void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out);
 /* True if a session that may write this file has not told this leader what it has open. */
-bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode);
+bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode);
 /* An inode has become an orphan. The next tick releases the holds of sessions that turn out not to
  * have it open. */
 void sessions_orphaned(struct metaserver *m);
@@ -297,7 +297,7 @@ bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t i
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info);
 /* Fills in the client whose clock is farthest from ours, and the one that others have waited for
  * longest. */
-void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status);
+void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status);
 /* Takes the last figures from a session_close, before it is proposed. */
 void sessions_on_close(struct metaserver *m, struct slice body);
 /* The session's private inodes; NULL if there is no such session. */
@@ -398,7 +398,7 @@ struct space *space_create(struct metaserver *m);
 void space_destroy(struct space *s); /* NULL is allowed */
 void space_tick(struct metaserver *m);
 /* Records a peer's free space and clock. There is no reply. */
-void space_on_told(struct metaserver *m, struct rpc_request *take_request);
+void space_on_report(struct metaserver *m, struct rpc_request *take_request);
 /* Returns 0 if there is space to propose a change with this code, or else -ERR_NO_SPACE. -ERR_BUSY
  * instead for a write-behind batch, and while the leadership goes to a metaserver with free space.
  * `session` asks for the change; 0 = the leader does. */

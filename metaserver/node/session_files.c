@@ -55,7 +55,7 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
     }
 }
 
-bool sessions_may_write_untold(const struct metaserver *m, uint64_t inode)
+bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 {
     MAP_EACH(e, &m->sessions) {
         const struct session_state *s = e->value;

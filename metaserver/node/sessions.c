@@ -53,7 +53,7 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
     session_figures_fill(&s->figures, info);
 }
 
-void sessions_tell_worst(const struct metaserver *m, struct msg_status_r *status)
+void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status)
 {
     MAP_EACH(e, &m->sessions) {
         const struct session_state *s = e->value;

@@ -246,7 +246,7 @@ static struct space_peer *place_of(struct space *s, uint32_t id)
     return oldest;
 }
 
-void space_on_told(struct metaserver *m, struct rpc_request *take_request)
+void space_on_report(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_space said;
     if (decode_meta_space(take_request->body, &said) == 0 &&

@@ -36,7 +36,7 @@ static void tell(struct metaserver *m)
     bytes_release(&body);
 }
 
-void hashes_on_told(struct metaserver *m, struct rpc_request *take_request)
+void hashes_on_report(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_hash said;
     struct hash_heard *place = &m->hashes[0];

@@ -37,7 +37,7 @@ int tickets_take(struct metaserver *m, uint64_t inode)
 {
     struct ticket *t = map_get(&m->tickets, inode);
     int status = t && t->is_wanted ? -ERR_BUSY
-                 : sessions_may_write_untold(m, inode)
+                 : sessions_may_write_unreported(m, inode)
                      ? -ERR_BUSY
                      : claims_reserve(m->claims, inode, loop_now_ms());
     leasing_go_on(m); /* claims_reserve may have queued a recall */

@@ -8,7 +8,7 @@ enum { WORDS_MAX = 8 };
 void fuzz_target(struct slice in)
 {
     char name[] = "cairn-mount", *words[1 + WORDS_MAX + 1] = {name}, flags[OPTIONS_FLAGS_SIZE];
-    struct options options;
+    struct mount_args options;
     struct err_text why = {""};
     int count = 1;
     while (count <= WORDS_MAX && in.size > 0)

@@ -83,7 +83,7 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
 
 /* ---- */
 
-static int run_planned(struct plan *p, const char *cluster, bool mirrors)
+static int run_planned(struct copy_plan *p, const char *cluster, bool mirrors)
 {
     int code = connect_copying(cluster, &p->ends.client);
     if (code != EXIT_GOOD)
@@ -105,9 +105,9 @@ static int run_planned(struct plan *p, const char *cluster, bool mirrors)
 static int run_command(const struct arguments *a, bool mirrors)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
-    struct plan p = {.a = a,
-                     .recursive = mirrors || option_given(a, "recursive"),
-                     .run = {.stream_from = -1, .stream_to = -1}};
+    struct copy_plan p = {.a = a,
+                          .recursive = mirrors || option_given(a, "recursive"),
+                          .run = {.stream_from = -1, .stream_to = -1}};
     bool is_remote = false;
     int code = run_check_limit();
     if (code == EXIT_GOOD)

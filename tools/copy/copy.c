@@ -120,7 +120,7 @@ void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir
     free(path);
 }
 
-void copy_tell(struct bulk_copy *c, const char *what, const struct job *j)
+void copy_tell(struct bulk_copy *c, const char *what, const struct copy_job *j)
 {
     copy_tell_name(c, what, j->from.mode ? j->in->from : j->in->to, j->name);
 }
@@ -150,7 +150,7 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
                   -ERR_STALE_HANDLE);
         return -ERR_STALE_HANDLE;
     }
-    struct job *j = job_new(p, top->from ? top->name : top->target, top->target, &from, &to);
+    struct copy_job *j = job_new(p, top->from ? top->name : top->target, top->target, &from, &to);
     if (top->mark) {
         j->mark = xstrdup(top->mark);
     }
@@ -163,18 +163,19 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
 
 static int compare_sizes(const void *a, const void *b)
 {
-    uint64_t x = (*(struct job *const *)a)->from.size, y = (*(struct job *const *)b)->from.size;
+    uint64_t x = (*(struct copy_job *const *)a)->from.size,
+             y = (*(struct copy_job *const *)b)->from.size;
     return x < y ? -1 : x > y;
 }
 
 /* One at a time, the smallest first. After the first failure the larger files are not tried. */
 void copy_full_again(struct bulk_copy *c)
 {
-    struct job **jobs = calloc(c->full_count + 1, sizeof *jobs);
+    struct copy_job **jobs = calloc(c->full_count + 1, sizeof *jobs);
     unsigned count = 0, i = 0;
     CHECK(jobs);
     while (!list_empty(&c->full)) {
-        jobs[count++] = CONTAINER_OF(c->full.next, struct job, node);
+        jobs[count++] = CONTAINER_OF(c->full.next, struct copy_job, node);
         list_remove(&jobs[count - 1]->node);
     }
     c->full_count = 0;

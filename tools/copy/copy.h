@@ -53,7 +53,7 @@ struct pair {
     size_t pending;         /* unfinished names in it, plus 1 while it is listed */
     char *path;             /* below the top, for patterns; NULL when there are none */
     char *mark;             /* a file in it that says it is not complete; NULL = none */
-    struct job *then;       /* begins when the directory is removed: something takes its place */
+    struct copy_job *then;  /* begins when the directory is removed: something takes its place */
     struct quota_budget *budget; /* over_quota.c; NULL = not known */
     bool is_top;                 /* no directory of the copy itself: only holds its names */
     bool is_new, has_failed, is_changed;
@@ -62,11 +62,11 @@ struct pair {
 };
 
 /* The work on one name: to copy, update or remove it. */
-struct job {
+struct copy_job {
     struct list node;
     struct pair *in;       /* counts it as pending */
     struct entry from, to; /* mode 0: there is none */
-    struct job *then;      /* of a removal: the job that then takes the name */
+    struct copy_job *then; /* of a removal: the job that then takes the name */
     char *mark;            /* of a directory: passed on to its pair */
     bool was_full;         /* there was no space for it once */
     bool is_last_try;      /* if a quota refuses it again, it fails */
@@ -164,16 +164,16 @@ void copy_note(struct bulk_copy *c, const struct dir *dir, const char *name, con
 bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name);
 /* Print `what` and the path, if the run is verbose. */
 void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir, const char *name);
-void copy_tell(struct bulk_copy *c, const char *what, const struct job *j);
+void copy_tell(struct bulk_copy *c, const char *what, const struct copy_job *j);
 
 /* ---- jobs.c ---- */
 /* Creates a job, which `in` counts as pending until job_end. Copies the names and entries. */
-struct job *job_new(struct pair *in, const char *name, const char *target, const struct entry *from,
-                    const struct entry *to);
+struct copy_job *job_new(struct pair *in, const char *name, const char *target,
+                         const struct entry *from, const struct entry *to);
 /* Queues the job, and starts another task if the limit allows. */
-void job_add(struct bulk_copy *c, struct job *take_job);
+void job_add(struct bulk_copy *c, struct copy_job *take_job);
 /* Frees the job, and records its failure if `status` is not 0. That may complete its directory. */
-void job_end(struct bulk_copy *c, struct job *take_job, int status);
+void job_end(struct bulk_copy *c, struct copy_job *take_job, int status);
 /* Lowers p->pending. At 0 it finishes the directory, frees the pair, and leaves its parent. */
 void pair_leave(struct bulk_copy *c, struct pair *p);
 /* Waits while the queue of files is full. */
@@ -183,22 +183,23 @@ void jobs_wait(struct bulk_copy *c);
 
 /* ---- directory.c ---- */
 /* Compares a source name with the target's. Ends the job at once, or queues it. */
-void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job);
+void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job);
 /* Runs the job of a directory: lists both sides, and queues the jobs of its contents. */
-void copy_dir(struct bulk_copy *c, struct job *take_job);
+void copy_dir(struct bulk_copy *c, struct copy_job *take_job);
 /* Removes the mark and sets the directory's attributes, after its contents. */
 void copy_dir_end(struct bulk_copy *c, struct pair *p);
 
 /* ---- file.c ---- */
 /* Runs the job of any name that is not a directory. */
-void copy_name(struct bulk_copy *c, struct job *take_job);
+void copy_name(struct bulk_copy *c, struct copy_job *take_job);
 /* Whether the file at the target may be a copy already, as far as the two entries tell. */
-bool copy_may_keep(const struct job *j);
+bool copy_may_keep(const struct copy_job *j);
 /* Counts the name as copied, and its directory as changed. */
-void copy_name_made(struct bulk_copy *c, struct job *j);
+void copy_name_made(struct bulk_copy *c, struct copy_job *j);
 /* Ends the job, or keeps it for a retry if space or quota was short. With status 0, `made` is the
  * entry at the target. */
-void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry *made, int status);
+void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct entry *made,
+                   int status);
 /* Makes the next temporary name of this run. */
 void copy_temporary(struct bulk_copy *c, char ret_name[TEMPORARY_SIZE]);
 /* True if the error may be transient: another client's write, or a lost session or server. The
@@ -237,7 +238,7 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
 /* ---- settle.c ---- */
 /* Queues a complete file, to be synced and then renamed. Waits while the queue has finished_max
  * files. */
-void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *take_file,
+void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made);
 /* Starts to sync the queue if it is full, if it has waited a second, or if no job runs. */
 void settle_check(struct bulk_copy *c);
@@ -250,17 +251,17 @@ enum link_answer { LINK_COPY, LINK_DONE, LINK_WAITS };
 /* Decides about one name of a file with hard links. LINK_COPY: the caller copies it. LINK_DONE: it
  * is a link to the first copy. LINK_WAITS: that copy is under way; links_end requeues the job. */
 /* A dry run does not call it. */
-enum link_answer links_begin(struct bulk_copy *c, struct job *j);
+enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j);
 /* Records the result of a LINK_COPY, and requeues the jobs that waited for it. */
-void links_end(struct bulk_copy *c, const struct job *j, const struct entry *made, int status);
+void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status);
 /* True if the target name is a hard link to the copy of another source file. The first source file
  * to ask claims the target file. */
-bool links_is_taken(struct bulk_copy *c, const struct job *j);
+bool links_is_taken(struct bulk_copy *c, const struct copy_job *j);
 void links_release(struct bulk_copy *c);
 
 /* ---- over_quota.c ---- */
 /* Takes a job that a quota has refused, unless that was its last try. */
-bool over_quota_add(struct bulk_copy *c, struct job *j);
+bool over_quota_add(struct bulk_copy *c, struct copy_job *j);
 /* Before the victims are counted: finds the quotas of those jobs and of the victims. */
 void over_quota_look(struct bulk_copy *c);
 /* Counts what the removal of a name in this directory would free. */
@@ -275,11 +276,11 @@ void over_quota_release(struct bulk_copy *c);
 /* ---- remove.c ---- */
 /* Records a victim: a target name to remove at the end. `take_then`, or NULL, takes its place. */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
-                  struct job *take_then);
+                  struct copy_job *take_then);
 /* Removes the victims, unless a copy has failed. -ERR_REFUSED: they are too many. */
 int remove_all(struct bulk_copy *c);
 /* Removes one name that is not a directory. */
-void remove_name(struct bulk_copy *c, struct job *take_job);
+void remove_name(struct bulk_copy *c, struct copy_job *take_job);
 /* Finishes the removal of a directory, after the jobs of its contents have ended. */
 void remove_dir_end(struct bulk_copy *c, struct pair *p);
 

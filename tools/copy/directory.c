@@ -15,7 +15,7 @@
 /* Creates a directory with its mark, under a temporary name first. Otherwise a run that dies in
  * between would leave a directory that the next run does not recognize as its copy. The mark is a
  * symbolic link whose text explains it. */
-static int make_marked(struct bulk_copy *c, const struct job *j, struct entry *ret_made)
+static int make_marked(struct bulk_copy *c, const struct copy_job *j, struct entry *ret_made)
 {
     char temporary[TEMPORARY_SIZE];
     const struct slice text = slice_str("this copy is not complete: the same command goes on");
@@ -54,7 +54,7 @@ static int open_for_owner(struct dir *to, const char *name, struct entry *now)
 
 /* Creates the target directory. After a lost session (-ERR_IO) the outcome is unknown, so this
  * looks before it retries. A directory that another process has just created is as good. */
-static int make_dir(struct bulk_copy *c, struct job *j, bool *ret_new)
+static int make_dir(struct bulk_copy *c, struct copy_job *j, bool *ret_new)
 {
     struct dir *to = j->in->to;
     const struct side_ops *ops = to->side->ops;
@@ -72,7 +72,7 @@ static int make_dir(struct bulk_copy *c, struct job *j, bool *ret_new)
     return status;
 }
 
-static int open_target(struct bulk_copy *c, struct job *j, struct pair *p)
+static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *to = j->in->to;
     const struct side_ops *ops = to ? to->side->ops : NULL;
@@ -99,7 +99,7 @@ static int open_target(struct bulk_copy *c, struct job *j, struct pair *p)
     return status == 0 ? ops->enter(to, j->target, &p->now, &p->to) : status;
 }
 
-static int open_both(struct bulk_copy *c, struct job *j, struct pair *p)
+static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *from = j->in->from;
     int status = 0;
@@ -153,7 +153,7 @@ static bool may_replace(const struct entry *from, const struct entry *to)
     return (from->mode & S_IFMT) == (to->mode & S_IFMT) || S_ISREG(to->mode) || S_ISLNK(to->mode);
 }
 
-static void meet_dir(struct bulk_copy *c, struct job *j)
+static void meet_dir(struct bulk_copy *c, struct copy_job *j)
 {
     if (j->to.mode == 0 || S_ISDIR(j->to.mode)) {
         job_add(c, j);
@@ -166,9 +166,9 @@ static void meet_dir(struct bulk_copy *c, struct job *j)
         job_end(c, j, -ERR_NOT_DIR);
 }
 
-void copy_meet(struct bulk_copy *c, struct pair *p, struct job *take_job)
+void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
 {
-    struct job *j = take_job;
+    struct copy_job *j = take_job;
     struct entry *from = &j->from, *to = &j->to;
     if (S_ISDIR(from->mode)) {
         meet_dir(c, j);
@@ -290,9 +290,9 @@ static void go_through(struct bulk_copy *c, struct pair *p)
     names_release(&to);
 }
 
-void copy_dir(struct bulk_copy *c, struct job *take_job)
+void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
 {
-    struct job *j = take_job;
+    struct copy_job *j = take_job;
     struct pair *p = xcalloc(1, sizeof *p);
     *p = (struct pair){.parent = j->in, .like = j->from, .pending = 1, .budget = j->in->budget};
     if (c->options.filter.rule_count || c->options.filter.has_names)

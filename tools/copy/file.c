@@ -19,7 +19,7 @@ void copy_temporary(struct bulk_copy *c, char ret_name[TEMPORARY_SIZE])
     temporary_name(&c->run, c->serial++, ret_name);
 }
 
-void copy_name_made(struct bulk_copy *c, struct job *j)
+void copy_name_made(struct bulk_copy *c, struct copy_job *j)
 {
     j->in->is_changed = true;
     c->counts.copied++;
@@ -27,7 +27,7 @@ void copy_name_made(struct bulk_copy *c, struct job *j)
 }
 
 /* A file that was removed before its turn is no fault of the copy. */
-static bool has_vanished(struct bulk_copy *c, const struct job *j, int status)
+static bool has_vanished(struct bulk_copy *c, const struct copy_job *j, int status)
 {
     struct entry now;
     struct dir *from = j->in->from;
@@ -42,15 +42,16 @@ static bool has_vanished(struct bulk_copy *c, const struct job *j, int status)
 /* True if this failure need not stop the removals of `sync`. Some names fail in every run, and
  * would keep all old names for ever: a name without contents, or a file that is being written and
  * whose earlier version is at the target. */
-static bool is_harmless(const struct job *j, int status)
+static bool is_harmless(const struct copy_job *j, int status)
 {
     bool has_contents = S_ISREG(j->from.mode) || S_ISLNK(j->from.mode);
     return !has_contents || j->has_arrived || (status == COPY_CHANGED && S_ISREG(j->to.mode));
 }
 
-void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry *made, int status)
+void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct entry *made,
+                   int status)
 {
-    struct job *j = take_job;
+    struct copy_job *j = take_job;
     if (j->from.nlink > 1)
         links_end(c, j, made, status);
     if (status == -ERR_QUOTA && over_quota_add(c, j))
@@ -72,13 +73,13 @@ void copy_name_end(struct bulk_copy *c, struct job *take_job, const struct entry
 
 /* ---- what is there already ---- */
 
-bool copy_may_keep(const struct job *j)
+bool copy_may_keep(const struct copy_job *j)
 {
     return entry_same_contents(&j->from, &j->to) &&
            entry_may_stay(&j->from, &j->to, j->in->to->side->who);
 }
 
-static int compare_contents(struct bulk_copy *c, const struct job *j, bool *ret_equal)
+static int compare_contents(struct bulk_copy *c, const struct copy_job *j, bool *ret_equal)
 {
     struct dir *from = j->in->from, *to = j->in->to;
     struct side_file *one, *other;
@@ -98,7 +99,8 @@ static int compare_contents(struct bulk_copy *c, const struct job *j, bool *ret_
 }
 
 /* Whether the name at the target stays, with the attributes of the source. */
-static int keep_old(struct bulk_copy *c, const struct job *j, struct slice text, bool *ret_kept)
+static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice text,
+                    bool *ret_kept)
 {
     struct dir *to = j->in->to;
     struct bytes old = {0};
@@ -176,7 +178,8 @@ int new_file_end(struct new_file *n, const char *name, int status)
 }
 
 /* One attempt to copy a regular file. *ret_taken: settle.c owns the job now. */
-static int copy_once(struct bulk_copy *c, struct job *j, struct entry *ret_made, bool *ret_taken)
+static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_made,
+                     bool *ret_taken)
 {
     struct dir *from_dir = j->in->from, *to = j->in->to;
     struct side_file *from;
@@ -206,7 +209,7 @@ static int copy_once(struct bulk_copy *c, struct job *j, struct entry *ret_made,
 
 /* ---- links, pipes, sockets, devices ---- */
 
-static int make_special(struct bulk_copy *c, const struct job *j, struct slice text,
+static int make_special(struct bulk_copy *c, const struct copy_job *j, struct slice text,
                         struct entry *ret_made)
 {
     char temporary[TEMPORARY_SIZE];
@@ -240,8 +243,8 @@ bool copy_may_pass(int status)
            status == -ERR_IO || status == -ERR_FORGOTTEN || status == -ERR_UNAVAILABLE;
 }
 
-static int copy_new(struct bulk_copy *c, struct job *j, struct slice text, struct entry *ret_made,
-                    bool *ret_taken)
+static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,
+                    struct entry *ret_made, bool *ret_taken)
 {
     bool is_file = S_ISREG(j->from.mode);
     int status =
@@ -252,7 +255,7 @@ static int copy_new(struct bulk_copy *c, struct job *j, struct slice text, struc
     return is_file ? copy_once(c, j, ret_made, ret_taken) : make_special(c, j, text, ret_made);
 }
 
-static void say_dry(struct bulk_copy *c, struct job *j)
+static void say_dry(struct bulk_copy *c, struct copy_job *j)
 {
     if (copy_may_keep(j)) {
         c->counts.unchanged++;
@@ -264,9 +267,9 @@ static void say_dry(struct bulk_copy *c, struct job *j)
     job_end(c, j, 0);
 }
 
-void copy_name(struct bulk_copy *c, struct job *take_job)
+void copy_name(struct bulk_copy *c, struct copy_job *take_job)
 {
-    struct job *j = take_job;
+    struct copy_job *j = take_job;
     struct bytes text = {0};
     struct entry made = j->to;
     bool is_kept = false, is_taken = false;

@@ -12,11 +12,11 @@
 /* Files that wait for their turn: enough for all tasks, and no more of a large tree in memory. */
 enum { WAITING_MAX = 4096 };
 
-struct job *job_new(struct pair *in, const char *name, const char *target, const struct entry *from,
-                    const struct entry *to)
+struct copy_job *job_new(struct pair *in, const char *name, const char *target,
+                         const struct entry *from, const struct entry *to)
 {
     size_t size = strlen(name) + 1, target_size = strcmp(name, target) ? strlen(target) + 1 : 0;
-    struct job *j = xcalloc(1, sizeof *j + size + target_size);
+    struct copy_job *j = xcalloc(1, sizeof *j + size + target_size);
     memcpy(j->name, name, size);
     j->target = target_size ? memcpy(j->name + size, target, target_size) : j->name;
     j->in = in;
@@ -27,21 +27,21 @@ struct job *job_new(struct pair *in, const char *name, const char *target, const
     return j;
 }
 
-static bool is_dir(const struct job *j)
+static bool is_dir(const struct copy_job *j)
 {
     return S_ISDIR(j->from.mode ? j->from.mode : j->to.mode);
 }
 
 /* ---- taking ---- */
 
-static struct job *take_first(struct list *list)
+static struct copy_job *take_first(struct list *list)
 {
-    struct job *j = CONTAINER_OF(list->next, struct job, node);
+    struct copy_job *j = CONTAINER_OF(list->next, struct copy_job, node);
     list_remove(&j->node);
     return j;
 }
 
-static struct job *take_dir(struct bulk_copy *c)
+static struct copy_job *take_dir(struct bulk_copy *c)
 {
     if (list_empty(&c->dirs) || c->dirs_running >= c->dirs_max ||
         (c->files_waiting > WAITING_MAX / 2 && !c->over))
@@ -49,7 +49,7 @@ static struct job *take_dir(struct bulk_copy *c)
     return take_first(&c->dirs);
 }
 
-static struct job *take_file(struct bulk_copy *c)
+static struct copy_job *take_file(struct bulk_copy *c)
 {
     if (list_empty(&c->files))
         return NULL;
@@ -63,7 +63,7 @@ static void work(void *arg)
 {
     struct bulk_copy *c = arg;
     for (;;) {
-        struct job *dir = take_dir(c), *file = dir ? NULL : take_file(c);
+        struct copy_job *dir = take_dir(c), *file = dir ? NULL : take_file(c);
         if (!dir && !file)
             break;
         if (c->over) {
@@ -83,7 +83,7 @@ static void work(void *arg)
         task_wake(c->main);
 }
 
-void job_add(struct bulk_copy *c, struct job *take_job)
+void job_add(struct bulk_copy *c, struct copy_job *take_job)
 {
     if (is_dir(take_job)) { /* depth first, so that few directories are open at once */
         list_prepend(&c->dirs, &take_job->node);
@@ -141,7 +141,7 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
     }
 }
 
-void job_end(struct bulk_copy *c, struct job *take_job, int status)
+void job_end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
     struct pair *in = take_job->in;
     bool is_source = take_job->from.mode != 0;

@@ -55,7 +55,7 @@ static void forget_first(struct group *g)
     g->name = NULL;
 }
 
-static int make_link(struct bulk_copy *c, struct job *j, struct group *g)
+static int make_link(struct bulk_copy *c, struct copy_job *j, struct group *g)
 {
     char temporary[TEMPORARY_SIZE];
     struct dir *to = j->in->to;
@@ -69,7 +69,7 @@ static int make_link(struct bulk_copy *c, struct job *j, struct group *g)
     return status;
 }
 
-enum link_answer links_begin(struct bulk_copy *c, struct job *j)
+enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 {
     struct group *g = group_of(c, &j->from);
     if (g->is_busy) {
@@ -99,7 +99,7 @@ enum link_answer links_begin(struct bulk_copy *c, struct job *j)
     return LINK_COPY;
 }
 
-void links_end(struct bulk_copy *c, const struct job *j, const struct entry *made, int status)
+void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status)
 {
     struct group *g = group_of(c, &j->from);
     g->is_busy = false;
@@ -109,13 +109,13 @@ void links_end(struct bulk_copy *c, const struct job *j, const struct entry *mad
         g->made = *made;
     }
     while (!list_empty(&g->waiting)) {
-        struct job *other = CONTAINER_OF(g->waiting.next, struct job, node);
+        struct copy_job *other = CONTAINER_OF(g->waiting.next, struct copy_job, node);
         list_remove(&other->node);
         job_add(c, other);
     }
 }
 
-bool links_is_taken(struct bulk_copy *c, const struct job *j)
+bool links_is_taken(struct bulk_copy *c, const struct copy_job *j)
 {
     uint64_t key[2];
     if (j->to.nlink <= 1)

@@ -21,7 +21,7 @@ struct quota_budget {
     unsigned failures;
 };
 
-bool over_quota_add(struct bulk_copy *c, struct job *j)
+bool over_quota_add(struct bulk_copy *c, struct copy_job *j)
 {
     if (j->is_last_try || c->over)
         return false;
@@ -29,7 +29,7 @@ bool over_quota_add(struct bulk_copy *c, struct job *j)
     return true;
 }
 
-static uint64_t freed_by(const struct job *j)
+static uint64_t freed_by(const struct copy_job *j)
 {
     return j->to.nlink == 1 ? j->to.size : 0;
 }
@@ -38,7 +38,8 @@ static uint64_t freed_by(const struct job *j)
  * rule (Optimal two- and three-stage production schedules, 1954). */
 static int by_room(const void *left, const void *right)
 {
-    const struct job *a = *(struct job *const *)left, *b = *(struct job *const *)right;
+    const struct copy_job *a = *(struct copy_job *const *)left,
+                          *b = *(struct copy_job *const *)right;
     bool a_grows = a->to.mode == 0 || a->from.size > freed_by(a);
     bool b_grows = b->to.mode == 0 || b->from.size > freed_by(b);
     if (a_grows != b_grows)
@@ -48,22 +49,22 @@ static int by_room(const void *left, const void *right)
 }
 
 /* The caller frees the array, which ends with NULL. */
-static struct job **in_order(struct bulk_copy *c)
+static struct copy_job **in_order(struct bulk_copy *c)
 {
     size_t count = 0;
     for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
         count++;
-    struct job **jobs = xcalloc(count + 1, sizeof(struct job *)), **next = jobs;
+    struct copy_job **jobs = xcalloc(count + 1, sizeof(struct copy_job *)), **next = jobs;
     for (struct list *node = c->over_quota.next; node != &c->over_quota; node = node->next)
-        *next++ = CONTAINER_OF(node, struct job, node);
-    qsort(jobs, count, sizeof(struct job *), by_room);
+        *next++ = CONTAINER_OF(node, struct copy_job, node);
+    qsort(jobs, count, sizeof(struct copy_job *), by_room);
     return jobs;
 }
 
 static void find_budgets(struct bulk_copy *c, struct list *jobs)
 {
     LIST_EACH(node, jobs) {
-        struct pair *p = CONTAINER_OF(node, struct job, node)->in;
+        struct pair *p = CONTAINER_OF(node, struct copy_job, node)->in;
         struct side_room room;
         if (p->budget)
             continue;
@@ -102,13 +103,13 @@ void over_quota_look(struct bulk_copy *c)
     find_budgets(c, &c->over_quota);
     if (!list_empty(&c->over_quota))
         find_budgets(c, &c->victims);
-    LIST_EACH_OF(const struct job, j, &c->victims, node) {
+    LIST_EACH_OF(const struct copy_job, j, &c->victims, node) {
         if (!j->then || !j->in->budget)
             continue;
         j->in->budget->untried.bytes += j->then->from.size;
         j->in->budget->untried.files++;
     }
-    LIST_EACH_OF(const struct job, j, &c->over_quota, node) {
+    LIST_EACH_OF(const struct copy_job, j, &c->over_quota, node) {
         struct quota_budget *b = j->in->budget;
         if (b && S_ISDIR(j->from.mode) && !measure(j->in->from, j->name, j->from, 0, &b->untried))
             b->untried.files = INT64_MAX;
@@ -129,7 +130,7 @@ void over_quota_count_victim(struct bulk_copy *c, const struct pair *in, const s
 }
 
 /* `copied`: the files with several names that are paid for. */
-static bool pay_for(const struct job *j, struct map *copied)
+static bool pay_for(const struct copy_job *j, struct map *copied)
 {
     const uint64_t file[] = {j->from.device, j->from.inode};
     struct quota_amount *left = j->in->budget ? &j->in->budget->left : NULL;
@@ -142,7 +143,7 @@ static bool pay_for(const struct job *j, struct map *copied)
     return true;
 }
 
-static bool all_fit(struct bulk_copy *c, struct job *const *jobs, bool without_victims)
+static bool all_fit(struct bulk_copy *c, struct copy_job *const *jobs, bool without_victims)
 {
     struct map copied = {0};
     MAP_EACH(e, &c->budgets) {
@@ -162,7 +163,7 @@ static bool all_fit(struct bulk_copy *c, struct job *const *jobs, bool without_v
 
 bool over_quota_needs_victims(struct bulk_copy *c)
 {
-    struct job **jobs = in_order(c);
+    struct copy_job **jobs = in_order(c);
     bool needs = !all_fit(c, jobs, false) && all_fit(c, jobs, true);
     free(jobs);
     return needs;
@@ -171,12 +172,12 @@ bool over_quota_needs_victims(struct bulk_copy *c)
 static void try_together(struct bulk_copy *c)
 {
     LIST_EACH(node, &c->over_quota) {
-        if (CONTAINER_OF(node, struct job, node)->to.mode != 0)
+        if (CONTAINER_OF(node, struct copy_job, node)->to.mode != 0)
             return; /* new files would take the room that it needs for a moment */
     }
     LIST_EACH(node, &c->over_quota) {
         list_remove(node);
-        job_add(c, CONTAINER_OF(node, struct job, node));
+        job_add(c, CONTAINER_OF(node, struct copy_job, node));
     }
     jobs_wait(c);
 }
@@ -186,8 +187,8 @@ static void try_singly(struct bulk_copy *c)
     struct quota_budget unknown = {.failures = 0};
 
     find_budgets(c, &c->over_quota);
-    struct job **jobs = in_order(c);
-    for (struct job **j = jobs; *j; j++) {
+    struct copy_job **jobs = in_order(c);
+    for (struct copy_job **j = jobs; *j; j++) {
         uint64_t failed = c->counts.failed;
         bool is_new = (*j)->to.mode == 0;
         struct quota_budget *budget = (*j)->in->budget ? (*j)->in->budget : &unknown;

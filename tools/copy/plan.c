@@ -32,7 +32,7 @@ static int open_stream(const char *word, bool in)
 }
 
 /* One side is a stream: `in`, the source; else the target. */
-static int plan_stream(struct plan *p, bool in, const struct end *from, const struct end *to)
+static int plan_stream(struct copy_plan *p, bool in, const struct end *from, const struct end *to)
 {
     const char *word = p->a->words[!in];
     const struct copy_options *o = &p->run.options;
@@ -68,7 +68,7 @@ static bool is_same_end(const struct end *a, const struct end *b)
 }
 
 /* Of several files with one target the first one counts. */
-static bool is_taken(const struct plan *p, const struct run_top *top)
+static bool is_taken(const struct copy_plan *p, const struct run_top *top)
 {
     for (size_t i = 0; i < p->run.count; i++) {
         const struct run_top *other = &p->run.tops[i];
@@ -90,7 +90,7 @@ static bool may_be_unfinished(const struct end *from, const struct end *to)
 
 /* Looks for the mark of this source in `to`. With it, `to` is the unfinished copy of an earlier
  * run. This run then resumes it, and does not create a second copy inside it. */
-static int find_mark(struct plan *p, const struct run_top *top, const struct end *to,
+static int find_mark(struct copy_plan *p, const struct run_top *top, const struct end *to,
                      char ret_mark[TEMPORARY_SIZE], bool *ret_unfinished)
 {
     char identity[PATH_MAX + 64];
@@ -106,7 +106,7 @@ static int find_mark(struct plan *p, const struct run_top *top, const struct end
 }
 
 /* Sets top->to for a source that is copied into the directory `to`. */
-static int find_inside(struct plan *p, unsigned i, const struct end *to, struct run_top *top)
+static int find_inside(struct copy_plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
     char dir[PATH_MAX];
     const char *name;
@@ -115,7 +115,7 @@ static int find_inside(struct plan *p, unsigned i, const struct end *to, struct 
     return ends_below(&p->ends, to, name, &top->to);
 }
 
-static int find_source(struct plan *p, unsigned i, const struct end *to, struct run_top *top)
+static int find_source(struct copy_plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
     bool is_inside = S_ISDIR(to->mode), is_unfinished = false;
     int status = ends_find(&p->ends, p->a->words[i], &p->places[i], !p->recursive, &top->from);
@@ -130,7 +130,7 @@ static int find_source(struct plan *p, unsigned i, const struct end *to, struct 
     return status == 0 && is_inside && !is_unfinished ? find_inside(p, i, to, top) : status;
 }
 
-static int add_source(struct plan *p, unsigned i, const struct end *to)
+static int add_source(struct copy_plan *p, unsigned i, const struct end *to)
 {
     const char *word = p->a->words[i];
     struct run_top *top = &p->run.tops[p->run.count];
@@ -152,7 +152,7 @@ static int add_source(struct plan *p, unsigned i, const struct end *to)
     return EXIT_GOOD;
 }
 
-static int check_target(struct plan *p, const struct end *first, const struct end *to)
+static int check_target(struct copy_plan *p, const struct end *first, const struct end *to)
 {
     unsigned last = p->a->word_count - 1;
     const char *word = p->a->words[last];
@@ -166,7 +166,7 @@ static int check_target(struct plan *p, const struct end *first, const struct en
                          to->is_remote ? "cairn " : "", word);
 }
 
-int plan_cp(struct plan *p)
+int plan_cp(struct copy_plan *p)
 {
     unsigned last = p->a->word_count - 1;
     const char *target = p->a->words[last];
@@ -195,7 +195,7 @@ int plan_cp(struct plan *p)
 
 /* ---- sync ---- */
 
-int plan_sync(struct plan *p)
+int plan_sync(struct copy_plan *p)
 {
     struct run_top *top = &p->run.tops[0];
     const char *from = p->a->words[0], *to = p->a->words[1];

@@ -4,7 +4,7 @@
 
 #include "tools/copy/run.h"
 
-struct plan {
+struct copy_plan {
     const struct arguments *a;
     struct place *places; /* of its words */
     struct ends ends;
@@ -14,7 +14,7 @@ struct plan {
 
 /* Both fill p->run, print any error, and return an exit code. cp skips a bad source, so run.tops
  * may have entries after an error, too. */
-int plan_cp(struct plan *p);
-int plan_sync(struct plan *p);
+int plan_cp(struct copy_plan *p);
+int plan_sync(struct copy_plan *p);
 
 #endif

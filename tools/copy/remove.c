@@ -11,17 +11,17 @@
 #include "common/base/banned.h"
 
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
-                  struct job *take_then)
+                  struct copy_job *take_then)
 {
     static const struct entry nothing;
-    struct job *j = job_new(in, name->name, name->name, &nothing, &name->entry);
+    struct copy_job *j = job_new(in, name->name, name->name, &nothing, &name->entry);
     j->then = take_then;
     list_append(&c->victims, &j->node);
 }
 
-static void end(struct bulk_copy *c, struct job *take_job, int status)
+static void end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
-    struct job *then = take_job->then;
+    struct copy_job *then = take_job->then;
     if (then && status == 0)
         job_add(c, then);
     else if (then)
@@ -29,9 +29,9 @@ static void end(struct bulk_copy *c, struct job *take_job, int status)
     job_end(c, take_job, status);
 }
 
-void remove_name(struct bulk_copy *c, struct job *take_job)
+void remove_name(struct bulk_copy *c, struct copy_job *take_job)
 {
-    struct job *j = take_job;
+    struct copy_job *j = take_job;
     struct dir *to = j->in->to;
     int status = 0;
     c->counts.removed++;
@@ -77,7 +77,7 @@ static uint64_t count_victims(struct bulk_copy *c, uint64_t *ret_tops)
     static const struct entry nothing;
     *ret_tops = 0;
     c->is_counting = true;
-    LIST_EACH_OF(struct job, j, &c->victims, node) {
+    LIST_EACH_OF(struct copy_job, j, &c->victims, node) {
         job_add(c, job_new(j->in, j->name, j->name, &nothing, &j->to));
         ++*ret_tops;
     }
@@ -123,7 +123,7 @@ static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
 {
     struct list *next;
     for (struct list *node = c->victims.next; node != &c->victims; node = next) {
-        struct job *j = CONTAINER_OF(node, struct job, node);
+        struct copy_job *j = CONTAINER_OF(node, struct copy_job, node);
         next = node->next;
         if ((j->then != NULL) != are_replaced)
             continue;

@@ -17,7 +17,7 @@ enum {
 
 struct finished {
     struct list node;
-    struct job *job;
+    struct copy_job *job;
     struct side_file *file;
     struct entry made;
     char temporary[TEMPORARY_SIZE];
@@ -101,7 +101,7 @@ void settle_check(struct bulk_copy *c)
     task_start(c->tasks, settle, c);
 }
 
-void settle_add(struct bulk_copy *c, struct job *take_job, struct side_file *take_file,
+void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made)
 {
     struct finished *f = xcalloc(1, sizeof *f);

@@ -7,7 +7,7 @@
 #include "client/pure/attr_cache.h"
 #include "client/pure/op.h"
 
-static struct op op;
+static struct client_op op;
 
 static unsigned start(bool is_change, bool session_up)
 {

@@ -17,7 +17,7 @@
 /* Options of the command line and of fstab; wrong ones are named. */
 static void options(void)
 {
-    struct options o;
+    struct mount_args o;
     struct err_text why = {""};
     char name[] = "cairn-mount", f[] = "-f", flag[] = "-o", cluster[] = "a:1,b:2", at[] = "/mnt";
     char list[] = "ro,noatime,timeout=30s,_netdev,write_buffer=16MiB,log=/tmp/x";
@@ -52,7 +52,7 @@ static void options(void)
 /* A mount point with files in it, or that is no directory, is refused with the reason. */
 static void mount_points(void)
 {
-    struct options o = {0};
+    struct mount_args o = {0};
     struct err_text why = {""};
     char real[OPTIONS_PATH_SIZE], dir[] = "/tmp/cairn-fuse-XXXXXX", path[64];
     CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
