@@ -10,9 +10,7 @@
 
 void allowlist_release(struct allowlist *g)
 {
-    MAP_EACH(e, &g->by_session)
-        free(e->value);
-    map_release(&g->by_session);
+    map_release_and_free(&g->by_session);
 }
 
 /* A partial list may repeat events that an earlier answer has brought. That does no harm: the last

@@ -270,9 +270,7 @@ void dead_chunks_start(struct chunkserver *cs)
 void dead_chunks_release(struct chunkserver *cs)
 {
     struct dead_chunks *v = &cs->dead_chunks;
-    MAP_EACH(e, &v->doubts)
-        free(e->value);
-    map_release(&v->doubts);
+    map_release_and_free(&v->doubts);
     free(v->rows);
     free(v->asked);
 }

@@ -246,9 +246,7 @@ void losses_tick(struct chunkserver *cs)
 
 void losses_release(struct chunkserver *cs)
 {
-    MAP_EACH(e, &cs->losses.holders)
-        free(e->value);
-    map_release(&cs->losses.holders);
+    map_release_and_free(&cs->losses.holders);
     LIST_EACH(node, &cs->losses.walks) {
         walk_free(CONTAINER_OF(node, struct loss_walk, node));
     }

@@ -263,7 +263,5 @@ void stray_stop(struct chunkserver *cs)
 
 void stray_release(struct chunkserver *cs)
 {
-    MAP_EACH(e, &cs->stray.shards)
-        free(e->value);
-    map_release(&cs->stray.shards);
+    map_release_and_free(&cs->stray.shards);
 }

@@ -56,6 +56,13 @@ void map_release(struct map *m)
     *m = (struct map){.seed = m->seed};
 }
 
+void map_release_and_free(struct map *m)
+{
+    MAP_EACH(e, m)
+        free(e->value);
+    map_release(m);
+}
+
 static void rebuild(struct map *m, size_t capacity)
 {
     struct map_entry *old = m->entries;

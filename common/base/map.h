@@ -25,6 +25,7 @@ struct map {
 
 void map_init(struct map *m, uint64_t seed);
 void map_release(struct map *m);
+void map_release_and_free(struct map *m); /* also passes each value to free() */
 
 void *map_get(const struct map *m, uint64_t key);        /* NULL when absent */
 void *map_put(struct map *m, uint64_t key, void *value); /* the previous value or NULL */

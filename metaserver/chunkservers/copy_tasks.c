@@ -19,9 +19,7 @@ void copy_tasks_begin(struct copy_tasks *t, uint64_t term)
 
 void copy_tasks_release(struct copy_tasks *t)
 {
-    MAP_EACH(e, &t->copiers)
-        free(e->value);
-    map_release(&t->copiers);
+    map_release_and_free(&t->copiers);
     memset(t->copiers_of, 0, sizeof t->copiers_of);
 }
 

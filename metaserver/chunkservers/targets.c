@@ -93,9 +93,7 @@ void targets_stop(struct metaserver *m)
 {
     slow_stop(m);
     allowlist_stop(m);
-    MAP_EACH(e, &m->heard)
-        free(e->value);
-    map_release(&m->heard);
+    map_release_and_free(&m->heard);
 }
 
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)

@@ -138,14 +138,6 @@ static double fair_share(const struct trash_round *r, double need)
     return low;
 }
 
-static void free_all(struct map *map)
-{
-    MAP_EACH(e, map)
-        free(e->value);
-    map_release(map);
-    *map = (struct map){0};
-}
-
 enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
 {
     double need = 0;
@@ -167,7 +159,7 @@ enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
     if (r->shortages.count == 0)
         return TRASH_KEEP_ALL;
     if (is_tally_wrong) {
-        free_all(&r->accounts);
+        map_release_and_free(&r->accounts);
         return TRASH_TALLY_AGAIN;
     }
     r->share = fair_share(r, need);
@@ -201,7 +193,7 @@ bool trash_round_is_content(const struct trash_round *r)
 
 void trash_round_release(struct trash_round *r)
 {
-    free_all(&r->shortages);
-    free_all(&r->accounts);
+    map_release_and_free(&r->shortages);
+    map_release_and_free(&r->accounts);
     *r = (struct trash_round){.share = 0};
 }

@@ -74,9 +74,7 @@ void claims_destroy(struct claims *c)
     }
     MAP_EACH(e, &c->sessions)
         free(e->value);
-    MAP_EACH(e, &c->unknown)
-        free(e->value);
-    map_release(&c->unknown);
+    map_release_and_free(&c->unknown);
     map_release(&c->files);
     map_release(&c->sessions);
     c->magic = 0;

@@ -99,9 +99,7 @@ bool tickets_is_changing(const struct metaserver *m, uint64_t inode)
 
 void tickets_stop(struct metaserver *m)
 {
-    MAP_EACH(e, &m->tickets)
-        free(e->value);
-    map_release(&m->tickets);
+    map_release_and_free(&m->tickets);
 }
 
 /* ---- requests ---- */

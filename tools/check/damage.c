@@ -158,9 +158,7 @@ int damage_find(struct disks *d, struct damage *found)
 
 void damage_release(struct damage *found)
 {
-    MAP_EACH(e, &found->files)
-        free(e->value);
-    map_release(&found->files);
+    map_release_and_free(&found->files);
     for (size_t i = 0; i < found->name_count; i++)
         free(found->names[i].path);
     free(found->names);

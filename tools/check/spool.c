@@ -235,9 +235,7 @@ int spool_paths(struct spool *s, const struct map *wanted, spool_path_fn *each, 
         each(arg, value, (const char *)path.data, head.is_removed);
     }
     int status = is_good && !ferror(s->names) ? 0 : temporary_error(why);
-    MAP_EACH(e, &directories)
-        free(e->value);
-    map_release(&directories);
+    map_release_and_free(&directories);
     bytes_release(&path);
     return status;
 }

@@ -217,8 +217,6 @@ void over_quota_again(struct bulk_copy *c, bool has_more_room)
 
 void over_quota_release(struct bulk_copy *c)
 {
-    MAP_EACH(e, &c->budgets)
-        free(e->value);
-    map_release(&c->budgets);
+    map_release_and_free(&c->budgets);
     map_release(&c->victim_links);
 }

@@ -202,17 +202,10 @@ int trash_listing_fetch(struct trash_listing *l, const struct trash_top *top,
     return status;
 }
 
-static void free_all(struct map *map)
-{
-    MAP_EACH(e, map)
-        free(e->value);
-    map_release(map);
-}
-
 void trash_listing_release(struct trash_listing *l)
 {
-    free_all(&l->dirs);
-    free_all(&l->removals);
+    map_release_and_free(&l->dirs);
+    map_release_and_free(&l->removals);
     for (size_t i = 0; i < l->count; i++)
         free((void *)(uintptr_t)l->items[i].entry.name.data);
     free(l->items);
