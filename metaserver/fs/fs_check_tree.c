@@ -157,6 +157,8 @@ static uint64_t mark_of_removal(uint64_t id, uint64_t uid)
 static int see_removal(struct walk *w, struct slice key, struct slice value)
 {
     struct removal r;
+    if (key.size == 17 && key_u64(key, 1) == 0 && value.size == REMOVAL_SLOT_SIZE)
+        return 0; /* a slot of the ring may name any removal, or none */
     if (key.size != 17 || removal_unpack(value, &r) != 0)
         return WRONG(w, "removal %llx: unreadable", (unsigned long long)key_u64(key, 1));
     w->removal_marks -= r.names * mark_of_removal(key_u64(key, 1), key_u64(key, 9));

@@ -4,6 +4,7 @@
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
  *   A session sequence     the stored answer: u16 status, u16 code, body
  *   B removal uid          struct removal (removal.h)
+ *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
  *   C name                 policy: u64 value, str as it was written
  *   D parent cookie        u64 inode, u8 type, name
  *   E inode                extended attributes: records xattr, one behind the other

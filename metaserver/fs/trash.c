@@ -169,7 +169,7 @@ void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice na
 void trash_remove(struct fs *fs, const struct trash_row *row, struct inode *dir, bool is_restored)
 {
     row_remove(fs, key_of_u64('V', row->number));
-    removal_drop_name(fs, row->removal, row->uid, is_restored);
+    removal_drop_name(fs, row, is_restored);
     fs->state.trash.names--;
     dir->trash.entries--;
 }

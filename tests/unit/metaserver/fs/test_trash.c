@@ -398,6 +398,29 @@ static void a_removal_counts_what_has_gone(void)
     end();
 }
 
+static uint64_t remove_one_for(uint64_t removal)
+{
+    (void)make_file(0, ROOT_INODE, "f");
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, as(0), ROOT_INODE, S("f"), .removal = removal), 0);
+    return m.fs->state.trash.last_row;
+}
+
+static void a_purge_during_a_removal_is_remembered(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(purge(0, ROOT_INODE, remove_one_for(8)), 1);
+    machine_check(&m);
+    (void)remove_one_for(8);
+    CU_ASSERT_EQUAL(oldest_entry(0).gone, 1);
+    expire_all();
+    /* The ring comes round: first to the slot that the removal has left, then to its present one.
+     */
+    m.fs->state.trash.last_row = REMOVAL_RING_SLOTS;
+    CU_ASSERT(purge(0, ROOT_INODE, remove_one_for(10)) == 1 && removal_get(m.view, 8, 0).gone == 2);
+    CU_ASSERT(purge(0, ROOT_INODE, remove_one_for(12)) == 1 && removal_get(m.view, 8, 0).gone == 0);
+    end();
+}
+
 static int evict(uint64_t number, bool purges)
 {
     struct rec_trash_ref ref = {number};
@@ -516,21 +539,22 @@ static void random_histories_keep_the_counts(void)
     CU_ASSERT(rows > 100);
 }
 
-#define TESTS(T)                          \
-    T(a_tree_comes_back)                  \
-    T(a_restore_replaces_nothing)         \
-    T(a_trashed_directory_is_gone)        \
-    T(users_see_their_own)                \
-    T(nothing_outside_the_top_is_reached) \
-    T(every_row_keeps_its_path)           \
-    T(the_oldest_go_first)                \
-    T(holders_and_the_trash_keep_a_file)  \
-    T(a_restore_gives_no_rights)          \
-    T(an_old_name_leads_to_nothing_new)   \
-    T(the_way_up_is_bounded)              \
-    T(a_removal_counts_what_has_gone)     \
-    T(an_evicted_file_leaves_its_name)    \
-    T(level_1_has_no_trash)               \
+#define TESTS(T)                              \
+    T(a_tree_comes_back)                      \
+    T(a_restore_replaces_nothing)             \
+    T(a_trashed_directory_is_gone)            \
+    T(users_see_their_own)                    \
+    T(nothing_outside_the_top_is_reached)     \
+    T(every_row_keeps_its_path)               \
+    T(the_oldest_go_first)                    \
+    T(holders_and_the_trash_keep_a_file)      \
+    T(a_restore_gives_no_rights)              \
+    T(an_old_name_leads_to_nothing_new)       \
+    T(the_way_up_is_bounded)                  \
+    T(a_removal_counts_what_has_gone)         \
+    T(a_purge_during_a_removal_is_remembered) \
+    T(an_evicted_file_leaves_its_name)        \
+    T(level_1_has_no_trash)                   \
     T(random_histories_keep_the_counts)
 #define T(name) {#name, name},
 CU_TestInfo trash_tests[] = {TESTS(T) CU_TEST_INFO_NULL};
