@@ -222,11 +222,24 @@ static void tell_result(const struct run *r, const struct trash_restore *job)
     (void)fflush(stdout);
 }
 
+static int warn_of_journal(struct run *r)
+{
+    struct bytes path = {0};
+    text_print_line(stderr, "%s: held back", trash_word(&r->listing, r->undo.journal, &path));
+    bytes_release(&path);
+    return complain_text(EXIT_PARTIAL,
+                         "files named *-journal stay in the trash: they may undo SQLite's last "
+                         "commit\n  if a database was removed during a transaction, restore its "
+                         "journal by its path before you open it");
+}
+
 /* T14: a user who is told nothing takes the tree for whole. */
-static int tell_missing(const struct run *r, const struct trash_restore *job)
+static int tell_missing(struct run *r, const struct trash_restore *job)
 {
     char names[2 * TEXT_SIZE], id[REMOVAL_ID_SIZE];
     int code = r->was_off ? EXIT_PARTIAL : EXIT_GOOD;
+    if (r->undo.journal)
+        code = warn_of_journal(r);
     if (r->undo.may_hide)
         code = complain_text(
             EXIT_PARTIAL,

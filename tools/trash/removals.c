@@ -1,6 +1,7 @@
 /* Sums of removals, and the choice among them. */
 #include "tools/trash/removals.h"
 
+#include <fnmatch.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -63,6 +64,16 @@ static bool is_scrap(const struct trash_item *item)
            !(item->above && item->above->removal == item->removal);
 }
 
+/* T15: without the command's id, a journal that SQLite removed at its last commit looks like one
+ * that went with the tree. The first would undo that commit, and the database needs the second. So
+ * the user must decide. A stale write-ahead log only repeats what the database has. */
+static bool is_doubtful_journal(struct trash_listing *l, const struct trash_item *item)
+{
+    return item->removal->id == 0 && S_ISREG(item->entry.mode) &&
+           fnmatch("*-journal", (const char *)item->entry.name.data, 0) == 0 &&
+           !is_the_word(l, item);
+}
+
 void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
 {
     uint32_t uid = caller_self()->uid;
@@ -89,6 +100,10 @@ void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo)
             undo->others--;
         }
         item->is_chosen = item->is_chosen && r->is_wanted;
+        if (item->is_chosen && is_doubtful_journal(l, item)) {
+            item->is_chosen = false;
+            undo->journal = undo->journal ? undo->journal : item;
+        }
         l->chosen_count += item->is_chosen;
     }
 }

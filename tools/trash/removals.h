@@ -21,8 +21,9 @@ struct trash_undo {
     const struct trash_removal *newest; /* that is undone; NULL = none */
     size_t count, others;               /* removals that are undone, and that stay */
     uint64_t gone; /* names that may be missing, because they have left the trash */
-    bool
-        may_hide; /* another user has removed directories, and names that the caller does not see */
+    /* Another user has removed directories, and names that the caller does not see. */
+    bool may_hide;
+    const struct trash_item *journal; /* the newest that is held back; NULL = none */
 };
 /* After trash_removals_sum: narrows the chosen names to those that shall come back. */
 void trash_removals_choose(struct trash_listing *l, struct trash_undo *undo);
