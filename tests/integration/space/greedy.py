@@ -56,6 +56,14 @@ def holes_filled_later():
         fill(held[-1], quota // 3)
 
 
+def reserved_after_truncate():
+    for _ in range(8):
+        fd = hold('.', os.O_TMPFILE)
+        fill(fd, MIB)
+        os.ftruncate(fd, 0)
+        os.posix_fallocate(fd, 0, quota // 3)
+
+
 def restored():
     for name in 'abcdef':
         put(name)
@@ -84,7 +92,7 @@ def small_files():
 
 
 WAYS = (plain, never_named, removed_with_its_directory, replaced_while_open, reserved, holes_filled_later, restored, saved_again_and_again,
-        linked_and_removed, small_files)
+        linked_and_removed, small_files, reserved_after_truncate)
 
 os.chdir(sys.argv[1])
 end = time.monotonic() + seconds

@@ -34,9 +34,11 @@ check "the leader's log, too" grep -q trash.short "$D/m1/log"
 drop_pages "$M/new"
 check "the new files are whole" is_whole new
 
-rm -r "$M/new"
+cp -al "$M/new" "$M/links" && rm -r "$M/new" "$M/links"
 check "a reservation of 60 % succeeds" fallocate -l $((size * 60 / 100))M "$M/reserved"
 check "the trash has lost its oldest files" eval '! "$cairn" trash ls --names "$M/old" | grep MiB'
+kept() { "$cairn" trash ls --names "$M/$1" | sed -n 's#.*MiB.*/##p' | sort; }
+check "a file is evicted with all its names" wait_for 10 eval '[ "$(kept new)" = "$(kept links)" ]'
 rm "$M/reserved"
 fills() { ! write full 110 2> "$work/full.err" && grep "No space left" "$work/full.err"; }
 check "a cluster that is full of files says so" fills

@@ -29,6 +29,13 @@ refuse "where not all would fit, old names stay" 6 "old names stay" "$cairn" syn
 check "all of them" equal "$(ls "$M/team/draft" | wc -l)" 6
 rm "$work/source/large"
 check "a renamed directory gets through" mirrors
+mv "$work/source/final" "$work/source/next"
+"$cairn" sync -q --max-delete 99 --bwlimit 2M "$work/source" cairn:/team &
+check "a sync is killed after it has removed the old names" eval "wait_for 60 test ! -e '$M/team/final' && kill -9 $!"
+wait $! 2> /dev/null
+check "they are in the trash" "$cairn" trash restore --dry-run "$M/team/final"
+mv "$work/source/next" "$work/source/final"
+check "and the next sync gets through" mirrors
 mkdir -p "$work"/homes/{u/old/d,v} "$M"/homes/{u,v} && make_files 3M "$work"/homes/{u/old/d/f,v/f} && ln "$work"/homes/u/old/d/{f,g}
 "$cairn" quota set "$M"/homes/? --size 7M --files 3 && "$cairn" sync -q "$work/homes" cairn:/homes
 mv "$work"/homes/u/{old,new} && rm "$work/homes/v/f" && "$cairn" quota set "$M/homes/u" --files 4
@@ -44,6 +51,8 @@ check "a quota's path follows a rename" equal "$("$cairn" quota ls | paths)" "/o
 check "a user sees sums" equal "$(user du "$M/old" "$M/old/final/1" | awk 'NR > 1 { print $1, $3 }' | xargs)" "12.0 6 2.0 1"
 check "the quota above a directory" equal "$(user quota ls "$M/old/final" | paths)" "$M/old"
 check "and below one only his own" equal "$(user quota ls "$M" | paths)" "$M/old"
+install -d -m 711 "$M/closed" && install -d -m 777 "$M/closed/secret" && "$cairn" quota set "$M/closed/secret" --files 5
+check "but no name that he cannot list" eval 'user quota ls "$M" | tee "$work/ls" | grep "(inode" && ! grep secret "$work/ls"'
 url=$(grep -o 'http://[^ ]*/' "$work/up.out" | head -1)
 check "each quota has its metrics" wait_for 20 eval 'curl -sf "${url}metrics" | grep -x "cairn_quota_limit_files{path=\"/team\"} 5"'
 

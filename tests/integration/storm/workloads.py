@@ -255,7 +255,18 @@ class Files(Workload):
 
 class Limited(Files):
     """The same below a quota that is often full."""
-    STEPS = [step for step in Files.STEPS if step is not Files.rewrite] + [Files.remove]
+
+    def orphan(self, _):
+        """A file without a name grows until the quota stops it."""
+        name = f'{self.fresh()}.tmp'
+        with opened(name, os.O_WRONLY | os.O_CREAT, self.top) as fd:
+            os.unlink(name, dir_fd=self.top)
+            for offset in range(0, QUOTA + 1, QUOTA // 8):
+                must_fit(os.pwrite(fd, b'x', offset), b'x')
+            os.fsync(fd)
+        self.finding(f'an orphan on {self.host} has outgrown the quota', since=self.step_begun.value)
+
+    STEPS = [step for step in Files.STEPS if step is not Files.rewrite] + [Files.remove, orphan]
 
     def step(self):
         try:
