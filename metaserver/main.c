@@ -124,6 +124,7 @@ static void on_tick(void *arg)
         return;
     checkpointer_tick(m);
     space_tick(m);
+    writeback_tick(m);
     dumper_tick(m);
     meta_leader_tick(m);
     hashes_tick(m);
@@ -291,6 +292,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->checkpointer = checkpointer_create(m);
     m->fsck = fsck_create(m);
     m->space = space_create(m);
+    m->writeback = writeback_create(m);
     m->dumper = dumper_create();
     m->garbage = garbage_create();
     m->expiry = expiry_create(m);
@@ -342,7 +344,7 @@ static void stop(struct metaserver *m, bool is_clean)
     copies_destroy(m);
     free(m->plan);
     meta_results_destroy(m->results);
-    meta_close(m, is_clean);
+    meta_close(m, writeback_destroy(m->writeback) && is_clean);
 }
 
 static int complain(const char *text)

@@ -41,6 +41,11 @@ static int open_file(const struct metaserver *m, const char *name, int flags)
     return open(path, flags | O_CLOEXEC, 0640);
 }
 
+int meta_open_database_file(const struct metaserver *m)
+{
+    return open_file(m, DATABASE_FILE, O_RDONLY);
+}
+
 static void make_mark(const struct metaserver *m, const char *word, char ret_mark[MARK_SIZE])
 {
     char boot[64] = "?";
@@ -57,7 +62,7 @@ static void make_mark(const struct metaserver *m, const char *word, char ret_mar
     /* The mark names the database file too, so a copy that was taken while it was written, and put
      * back here, is not trusted. */
     struct statx file = {0};
-    fd = open_file(m, DATABASE_FILE, O_RDONLY);
+    fd = meta_open_database_file(m);
     (void)statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &file);
     if (fd >= 0)
         (void)close(fd);
@@ -91,11 +96,11 @@ int meta_mark_database(const struct metaserver *m, const char *word, struct err_
                                  m->options.data, err_text(status));
 }
 
-/* False if the kernel has failed to write pages of the database. The file is not flushed while in
- * use, so this flush is the first to hear of such an error. */
+/* False if the kernel has failed to write pages of the database. This flush hears of each such
+ * error that database_writeback.c has not met. */
 static bool is_written(const struct metaserver *m)
 {
-    int fd = open_file(m, DATABASE_FILE, O_RDONLY);
+    int fd = meta_open_database_file(m);
     bool is_good = fd >= 0 && fdatasync(fd) == 0;
     if (fd >= 0)
         (void)close(fd);
@@ -115,7 +120,7 @@ static int sum_up(const struct metaserver *m, struct sum *ret_sum)
     struct sum sum = {0, 0};
     struct stat st = {0};
     ssize_t size = -1;
-    int fd = open_file(m, DATABASE_FILE, O_RDONLY);
+    int fd = meta_open_database_file(m);
     uint8_t *piece = xmalloc(PIECE_SIZE);
     if (fd >= 0 && fstat(fd, &st) == 0 && (uint64_t)st.st_size > SUM_BYTES_MAX)
         size = 0;

@@ -53,6 +53,7 @@ struct expiry;
 struct checkpointer;
 struct fsck;
 struct space;
+struct writeback;
 struct dumper;
 struct bootstrap;
 struct jobs;
@@ -151,6 +152,7 @@ struct metaserver {
     struct checkpointer *checkpointer;
     struct fsck *fsck;
     struct space *space;
+    struct writeback *writeback;
     struct dumper *dumper;
 };
 
@@ -175,6 +177,8 @@ typedef void meta_request_fn(struct metaserver *m, struct rpc_request *take_requ
 void meta_await_sure(struct metaserver *m, struct rpc_request *take_request, meta_request_fn *fn);
 
 /* ---- database_mark.c ---- */
+/* A read-only descriptor, which the caller closes; or -1 with errno. Any thread. */
+int meta_open_database_file(const struct metaserver *m);
 /* True if the database holds what the last process wrote to it. May read the whole file. */
 bool meta_may_trust_database(const struct metaserver *m);
 /* Writes the mark; it is durable on success. `word` is "open" or "building". */
@@ -182,6 +186,13 @@ int meta_mark_database(const struct metaserver *m, const char *word, struct err_
 /* Call it after closing the database. Flushes the file, and marks it as trusted for the next start.
  * If the flush fails, removes the mark. */
 void meta_vouch_for_database(const struct metaserver *m);
+
+/* ---- database_writeback.c ---- */
+struct writeback *writeback_create(const struct metaserver *m);
+/* NULL is allowed. False: a write has failed, so the database must not be marked as trusted. */
+bool writeback_destroy(struct writeback *w);
+/* Starts to write the database's dirty pages out on a worker, if that is due. */
+void writeback_tick(struct metaserver *m);
 
 /* ---- database_fault.c ---- */
 /* From now on, damage of the database ends the process with a message. Call it before meta_open, on
