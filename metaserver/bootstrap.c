@@ -194,7 +194,6 @@ void bootstrap_on_request(struct metaserver *m, struct rpc_request *take_request
     const struct member_file *s = &m->member;
     uint8_t first[RAFT_CONFIG_BYTES_MAX];
     struct rec_member_life lives[RAFT_VOTERS_MAX];
-    struct bytes out = {0};
     for (unsigned i = 0; i < s->life_count; i++)
         lives[i] = (struct rec_member_life){.node = s->lives[i].id, .life = s->lives[i].life};
     struct msg_member_state_r r = {
@@ -202,7 +201,5 @@ void bootstrap_on_request(struct metaserver *m, struct rpc_request *take_request
         .life = s->life,
         .first = slice_of(first, s->first.count ? raft_config_encode(&s->first, first) : 0),
         .lives = {.count = s->life_count, .items = lives}};
-    encode_member_state_r(&out, &r);
-    rpc_reply(take_request, MSG_member_state_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(member_state_r, &r));
 }

@@ -201,7 +201,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct msg_client_list_r r = {.targets = 0};
     struct fs_client row;
-    struct bytes rows = {0}, out = {0}; /* rows: struct fs_client each */
+    struct bytes rows = {0}; /* rows: struct fs_client each */
     unsigned count = 0;
     for (; fs_next_client(meta_view(m), count ? &row.id : NULL, &row) == 0; count++)
         bytes_append(&rows, &row, sizeof row);
@@ -223,9 +223,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
         r.targets_told += is_up && h && h->index_seen >= m->allowlist_index;
     }
     r.clients = (struct wire_list){.count = count, .items = items};
-    encode_client_list_r(&out, &r);
-    rpc_reply(take_request, MSG_client_list_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(client_list_r, &r));
     bytes_release(&rows);
     free(items);
 }
@@ -233,7 +231,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
 void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_session row = {.id = 0};
-    struct bytes rows = {0}, out = {0};
+    struct bytes rows = {0};
     uint32_t count = 0;
     for (; fs_next_session(meta_view(m), row.id, &row) == 0; count++) {
         struct fs_client client;
@@ -247,11 +245,8 @@ void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
         sessions_describe(m, &info);
         put_rec_session_info(&rows, &info);
     }
-    encode_session_list_r(
-        &out, &(struct msg_session_list_r){.sessions = {.count = count, .raw = bytes_slice(&rows)},
-                                           .term = m->leader_term,
-                                           .total = m->client_load});
-    rpc_reply(take_request, MSG_session_list_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request,
+               MESSAGE(session_list_r, .sessions = {.count = count, .raw = bytes_slice(&rows)},
+                       .term = m->leader_term, .total = m->client_load));
     bytes_release(&rows);
 }

@@ -68,7 +68,6 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
     struct dumper *d = m->dumper;
     const struct fs_dump_head *h = &d->dumps[i].head;
     struct fs_dump_rows *rows = &d->rows;
-    struct bytes out = {0};
     bool end = false;
     struct msg_meta_dump ask;
     rows->with_trash = decode_meta_dump(take_request->body, &ask) == 0 && ask.with_trash;
@@ -93,9 +92,7 @@ static void reply_piece(struct metaserver *m, unsigned i, struct slice after,
         .inodes = {.count = rows->inode_count, .raw = bytes_slice(&rows->inodes)},
         .xattrs = {.count = rows->xattr_count, .raw = bytes_slice(&rows->xattrs)},
     };
-    encode_meta_dump_r(&out, &r);
-    rpc_reply(take_request, MSG_meta_dump_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(meta_dump_r, &r));
     d->dumps[i].used_ms = loop_now_ms();
     d->dumps[i].has_ended = end;
 }

@@ -52,7 +52,6 @@ static void run(struct work *work)
 static void reply(struct fsck *f)
 {
     const struct fs_check_counts *c = &f->counts;
-    struct bytes out = {0};
     struct msg_fsck_r r = {.cluster = f->m->cluster,
                            .node = (uint32_t)f->m->options.id,
                            .index = c->index,
@@ -72,9 +71,7 @@ static void reply(struct fsck *f)
                            .ms = (uint32_t)(loop_now_ms() - f->begun_ms),
                            .is_broken_off = c->is_broken_off,
                            .findings = {.count = f->text_count, .raw = bytes_slice(&f->texts)}};
-    encode_fsck_r(&out, &r);
-    rpc_reply(f->request, MSG_fsck_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(f->request, MESSAGE_OF(fsck_r, &r));
     if (c->findings)
         log_error("fsck.findings", "count=%u first=\"%.*s\"", c->findings,
                   f->texts.size > 2 ? (int)f->texts.data[0] : 0, (const char *)f->texts.data + 2);

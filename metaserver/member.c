@@ -31,7 +31,6 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct checkpoint_figures checkpoint;
     struct raft_status raft;
-    struct bytes out = {0};
     raft_driver_status(m->driver, &raft);
     checkpointer_figures(m, &checkpoint);
     struct msg_meta_member_r r = {
@@ -51,9 +50,7 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
     };
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
-    encode_meta_member_r(&out, &r);
-    rpc_reply(take_request, MSG_meta_member_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(meta_member_r, &r));
 }
 
 /* Gives a joining host its key. The join line's expiry needs no check here: it is part of the key
@@ -61,7 +58,6 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
 static void answer_join(struct metaserver *m, struct rpc_request *take_request)
 {
     char text[KEY_TEXT_SIZE];
-    struct bytes out = {0};
     struct key key;
     struct err_text why = {""};
     int status = clients_key(m, take_request, tls_key(m->identity.tls), &key, &why);
@@ -76,9 +72,7 @@ static void answer_join(struct metaserver *m, struct rpc_request *take_request)
     key_format(&key, text);
     log_info("meta.join", "peer=%s gets the key of %s", take_request->remote->address,
              key_is_server(&key) ? "the cluster" : "a client");
-    encode_join_r(&out, &(struct msg_join_r){.key = slice_str(text)});
-    rpc_reply(take_request, MSG_join_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE(join_r, .key = slice_str(text)));
 }
 
 bool member_dispatch(struct metaserver *m, struct rpc_request *take_request)
@@ -102,7 +96,6 @@ bool member_dispatch(struct metaserver *m, struct rpc_request *take_request)
 void member_on_transfer(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_transfer ask;
-    struct bytes out = {0};
     const char *why = NULL;
     int status = decode_meta_transfer(take_request->body, &ask);
     if (status == 0 && ask.node != m->options.id) {
@@ -120,9 +113,7 @@ void member_on_transfer(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, why, NULL);
         return;
     }
-    encode_done_r(&out, &(struct msg_done_r){.index = 0});
-    rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE(done_r));
 }
 
 /* ---- changes of the members ---- */
@@ -140,15 +131,12 @@ struct waiting_change {
 static void on_changed(void *arg, int status, uint64_t index)
 {
     struct waiting_change *w = arg;
-    struct bytes out = {0};
     if (status != 0) {
         /* The outcome is unknown. The tool learns it from the next leader. */
         rpc_reply_error(w->request, -ERR_NOT_LEADER, "the leader changed meanwhile: ask again",
                         raft_driver_leader_address(w->m->driver));
     } else {
-        encode_done_r(&out, &(struct msg_done_r){.index = index});
-        rpc_reply(w->request, MSG_done_r, bytes_slice(&out), NULL, 0);
-        bytes_release(&out);
+        rpc_answer(w->request, MESSAGE(done_r, .index = index));
     }
     free(w);
 }

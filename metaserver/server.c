@@ -178,15 +178,12 @@ static void answer_table(struct metaserver *m, struct rpc_request *take_request)
 
 static void on_reports_done(struct metaserver *m, void *take_request, int status)
 {
-    struct bytes out = {0};
-    encode_done_r(&out, &(struct msg_done_r){.index = 0});
     if (status == 0)
-        rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
+        rpc_answer(take_request, MESSAGE(done_r));
     else if (status == -ERR_NOT_LEADER || status == -ERR_CLOSED)
         meta_refuse(m, take_request);
     else
         rpc_reply_error(take_request, status, NULL, NULL);
-    bytes_release(&out);
 }
 
 /* False if the report is of another epoch, or is an accusation that no probe supports yet. */
@@ -200,7 +197,6 @@ static bool may_count(struct metaserver *m, const struct rec_shard_report *repor
 static void on_shard_reports(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_shard_reports ask;
-    struct bytes body = {0};
     int status = decode_shard_reports(take_request->body, &ask);
     if (status != 0 || ask.reports.count > SHARD_REPORTS_MAX) {
         rpc_reply_error(take_request, status ? status : -ERR_INVALID, NULL, NULL);
@@ -211,14 +207,11 @@ static void on_shard_reports(struct metaserver *m, struct rpc_request *take_requ
     uint32_t count = 0;
     while (rec_shard_report_next(&cursor, &kept[count]))
         count += may_count(m, &kept[count]);
-    encode_shard_reports(&body,
-                         &(struct msg_shard_reports){.reports = {.count = count, .items = kept}});
     if (count > 0)
-        meta_propose_command(m, MSG_shard_reports, bytes_slice(&body), on_reports_done,
-                             take_request);
+        meta_propose_command(m, MESSAGE(shard_reports, .reports = {.count = count, .items = kept}),
+                             on_reports_done, take_request);
     else
         on_reports_done(m, take_request, 0);
-    bytes_release(&body);
     free(kept);
 }
 
@@ -394,16 +387,13 @@ static void on_init(struct metaserver *m, void *arg, int status)
 /* The first command of a new cluster. */
 static void initialize(struct metaserver *m)
 {
-    struct bytes body = {0};
     struct msg_cluster_init init = {.cluster = m->cluster,
                                     .copies = (uint8_t)m->options.replicas,
                                     .shard_count = (uint32_t)m->options.shards,
                                     .initial_targets = (uint32_t)m->options.initial_targets,
                                     .level = this_program.level_max};
-    encode_cluster_init(&body, &init);
     m->is_init_under_way = true;
-    meta_propose_command(m, MSG_cluster_init, bytes_slice(&body), on_init, NULL);
-    bytes_release(&body);
+    meta_propose_command(m, MESSAGE_OF(cluster_init, &init), on_init, NULL);
 }
 
 /* Raft confirms a read only after this term's no-op is applied, and with it all entries of earlier

@@ -155,7 +155,6 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     struct checkpoint_figures checkpoint;
     struct fs_quota fullest;
     struct fs_status counts;
-    struct bytes out = {0};
     CHECK(targets != NULL);
     fs_get_status(m->fs, &counts);
     checkpointer_figures(m, &checkpoint);
@@ -203,9 +202,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     for (unsigned i = 0; i < t->target_count; i++)
         fill_target(m, &t->targets[i], &slots[i], &targets[i]);
     r.targets = (struct wire_list){.count = t->target_count, .items = targets};
-    encode_status_r(&out, &r);
-    rpc_reply(take_request, MSG_status_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(status_r, &r));
     free(slots);
     free(targets);
 }
@@ -214,7 +211,6 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct fs_status counts;
-    struct bytes out = {0};
     uint64_t kept = 0, left = 0; /* without other programs' data on these disks */
     uint64_t inodes = 0;
     fs_get_status(m->fs, &counts);
@@ -243,7 +239,5 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     struct msg_meta_statfs ask;
     if (decode_meta_statfs(take_request->body, &ask) == 0 && ask.inode != 0)
         fs_quota_statfs(meta_view(m), ask.inode, &r);
-    encode_meta_statfs_r(&out, &r);
-    rpc_reply(take_request, MSG_meta_statfs_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(meta_statfs_r, &r));
 }

@@ -23,6 +23,7 @@
 #include "common/base/err.h"
 #include "common/net/loop.h"
 #include "common/net/rpc_types.h"
+#include "common/wire/codec.h"
 
 struct rpc_server;
 
@@ -137,6 +138,14 @@ void rpc_request_expect(const struct rpc_request *request, uint32_t reply_bytes)
  */
 void rpc_reply(struct rpc_request *take_request, uint16_t code, struct slice body,
                const struct net_slice *payload, unsigned payload_count);
+/* The same for a reply without a payload that is not encoded yet. */
+static inline void rpc_answer(struct rpc_request *take_request, struct wire_message reply)
+{
+    struct bytes body = {0};
+    message_encode(&body, reply);
+    rpc_reply(take_request, reply.code, bytes_slice(&body), NULL, 0);
+    bytes_release(&body);
+}
 /* status: a negated (or positive) err. detail and leader_hint ("host:port", with ERR_NOT_LEADER)
  * may be NULL. Frees the request. */
 void rpc_reply_error(struct rpc_request *take_request, int status, const char *detail,

@@ -127,25 +127,29 @@ static bool get_list(struct wire_in *in, struct wire_list *ret, skip_fn *skip)
         *ret = record;                                                               \
         return true;                                                                 \
     }
-#define MSG(code, name, served_by, sent_by, repeat)                  \
-    int decode_##name(struct slice body, struct msg_##name *ret)     \
-    {                                                                \
-        struct wire_in in = wire_in_of(body);                        \
-        struct msg_##name m = {0};                                   \
-        if (!get_fields_msg_##name(&in, &m))                         \
-            return -ERR_PROTOCOL;                                    \
-        *ret = m;                                                    \
-        return 0;                                                    \
-    }                                                                \
-    static int reencode_##name(struct slice body, struct bytes *out) \
-    {                                                                \
-        struct wire_in in = wire_in_of(body);                        \
-        struct msg_##name m = {0};                                   \
-        if (!get_fields_msg_##name(&in, &m))                         \
-            return -ERR_PROTOCOL;                                    \
-        if (out)                                                     \
-            encode_##name(out, &m);                                  \
-        return (int)in.level;                                        \
+#define MSG(code, name, served_by, sent_by, repeat)                      \
+    int decode_##name(struct slice body, struct msg_##name *ret)         \
+    {                                                                    \
+        struct wire_in in = wire_in_of(body);                            \
+        struct msg_##name m = {0};                                       \
+        if (!get_fields_msg_##name(&in, &m))                             \
+            return -ERR_PROTOCOL;                                        \
+        *ret = m;                                                        \
+        return 0;                                                        \
+    }                                                                    \
+    static void encode_any_##name(struct bytes *out, const void *fields) \
+    {                                                                    \
+        encode_##name(out, fields);                                      \
+    }                                                                    \
+    static int reencode_##name(struct slice body, struct bytes *out)     \
+    {                                                                    \
+        struct wire_in in = wire_in_of(body);                            \
+        struct msg_##name m = {0};                                       \
+        if (!get_fields_msg_##name(&in, &m))                             \
+            return -ERR_PROTOCOL;                                        \
+        if (out)                                                         \
+            encode_##name(out, &m);                                      \
+        return (int)in.level;                                            \
     }
 #include "common/wire/messages.tbl"
 #undef RECORD
@@ -273,6 +277,7 @@ struct row {
     int session; /* how the message names its session: 0 or NAMES_x */
     int (*reencode)(struct slice body, struct bytes *out);
     int (*inodes)(struct slice body, msg_inode_fn *fn, void *arg, struct bytes *out);
+    void (*encode)(struct bytes *out, const void *fields);
 };
 
 enum { REPEAT_SAFE = true, REPEAT_ONCE = false };
@@ -281,7 +286,7 @@ static const struct row rows[] = {
 #define RECORD(name)
 #define MSG(code, name, served_by, sent_by, repeat)                                              \
     {code,           #name,           SERVED_BY_##served_by, SENT_BY_##sent_by, REPEAT_##repeat, \
-     SESSION_##name, reencode_##name, inodes_##name},
+     SESSION_##name, reencode_##name, inodes_##name,         encode_any_##name},
 #include "common/wire/messages.tbl"
 #undef RECORD
 #undef MSG
@@ -356,6 +361,13 @@ bool msg_has_caller(uint16_t code)
 {
     const struct row *row = row_of(code);
     return row && row->session == NAMES_caller;
+}
+
+void message_encode(struct bytes *out, struct wire_message message)
+{
+    const struct row *row = row_of(message.code);
+    CHECK(row != NULL);
+    row->encode(out, message.fields);
 }
 
 int msg_reencode(uint16_t code, struct slice body, struct bytes *out)

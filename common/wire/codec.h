@@ -49,6 +49,17 @@ enum msg_code {
 #undef LIST
 #undef END
 
+/* A message to send: its code and its struct, which cannot disagree. It borrows the struct. That of
+ * MESSAGE lives until the end of the enclosing block. */
+struct wire_message {
+    uint16_t code;
+    const void *fields;
+};
+#define MESSAGE_OF(name, pointer) \
+    ((struct wire_message){MSG_##name, (const struct msg_##name *){pointer}})
+#define MESSAGE(name, ...) MESSAGE_OF(name, (&(struct msg_##name){.no_field_ = 0, __VA_ARGS__}))
+void message_encode(struct bytes *out, struct wire_message message); /* appends the body */
+
 enum msg_served_by {
     SERVED_BY_ANY,
     SERVED_BY_META,

@@ -71,15 +71,13 @@ static void on_changed(struct metaserver *m, void *arg, int status)
 static void propose_changes(struct metaserver *m)
 {
     struct inode_changes *ch = &m->copies->changes;
-    struct bytes body = {0};
     if (ch->count == 0 || ch->is_proposed)
         return;
     ch->is_proposed = true;
-    encode_copies_change(
-        &body, &(struct msg_copies_change){.job = ch->run->job,
-                                           .inodes = {.count = ch->count, .items = ch->inodes}});
-    meta_propose_command(m, MSG_copies_change, bytes_slice(&body), on_changed, ch);
-    bytes_release(&body);
+    meta_propose_command(m,
+                         MESSAGE(copies_change, .job = ch->run->job,
+                                 .inodes = {.count = ch->count, .items = ch->inodes}),
+                         on_changed, ch);
 }
 
 /* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
@@ -267,17 +265,14 @@ static void on_job_ended(struct metaserver *m, void *arg, int status)
 
 static void end_job(struct metaserver *m, struct copies_run *run)
 {
-    struct bytes body = {0};
     const struct job *j = fs_job(m->fs, run->job);
     log_info("job.end", "job=%u files=%u bytes=%llu refused=%llu lost=%u: nothing is left to do",
              run->job, j->slots_done, (unsigned long long)j->bytes_done,
              (unsigned long long)run->walk.refused, run->lost_seen);
     run->is_ending = true;
-    encode_job_end(&body, &(struct msg_job_end){.job = run->job,
-                                                .refused = run->walk.refused,
-                                                .lost = run->lost_seen});
-    meta_propose_command(m, MSG_job_end, bytes_slice(&body), on_job_ended, run);
-    bytes_release(&body);
+    meta_propose_command(
+        m, MESSAGE(job_end, .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen),
+        on_job_ended, run);
 }
 
 static void go_on(struct metaserver *m, struct copies_run *run, unsigned looks)

@@ -45,17 +45,14 @@ struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t ino
  * copies_begin would queue a delete for each of its slots. */
 static void forget_chunks(struct metaserver *m, struct moving *f)
 {
-    struct bytes body = {0};
     if ((f->given == 0 && f->state != MOVING_COPYING) || !meta_is_ready(m))
         return;
-    encode_copies_drop(
-        &body, &(struct msg_copies_drop){.inode = f->inode,
-                                         .generation = f->generation,
-                                         .copies = m->copies->runs[f->run].walk.wanted.copies,
-                                         .end = f->next_index});
     f->given = 0;
-    meta_propose_command(m, MSG_copies_drop, bytes_slice(&body), NULL, NULL);
-    bytes_release(&body);
+    meta_propose_command(m,
+                         MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
+                                 .copies = m->copies->runs[f->run].walk.wanted.copies,
+                                 .end = f->next_index),
+                         NULL, NULL);
 }
 
 void moving_drop(struct metaserver *m, struct moving *f)
@@ -174,13 +171,12 @@ static bool is_answered(struct metaserver *m, struct moving *f)
 }
 
 static void propose_for(struct metaserver *m, struct moving *f, enum moving_state state,
-                        uint16_t code, struct bytes *take_body, meta_command_fn *done)
+                        struct wire_message message, meta_command_fn *done)
 {
     set_state(m->copies, f, state);
     f->is_proposed = true;
     f->term = m->leader_term;
-    meta_propose_command(m, code, bytes_slice(take_body), done, f);
-    bytes_release(take_body);
+    meta_propose_command(m, message, done, f);
 }
 
 static void on_begun(struct metaserver *m, void *arg, int status)
@@ -199,18 +195,17 @@ static void on_begun(struct metaserver *m, void *arg, int status)
 
 void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item)
 {
-    struct bytes body = {0};
     tickets_keep(m, f->inode);
     f->item = *item;
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
     f->begun_ms = loop_now_ms();
     f->reason = 0;
-    encode_copies_begin(&body, &(struct msg_copies_begin){.job = m->copies->runs[f->run].job,
-                                                          .inode = f->inode,
-                                                          .generation = item->attr.chunk_generation,
-                                                          .data_version = item->attr.data_version});
-    propose_for(m, f, MOVING_BEGINNING, MSG_copies_begin, &body, on_begun);
+    propose_for(m, f, MOVING_BEGINNING,
+                MESSAGE(copies_begin, .job = m->copies->runs[f->run].job, .inode = f->inode,
+                        .generation = item->attr.chunk_generation,
+                        .data_version = item->attr.data_version),
+                on_begun);
 }
 
 static void on_ended(struct metaserver *m, void *arg, int status)
@@ -232,18 +227,16 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 
 void moving_end(struct metaserver *m, struct moving *f)
 {
-    struct bytes body = {0};
     int status = f->copied == f->item.chunk_total ? tickets_take(m, f->inode) : -ERR_FILE_OPEN;
     if (status != 0) {
         moving_put_off(m, f, status);
         return;
     }
-    encode_copies_end(&body, &(struct msg_copies_end){.job = m->copies->runs[f->run].job,
-                                                      .inode = f->inode,
-                                                      .generation = f->generation,
-                                                      .chunk_total = f->item.chunk_total,
-                                                      .data_version = f->item.attr.data_version});
-    propose_for(m, f, MOVING_ENDING, MSG_copies_end, &body, on_ended);
+    propose_for(m, f, MOVING_ENDING,
+                MESSAGE(copies_end, .job = m->copies->runs[f->run].job, .inode = f->inode,
+                        .generation = f->generation, .chunk_total = f->item.chunk_total,
+                        .data_version = f->item.attr.data_version),
+                on_ended);
 }
 
 /* ---- chunks ---- */

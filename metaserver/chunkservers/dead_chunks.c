@@ -63,7 +63,6 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     struct msg_inventory_check ask;
     struct msg_inventory_check_r r = {.term = m->leader_term, .index = meta_applied(m)};
     struct rec_chunk_ref *dead = NULL;
-    struct bytes out = {0};
     if (!meta_is_ready(m) || meta_commit(m) != 0) {
         meta_refuse(m, take_request);
         return;
@@ -82,10 +81,8 @@ static void answer(struct metaserver *m, struct rpc_request *take_request, bool 
     } else if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
     } else {
-        encode_inventory_check_r(&out, &r);
-        rpc_reply(take_request, MSG_inventory_check_r, bytes_slice(&out), NULL, 0);
+        rpc_answer(take_request, MESSAGE_OF(inventory_check_r, &r));
     }
-    bytes_release(&out);
     free(dead);
 }
 

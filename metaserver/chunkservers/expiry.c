@@ -116,11 +116,10 @@ static void on_expired(struct metaserver *m, void *arg, int status)
         loop_timer_start_ms(&m->expiry->again, 1);
 }
 
-static void propose(struct metaserver *m, uint16_t code, struct bytes *take_body)
+static void propose(struct metaserver *m, struct wire_message message)
 {
     m->expiry->is_proposing = true;
-    meta_propose_command(m, code, bytes_slice(take_body), on_expired, NULL);
-    bytes_release(take_body);
+    meta_propose_command(m, message, on_expired, NULL);
 }
 
 /* Purges the oldest entries. False: none has to go. */
@@ -129,15 +128,13 @@ static bool expire(struct metaserver *m, const struct fs_status *counts, uint64_
     struct msg_trash_expire command = {.before_ns = old_before_ns(m),
                                        .names_max = m->expiry->plan.names_max,
                                        .bytes_max = bytes_max};
-    struct bytes body = {0};
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
         return false;
     if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max &&
         counts->trash_bytes <= command.bytes_max)
         return false;
-    encode_trash_expire(&body, &command);
-    propose(m, MSG_trash_expire, &body);
+    propose(m, MESSAGE_OF(trash_expire, &command));
     return true;
 }
 
@@ -236,13 +233,10 @@ static bool walk_on(struct metaserver *m, struct chosen *chosen)
 /* Below LEVEL_REMOVALS only the oldest entries can go: as many bytes of those. */
 static void evict(struct metaserver *m, const struct fs_status *counts, const struct chosen *chosen)
 {
-    struct bytes body = {0};
     bool purges = m->expiry->plan.round.is_for_names;
     if (fs_level(m->fs) >= LEVEL_REMOVALS) {
-        encode_trash_evict(
-            &body, &(struct msg_trash_evict){
-                       .rows = {.count = chosen->count, .items = chosen->rows}, .purges = purges});
-        propose(m, MSG_trash_evict, &body);
+        propose(m, MESSAGE(trash_evict, .rows = {.count = chosen->count, .items = chosen->rows},
+                           .purges = purges));
     } else if (!purges) {
         (void)expire(m, counts,
                      counts->trash_bytes > chosen->bytes ? counts->trash_bytes - chosen->bytes : 0);

@@ -173,12 +173,9 @@ void garbage_tick(struct metaserver *m)
         open_window(m, c);
     if (c->row_count == 0 || !is_window_done(m, c))
         return;
-    struct bytes body = {0};
-    struct msg_garbage_done done = {.rows = {.count = c->row_count, .items = c->rows}};
-    encode_garbage_done(&body, &done);
     c->proposing = true;
-    meta_propose_command(m, MSG_garbage_done, bytes_slice(&body), on_done, NULL);
-    bytes_release(&body);
+    meta_propose_command(
+        m, MESSAGE(garbage_done, .rows = {.count = c->row_count, .items = c->rows}), on_done, NULL);
 }
 
 void garbage_fill(struct metaserver *m, const struct target_heard *heard, struct msg_heartbeat_r *r)

@@ -101,7 +101,6 @@ static void end_jobs(struct metaserver *m)
     unsigned count;
     const struct job *jobs = fs_jobs(m->fs, &count);
     for (unsigned i = 0; i < count; i++) {
-        struct bytes body = {0};
         struct msg_job_end end = {.job = jobs[i].number};
         if (jobs[i].kind != JOB_DRAIN || !job_is_running(&jobs[i]))
             continue;
@@ -116,10 +115,8 @@ static void end_jobs(struct metaserver *m)
         }
         log_info("job.end", "job=%u slots=%u bytes=%llu: nothing is left to do", jobs[i].number,
                  jobs[i].slots_done, (unsigned long long)jobs[i].bytes_done);
-        encode_job_end(&body, &end);
         m->jobs->under_way++;
-        meta_propose_command(m, MSG_job_end, bytes_slice(&body), on_proposed, NULL);
-        bytes_release(&body);
+        meta_propose_command(m, MESSAGE_OF(job_end, &end), on_proposed, NULL);
         return; /* proposing may apply it at once, and `jobs` is gone */
     }
 }
@@ -179,13 +176,10 @@ static void end_maintenances(struct metaserver *m)
     for (unsigned i = 0; i < count; i++)
         log_info("maintenance.end", "target=%u name=%s: its maintenance time has expired",
                  over[i].target, targets_name(m, over[i].target));
-    struct bytes body = {0};
     struct msg_target_admin active = {.targets = {.count = count, .items = over},
                                       .admin = TARGET_ACTIVE};
-    encode_target_admin(&body, &active);
     m->jobs->under_way++;
-    meta_propose_command(m, MSG_target_admin, bytes_slice(&body), on_proposed, NULL);
-    bytes_release(&body);
+    meta_propose_command(m, MESSAGE_OF(target_admin, &active), on_proposed, NULL);
 }
 
 void jobs_tick(struct metaserver *m)
@@ -289,7 +283,6 @@ void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request)
     struct msg_job_plan ask;
     struct asked asked;
     struct drain_plan plan;
-    struct bytes out = {0};
     struct err_text why = {""};
     int status = decode_job_plan(take_request->body, &ask);
     if (status == 0)
@@ -306,9 +299,7 @@ void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request)
                                .chunks = plan.load.chunks,
                                .bytes = plan.load.bytes,
                                .checks = {.count = plan.check_count, .items = plan.checks}};
-    encode_job_plan_r(&out, &r);
-    rpc_reply(take_request, MSG_job_plan_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(job_plan_r, &r));
 }
 
 /* True if a drain of exactly these targets runs. A repeated start then skips the checks. */
@@ -475,7 +466,7 @@ static unsigned fill_blocked(const struct metaserver *m, const struct job *j,
 void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
 {
     struct rec_job_info infos[JOBS_MAX];
-    struct bytes targets = {0}, out = {0};
+    struct bytes targets = {0};
     struct leader_view look;
     unsigned count, blocked = 0;
     /* A deposed leader could show an older state than its successor has shown. */
@@ -499,9 +490,7 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
     targets_look_end(&look);
     struct msg_job_list_r r = {.jobs = {.count = count, .items = infos},
                                .blocked = {.count = blocked, .items = rows}};
-    encode_job_list_r(&out, &r);
-    rpc_reply(take_request, MSG_job_list_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(job_list_r, &r));
     bytes_release(&targets);
     free(rows);
 }

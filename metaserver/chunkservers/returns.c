@@ -67,11 +67,10 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
     m->returns.under_way--;
 }
 
-static void propose(struct metaserver *m, uint16_t code, struct bytes *take_body)
+static void propose(struct metaserver *m, struct wire_message message)
 {
     m->returns.under_way++;
-    meta_propose_command(m, code, bytes_slice(take_body), on_proposed, NULL);
-    bytes_release(take_body);
+    meta_propose_command(m, message, on_proposed, NULL);
 }
 
 static void log_news(struct metaserver *m)
@@ -79,7 +78,6 @@ static void log_news(struct metaserver *m)
     const struct shard_table *table = fs_shard_table(m->fs);
     struct rec_disk_news *news = calloc(table->target_count + 1, sizeof *news);
     struct msg_target_disks disks = {.disks = {.items = news}};
-    struct bytes body = {0};
     CHECK(news != NULL);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
@@ -95,8 +93,7 @@ static void log_news(struct metaserver *m)
     }
     if (disks.disks.count > 0) {
         m->returns.news_at_ms = loop_now_ms() + NEWS_EVERY_MS;
-        encode_target_disks(&body, &disks);
-        propose(m, MSG_target_disks, &body);
+        propose(m, MESSAGE_OF(target_disks, &disks));
     }
     free(news);
 }
@@ -114,7 +111,6 @@ static void end_waits(struct metaserver *m)
     struct rec_target_life *lives = calloc(table->target_count + 1, sizeof *lives);
     struct msg_target_waited waited = {.targets = {.items = lives}};
     struct slot_counts *counts = NULL; /* seldom needed, and a walk through the whole table */
-    struct bytes body = {0};
     CHECK(lives != NULL);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
@@ -133,8 +129,7 @@ static void end_waits(struct metaserver *m)
             (struct rec_target_life){.target = t->id, .incarnation = t->incarnation};
     }
     if (waited.targets.count > 0) {
-        encode_target_waited(&body, &waited);
-        propose(m, MSG_target_waited, &body);
+        propose(m, MESSAGE_OF(target_waited, &waited));
     }
     free(counts);
     free(lives);

@@ -244,16 +244,13 @@ void slow_on_late(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_late late;
     struct msg_done_r done = {0};
-    struct bytes out = {0};
     int status = decode_late(take_request->body, &late);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
     struct chain_view chain = shard_table_chain(fs_shard_table(m->fs), late.copies, late.shard);
-    encode_done_r(&out, &done);
-    rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(done_r, &done));
     if (!m->trial && chain.insync_count > 0 && loop_now_ms() >= m->tried_ms + PAUSE_MS)
         trial_begin(m, chain.member, chain.insync_count);
 }

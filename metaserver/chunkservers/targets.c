@@ -210,7 +210,6 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     struct msg_heartbeat ask;
     struct msg_heartbeat_r r = {0};
     struct rec_copy_task tasks[COPY_TASKS_MAX];
-    struct bytes out = {0};
     int status = decode_heartbeat(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
@@ -258,9 +257,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             m->plan_at_ms = 0;
         }
     }
-    encode_heartbeat_r(&out, &r);
-    rpc_reply(take_request, MSG_heartbeat_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(heartbeat_r, &r));
 }
 
 /* ---- the planner ---- */
@@ -296,11 +293,10 @@ static void on_planned(struct metaserver *m, void *arg, int status)
         m->plan_at_ms = 0;
 }
 
-static void command(struct metaserver *m, uint16_t code, struct bytes *body)
+static void command(struct metaserver *m, struct wire_message message)
 {
     m->commands_under_way++;
-    meta_propose_command(m, code, bytes_slice(body), on_planned, NULL);
-    bytes_clear(body);
+    meta_propose_command(m, message, on_planned, NULL);
 }
 
 const char *targets_name(const struct metaserver *m, uint32_t target)
@@ -327,7 +323,7 @@ static void log_weight(const struct metaserver *m, const struct rec_target_weigh
              w->full ? "; full: new files begin elsewhere" : "");
 }
 
-static void put_aside(struct metaserver *m, const struct plan *plan, struct bytes *body)
+static void put_aside(struct metaserver *m, const struct plan *plan)
 {
     struct rec_target_ref list[TARGET_COUNT_MAX];
     struct msg_target_aside aside = {.targets = {.count = plan->aside_count, .items = list},
@@ -343,62 +339,53 @@ static void put_aside(struct metaserver *m, const struct plan *plan, struct byte
                      t->name);
     }
     m->moving_until_ms = loop_now_ms() + MOVING_MS;
-    encode_target_aside(body, &aside);
-    command(m, MSG_target_aside, body);
+    command(m, MESSAGE_OF(target_aside, &aside));
 }
 
 /* `seen`: the applied index that the plan was made from. */
 static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
 {
-    struct bytes body = {0};
     for (unsigned i = 0; i < plan->failed_count; i++) {
         struct msg_target_failed failed = {.target = plan->failed[i]};
         log_error("target.failed",
                   "target=%u name=%s: its disk has failed, its copies are rebuilt elsewhere",
                   plan->failed[i], targets_name(m, plan->failed[i]));
-        encode_target_failed(&body, &failed);
-        command(m, MSG_target_failed, &body);
+        command(m, MESSAGE_OF(target_failed, &failed));
     }
     if (plan->offline_count) {
         struct msg_target_offline offline = {
             .targets = {.count = plan->offline_count, .items = plan->offline}};
         for (unsigned i = 0; i < plan->offline_count; i++)
             log_offline(m, plan->offline[i].target);
-        encode_target_offline(&body, &offline);
-        command(m, MSG_target_offline, &body);
+        command(m, MESSAGE_OF(target_offline, &offline));
     }
     if (plan->aside_count)
-        put_aside(m, plan, &body);
+        put_aside(m, plan);
     if (plan->weight_count) {
         struct msg_target_weights weights = {
             .targets = {.count = plan->weight_count, .items = plan->weights}};
         for (unsigned i = 0; i < plan->weight_count; i++)
             log_weight(m, &plan->weights[i]);
-        encode_target_weights(&body, &weights);
-        command(m, MSG_target_weights, &body);
+        command(m, MESSAGE_OF(target_weights, &weights));
     }
     if (plan->unform_copies) {
         struct msg_shards_unform unform = {.copies = (uint8_t)plan->unform_copies, .index = seen};
         log_info("shards.unform", "replicas=%u: no file or directory uses this number any more",
                  plan->unform_copies);
-        encode_shards_unform(&body, &unform);
-        command(m, MSG_shards_unform, &body);
+        command(m, MESSAGE_OF(shards_unform, &unform));
     }
     if (plan->form_copies) {
         struct msg_shards_form form = {.copies = (uint8_t)plan->form_copies};
         log_info("shards.form", "replicas=%u", plan->form_copies);
-        encode_shards_form(&body, &form);
-        command(m, MSG_shards_form, &body);
+        command(m, MESSAGE_OF(shards_form, &form));
     }
     if (plan->replacement_count) {
         struct msg_shard_change replace = {
             .changes = {.count = plan->replacement_count, .items = plan->replacements}};
         log_info("slots.replace", "count=%u", plan->replacement_count);
         m->moving_until_ms = loop_now_ms() + MOVING_MS;
-        encode_shard_change(&body, &replace);
-        command(m, MSG_shard_change, &body);
+        command(m, MESSAGE_OF(shard_change, &replace));
     }
-    bytes_release(&body);
 }
 
 static int compare_views(const void *a, const void *b)

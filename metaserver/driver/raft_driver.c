@@ -542,10 +542,13 @@ int raft_driver_transfer_to(struct raft_driver *d, uint32_t id)
     return raft_driver_step(d, &event);
 }
 
-void raft_driver_tell_peers(struct raft_driver *d, uint16_t code, struct slice body)
+void raft_driver_tell_peers(struct raft_driver *d, struct wire_message message)
 {
-    struct rpc_call_options call = {.code = code, .body = body};
+    struct bytes body = {0};
+    message_encode(&body, message);
+    struct rpc_call_options call = {.code = message.code, .body = bytes_slice(&body)};
     for (unsigned i = 0; i < d->peer_count; i++)
         if (d->peers[i].rpc && rpc_peer_is_up(d->peers[i].rpc))
             (void)rpc_peer_send(d->peers[i].rpc, &call);
+    bytes_release(&body);
 }

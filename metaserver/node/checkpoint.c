@@ -85,7 +85,6 @@ static void run(struct work *work)
 static void reply_written(struct metaserver *m, struct rpc_request *take_request, bool is_written)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
-    struct bytes out = {0};
     int count = checkpoint_store_list(m->checkpoints, infos);
     struct msg_meta_checkpoint_r r = {.node = (uint32_t)m->options.id,
                                       .index = m->checkpoint.index,
@@ -93,9 +92,7 @@ static void reply_written(struct metaserver *m, struct rpc_request *take_request
                                       .bytes = count > 0 ? infos[0].size_bytes : 0,
                                       .ms = m->checkpointer->took_ms,
                                       .is_written = is_written};
-    encode_meta_checkpoint_r(&out, &r);
-    rpc_reply(take_request, MSG_meta_checkpoint_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(take_request, MESSAGE_OF(meta_checkpoint_r, &r));
 }
 
 /* With status 0, replies to the requests that the newest checkpoint covers. Else fails all. */

@@ -91,10 +91,7 @@ static bool closes_circle(struct metaserver *m, const struct lock_wait *w, struc
 
 static void answer(struct metaserver *m, struct lock_wait *w)
 {
-    struct bytes out = {0};
-    encode_meta_lock_r(&out, &(struct msg_meta_lock_r){0});
-    rpc_reply(w->request, MSG_meta_lock_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(w->request, MESSAGE(meta_lock_r));
     w->request = NULL;
     w->until_ms = w->wanted.lock.type == LOCK_NONE ? 0 : loop_now_ms() + TURN_MS;
     leasing_go_on(m);

@@ -245,8 +245,8 @@ int64_t meta_time_ns(struct metaserver *m);
 /* Proposes a command of the leader itself. `done` gets its result, and may be NULL. -ERR_CLOSED:
  * the term has ended, and the next leader may still commit the command. */
 typedef void meta_command_fn(struct metaserver *m, void *arg, int status);
-void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body,
-                          meta_command_fn *done, void *arg);
+void meta_propose_command(struct metaserver *m, struct wire_message message, meta_command_fn *done,
+                          void *arg);
 /* True if a proposed unlink or rename may remove the inode's last name. */
 bool meta_removes(const struct metaserver *m, uint64_t inode);
 /* True if a request with this code waits for recalls, or for its entry to be applied. */

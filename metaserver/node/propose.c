@@ -386,8 +386,7 @@ struct command {
     struct metaserver *m;
     struct leasing_change change;
     uint16_t code;
-    struct slice body; /* of `kept`, or the caller's */
-    struct bytes kept;
+    struct bytes body;
     meta_command_fn *done;
     void *arg;
 };
@@ -399,7 +398,7 @@ static void end_command(struct command *take_c, int status)
     leasing_end(m, &take_c->change);
     if (take_c->done)
         take_c->done(m, take_c->arg, status);
-    bytes_release(&take_c->kept);
+    bytes_release(&take_c->body);
     free(take_c);
 }
 
@@ -417,23 +416,20 @@ static void propose_command(struct leasing_change *change)
 {
     struct command *c = CONTAINER_OF(change, struct command, change);
     list_remove(&c->node);
-    propose(c->m, (struct fs_command){.code = c->code, .body = c->body}, on_command, c);
+    propose(c->m, (struct fs_command){.code = c->code, .body = bytes_slice(&c->body)}, on_command,
+            c);
 }
 
-void meta_propose_command(struct metaserver *m, uint16_t code, struct slice body,
-                          meta_command_fn *done, void *arg)
+void meta_propose_command(struct metaserver *m, struct wire_message message, meta_command_fn *done,
+                          void *arg)
 {
-    CHECK(is_within_level(m, fs_command_level(code, body)));
     struct command *c = xcalloc(1, sizeof *c);
-    *c = (struct command){.m = m, .code = code, .body = body, .done = done, .arg = arg};
+    *c = (struct command){.m = m, .code = message.code, .done = done, .arg = arg};
+    message_encode(&c->body, message);
+    CHECK(is_within_level(m, fs_command_level(c->code, bytes_slice(&c->body))));
     c->change.propose = propose_command;
-    list_init(&c->node);
     list_append(&m->commands, &c->node);
-    leasing_begin(m, &c->change, NULL, code, body);
-    if (list_empty(&c->node))
-        return; /* proposed */
-    bytes_append(&c->kept, body.data, body.size);
-    c->body = bytes_slice(&c->kept);
+    leasing_begin(m, &c->change, NULL, c->code, bytes_slice(&c->body));
 }
 
 /* ---- the end of a term ---- */

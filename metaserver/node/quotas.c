@@ -167,13 +167,10 @@ static int name_obstacles(struct metaserver *m, bool of_old, struct err_text *wh
 
 static void reply(struct rpc_request *take_request, int status, const char *why)
 {
-    struct bytes out = {0};
-    encode_done_r(&out, &(struct msg_done_r){.index = 0});
     if (status == 0)
-        rpc_reply(take_request, MSG_done_r, bytes_slice(&out), NULL, 0);
+        rpc_answer(take_request, MESSAGE(done_r));
     else
         rpc_reply_error(take_request, status, why, NULL);
-    bytes_release(&out);
 }
 
 static void end(struct metaserver *m, int status, const char *why)
@@ -199,26 +196,24 @@ static void on_applied(struct metaserver *m, void *term, int status)
         end(m, status, "");
 }
 
-static void encode_change(const struct metaserver *m, const struct rpc_request *request,
-                          struct bytes *out)
+static struct msg_quota_change change_of(const struct metaserver *m,
+                                         const struct rpc_request *request)
 {
     struct msg_quota_set ask = {.dir = 0};
     (void)decode_quota_set(request->body, &ask);
-    encode_quota_change(out, &(struct msg_quota_change){.dir = ask.dir,
-                                                        .bytes = ask.bytes,
-                                                        .files = ask.files,
-                                                        .path = ask.path,
-                                                        .is_paused = m->quotas->pause.is_proposed,
-                                                        .session_last = m->quotas->session_last});
+    return (struct msg_quota_change){.dir = ask.dir,
+                                     .bytes = ask.bytes,
+                                     .files = ask.files,
+                                     .path = ask.path,
+                                     .is_paused = m->quotas->pause.is_proposed,
+                                     .session_last = m->quotas->session_last};
 }
 
 static void propose(struct metaserver *m)
 {
-    struct bytes body = {0};
-    encode_change(m, m->quotas->request, &body);
-    meta_propose_command(m, MSG_quota_change, bytes_slice(&body), on_applied,
+    struct msg_quota_change change = change_of(m, m->quotas->request);
+    meta_propose_command(m, MESSAGE_OF(quota_change, &change), on_applied,
                          (void *)(uintptr_t)m->leader_term);
-    bytes_release(&body);
 }
 
 /* ---- sleeping mounts (Q11) ---- */
@@ -314,7 +309,8 @@ static int check(struct metaserver *m, const struct rpc_request *request, struct
         return err_set(ERR_REFUSED, why,
                        "the cluster has no sums yet; it counts its files in the background after: "
                        "cairn upgrade finish");
-    encode_change(m, request, &body);
+    struct msg_quota_change change = change_of(m, request);
+    encode_quota_change(&body, &change);
     (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
     bytes_release(&body);
     if (result.status == -ERR_RANGE)

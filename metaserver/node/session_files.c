@@ -73,12 +73,9 @@ void sessions_orphaned(struct metaserver *m)
 
 bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode)
 {
-    struct bytes body = {0};
     if (!fs_lacks_hold(meta_view(m), session, inode))
         return false;
-    encode_orphan_hold(&body, &(struct msg_orphan_hold){.session = session, .inode = inode});
-    meta_propose_command(m, MSG_orphan_hold, bytes_slice(&body), NULL, NULL);
-    bytes_release(&body);
+    meta_propose_command(m, MESSAGE(orphan_hold, .session = session, .inode = inode), NULL, NULL);
     return true;
 }
 
@@ -102,13 +99,10 @@ void session_release_unheld(struct metaserver *m, struct session_state *s)
     s->reconcile = gone == RECONCILE_MAX;
     if (gone == 0)
         return;
-    struct bytes body = {0};
     struct msg_orphan_release command = {.session = s->id,
                                          .inodes = {.count = gone, .items = refs}};
-    encode_orphan_release(&body, &command);
-    meta_propose_command(m, MSG_orphan_release, bytes_slice(&body), on_released,
+    meta_propose_command(m, MESSAGE_OF(orphan_release, &command), on_released,
                          session_as_arg(s->id));
-    bytes_release(&body);
 }
 
 /* ---- how many files a client may have open (S32) ---- */

@@ -216,15 +216,12 @@ static void on_expired(struct metaserver *m, void *arg, int status)
 
 void session_expire(struct metaserver *m, struct session_state *s)
 {
-    struct bytes body = {0};
     struct msg_session_expire command = {.session = s->id};
     s->expiring = true;
     log_info("session.expired", "session=%llu silent_ms=%llu", (unsigned long long)s->id,
              (unsigned long long)(loop_now_ms() - s->heard_ms));
-    encode_session_expire(&body, &command);
-    meta_propose_command(m, MSG_session_expire, bytes_slice(&body), on_expired,
+    meta_propose_command(m, MESSAGE_OF(session_expire, &command), on_expired,
                          session_as_arg(s->id));
-    bytes_release(&body);
 }
 
 /* True during a key change if this client lacks its new key. A client with a server's key does not
@@ -277,7 +274,6 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
                                     .time_ns = meta_time_ns(m),
                                     .is_ample = m->is_data_ample && space_is_for_all(m),
                                     .level = fs_level(m->fs)};
-    struct bytes out = {0};
     char text[KEYS_TEXT_SIZE] = "";
     s->alive = NULL;
     if (is_behind(m, s) && request->remote->gets_new_key) {
@@ -287,9 +283,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
     r.keys = slice_str(text);
     leases_answer(m->leases, s->id, &r);
     quotas_answer_alive(m, s->id, &r);
-    encode_session_alive_r(&out, &r);
-    rpc_reply(request, MSG_session_alive_r, bytes_slice(&out), NULL, 0);
-    bytes_release(&out);
+    rpc_answer(request, MESSAGE_OF(session_alive_r, &r));
 }
 
 void sessions_answer(struct metaserver *m, uint64_t session)

@@ -135,15 +135,12 @@ static void note_room(struct space *s)
 
 static void tell(struct space *s)
 {
-    struct bytes body = {0};
     struct msg_meta_space said = {.node = (uint32_t)s->m->options.id,
                                   .level = (uint8_t)s->level,
                                   .bytes_free = s->left,
                                   .place = slice_str(s->place),
                                   .wall_ns = wall_now_ns()};
-    encode_meta_space(&body, &said);
-    raft_driver_tell_peers(s->m->driver, MSG_meta_space, bytes_slice(&body));
-    bytes_release(&body);
+    raft_driver_tell_peers(s->m->driver, MESSAGE_OF(meta_space, &said));
 }
 
 static void change(struct space *s, enum space_level level)

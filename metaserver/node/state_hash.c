@@ -25,15 +25,12 @@ void meta_end_diverged(const struct metaserver *m, uint64_t index)
 static void tell(struct metaserver *m)
 {
     struct msg_meta_hash said = {.node = (uint32_t)m->options.id};
-    struct bytes body = {0};
     if (!fs_last_hash(m->fs, &said.index, &said.hash) ||
         (said.index == m->hash_said && loop_now_ms() < m->hash_said_ms + REPEAT_MS))
         return;
     m->hash_said = said.index;
     m->hash_said_ms = loop_now_ms();
-    encode_meta_hash(&body, &said);
-    raft_driver_tell_peers(m->driver, MSG_meta_hash, bytes_slice(&body));
-    bytes_release(&body);
+    raft_driver_tell_peers(m->driver, MESSAGE_OF(meta_hash, &said));
 }
 
 void hashes_on_report(struct metaserver *m, struct rpc_request *take_request)
@@ -91,14 +88,11 @@ static uint64_t find_confirmed(const struct metaserver *m, unsigned majority)
 static void propose(struct metaserver *m, uint64_t index)
 {
     struct msg_state_hash told = {.index = index};
-    struct bytes body = {0};
     /* One that does not get into the log is followed by the next one. */
     if (index <= m->hash_told || !fs_hash_at(m->fs, index, &told.hash))
         return;
     m->hash_told = index;
-    encode_state_hash(&body, &told);
-    meta_propose_command(m, MSG_state_hash, bytes_slice(&body), NULL, NULL);
-    bytes_release(&body);
+    meta_propose_command(m, MESSAGE_OF(state_hash, &told), NULL, NULL);
 }
 
 void hashes_tick(struct metaserver *m)

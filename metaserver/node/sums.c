@@ -25,5 +25,5 @@ void sums_tick(struct metaserver *m)
     if (is_complete || space_refusal(m, 0, MSG_sums_count) != 0)
         return;
     m->is_counting = true;
-    meta_propose_command(m, MSG_sums_count, slice_of("", 0), on_counted, NULL);
+    meta_propose_command(m, MESSAGE(sums_count), on_counted, NULL);
 }

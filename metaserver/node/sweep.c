@@ -18,5 +18,5 @@ void sweep_tick(struct metaserver *m)
         space_refusal(m, 0, MSG_sweep) != 0)
         return;
     m->is_sweeping = true;
-    meta_propose_command(m, MSG_sweep, slice_of("", 0), on_swept, NULL);
+    meta_propose_command(m, MESSAGE(sweep), on_swept, NULL);
 }

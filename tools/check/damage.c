@@ -48,12 +48,11 @@ static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, 
     struct msg_chunk_list m = {.copies = w->chunks->copies, .shard = w->chunks->shard};
     struct msg_resync_inventory_r r = {.end = 0};
     struct rec_chunk_inventory row;
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     size_t at = 0;
     int status = 0;
     while (status == 0 && at < w->count && !r.end) {
-        encode_chunk_list(&body, &m);
-        status = disks_ask(d, target, MSG_chunk_list, &body, &answer);
+        status = disks_ask(d, target, MESSAGE_OF(chunk_list, &m), &answer);
         if (status == 0)
             status = decode_resync_inventory_r(bytes_slice(&answer), &r);
         while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {

@@ -27,10 +27,10 @@ struct peer {
 
 int disks_refresh(struct disks *d)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct msg_shard_table_r r;
-    encode_shard_table(&body, &(struct msg_shard_table){.since = d->table.version});
-    int status = admin_ask(d->admin, MSG_shard_table, &body, MSG_shard_table_r, &answer, &d->why);
+    int status = admin_ask(d->admin, MESSAGE(shard_table, .since = d->table.version),
+                           MSG_shard_table_r, &answer, &d->why);
     if (status == 0 && (decode_shard_table_r(bytes_slice(&answer), &r) != 0 ||
                         shard_table_update(&d->table, &r) != 0))
         status = err_set(ERR_PROTOCOL, &d->why, "the shard table cannot be read");
@@ -127,21 +127,23 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     loop_stop(c->d->loop);
 }
 
-int disks_ask(struct disks *d, uint32_t target, uint16_t code, struct bytes *take_body,
-              struct bytes *out)
+int disks_ask(struct disks *d, uint32_t target, struct wire_message message, struct bytes *out)
 {
     struct call c = {.d = d, .target = shard_table_target(&d->table, target), .out = out};
+    struct bytes body = {0};
+    message_encode(&body, message);
     c.peer = c.target && c.target->state == TARGET_UP ? peer_of(d, c.target) : NULL;
     bytes_clear(out);
     if (!c.peer || (c.peer->is_silent && d->is_impatient)) {
         c.status = err_set(ERR_UNAVAILABLE, &d->why, "%s does not answer", disks_name(d, target));
     } else {
-        struct rpc_call_options call = {
-            .code = code, .body = bytes_slice(take_body), .deadline_ms = loop_now_ms() + CALL_MS};
+        struct rpc_call_options call = {.code = message.code,
+                                        .body = bytes_slice(&body),
+                                        .deadline_ms = loop_now_ms() + CALL_MS};
         (void)rpc_call(c.peer->rpc, &call, on_reply, &c);
         loop_run(d->loop);
     }
-    bytes_release(take_body);
+    bytes_release(&body);
     return c.status;
 }
 

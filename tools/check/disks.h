@@ -31,8 +31,7 @@ int disks_refresh(struct disks *d); /* the table */
 
 /* One request to a target; the answer's body replaces what is in `out`. -ERR_UNAVAILABLE: it is
  * down, or cannot answer now. -ERR_PERMISSION: the key is not a server's. */
-int disks_ask(struct disks *d, uint32_t target, uint16_t code, struct bytes *take_body,
-              struct bytes *out);
+int disks_ask(struct disks *d, uint32_t target, struct wire_message message, struct bytes *out);
 
 /* Calls `attempt` with ever newer tables while it returns -ERR_UNAVAILABLE, for as long as the
  * cluster may need to deal with a dead server. Once that was in vain, later calls try twice and do

@@ -107,10 +107,9 @@ const char *file_cut_obstacle(const struct file_report *f)
 
 static int ask_copy(struct disks *d, const struct msg_chunk_check *m, struct copy_report *copy)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct msg_chunk_check_r r;
-    encode_chunk_check(&body, m);
-    int status = disks_ask(d, copy->target, MSG_chunk_check, &body, &answer);
+    int status = disks_ask(d, copy->target, MESSAGE_OF(chunk_check, m), &answer);
     if (status == 0 &&
         (decode_chunk_check_r(bytes_slice(&answer), &r) != 0 || r.state < COPY_PRESENT ||
          r.state > COPY_UNUSABLE || (r.bad.size != 0 && r.bad.size != sizeof copy->bad)))
@@ -200,10 +199,9 @@ static int fetch_slots(struct disks *d, uint64_t inode, uint32_t first, uint32_t
                        struct bytes *answer, struct msg_meta_chunks_r *ret)
 {
     struct msg_meta_chunks m = {.inode = inode, .first_index = first, .count_max = count_max};
-    struct bytes body = {0};
     (void)blocking_run(d->files, take_session, &m.caller.session);
-    encode_meta_chunks(&body, &m);
-    int status = admin_ask(d->files, MSG_meta_chunks, &body, MSG_meta_chunks_r, answer, &d->why);
+    int status =
+        admin_ask(d->files, MESSAGE_OF(meta_chunks, &m), MSG_meta_chunks_r, answer, &d->why);
     return status ? status : decode_meta_chunks_r(bytes_slice(answer), ret);
 }
 

@@ -12,16 +12,18 @@
 
 #include "common/base/banned.h"
 
-int admin_ask(struct blocking_client *b, uint16_t code, struct bytes *take_body, uint16_t wanted,
+int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
               struct bytes *out, struct err_text *why)
 {
     uint16_t got = 0;
+    struct bytes body = {0};
+    message_encode(&body, message);
     why->text[0] = '\0';
     bytes_clear(out);
     wait_notice_begin();
-    int status = blocking_leader_call(b, code, bytes_slice(take_body), &got, out, why);
+    int status = blocking_leader_call(b, message.code, bytes_slice(&body), &got, out, why);
     wait_notice_end();
-    bytes_release(take_body);
+    bytes_release(&body);
     if (status == 0 && got != wanted)
         status = err_set(ERR_PROTOCOL, why, "unexpected reply: does it run another version?");
     if (status != 0 && why->text[0] == '\0')
@@ -29,11 +31,10 @@ int admin_ask(struct blocking_client *b, uint16_t code, struct bytes *take_body,
     return status;
 }
 
-int admin_do(struct blocking_client *b, uint16_t code, struct bytes *take_body,
-             struct err_text *why)
+int admin_do(struct blocking_client *b, struct wire_message message, struct err_text *why)
 {
     struct bytes out = {0};
-    int status = admin_ask(b, code, take_body, MSG_done_r, &out, why);
+    int status = admin_ask(b, message, MSG_done_r, &out, why);
     bytes_release(&out);
     return status;
 }
@@ -41,22 +42,20 @@ int admin_do(struct blocking_client *b, uint16_t code, struct bytes *take_body,
 int admin_jobs(struct blocking_client *b, struct bytes *out, struct msg_job_list_r *ret_jobs,
                struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_job_list(&body, &(struct msg_job_list){0});
-    int status = admin_ask(b, MSG_job_list, &body, MSG_job_list_r, out, why);
+    int status = admin_ask(b, MESSAGE(job_list), MSG_job_list_r, out, why);
     return status ? status : decode_job_list_r(bytes_slice(out), ret_jobs);
 }
 
 int admin_dump(struct blocking_client *b, bool with_trash, dump_piece_fn *each, void *arg,
                struct err_text *why)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct msg_meta_dump_r r = {.end = 0};
     int status = 0;
     while (status == 0 && !r.end) {
-        encode_meta_dump(&body, &(struct msg_meta_dump){
-                                    .dump = r.dump, .after = r.last, .with_trash = with_trash});
-        status = admin_ask(b, MSG_meta_dump, &body, MSG_meta_dump_r, &answer, why);
+        status = admin_ask(
+            b, MESSAGE(meta_dump, .dump = r.dump, .after = r.last, .with_trash = with_trash),
+            MSG_meta_dump_r, &answer, why);
         if (status == 0)
             status = decode_meta_dump_r(bytes_slice(&answer), &r);
         if (status == 0)
@@ -106,36 +105,30 @@ int admin_drain_of(struct blocking_client *b, const struct msg_status_r *s,
 int admin_sessions(struct blocking_client *b, struct bytes *out,
                    struct msg_session_list_r *ret_list, struct err_text *why)
 {
-    struct bytes body = {0};
-    int status = admin_ask(b, MSG_session_list, &body, MSG_session_list_r, out, why);
+    int status = admin_ask(b, MESSAGE(session_list), MSG_session_list_r, out, why);
     return status ? status : decode_session_list_r(bytes_slice(out), ret_list);
 }
 
 int admin_plan(struct blocking_client *b, const struct target_set *set, struct bytes *out,
                struct msg_job_plan_r *ret_plan, struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_job_plan(&body, &(struct msg_job_plan){.kind = JOB_DRAIN, .targets = target_refs(set)});
-    int status = admin_ask(b, MSG_job_plan, &body, MSG_job_plan_r, out, why);
+    int status = admin_ask(b, MESSAGE(job_plan, .kind = JOB_DRAIN, .targets = target_refs(set)),
+                           MSG_job_plan_r, out, why);
     return status ? status : decode_job_plan_r(bytes_slice(out), ret_plan);
 }
 
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_target_remove(
-        &body, &(struct msg_target_remove){.targets = target_refs(set), .data_loss = data_loss});
-    return admin_do(client, MSG_target_remove, &body, why);
+    return admin_do(
+        client, MESSAGE(target_remove, .targets = target_refs(set), .data_loss = data_loss), why);
 }
 
 int admin_note(struct blocking_client *b, enum note_kind kind, uint64_t count,
                uint64_t table_version, struct err_text *why)
 {
-    struct bytes body = {0};
     struct msg_note_set m = {.kind = (uint8_t)kind, .count = count, .table_version = table_version};
-    encode_note_set(&body, &m);
-    return admin_do(b, MSG_note_set, &body, why);
+    return admin_do(b, MESSAGE_OF(note_set, &m), why);
 }
 
 int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why)

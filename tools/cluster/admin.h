@@ -10,11 +10,10 @@
 
 /* Sends one request. The reply must have the code `wanted`; its body replaces the contents of
  * `out`. */
-int admin_ask(struct blocking_client *b, uint16_t code, struct bytes *take_body, uint16_t wanted,
+int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
               struct bytes *out, struct err_text *why);
 /* The same for a request whose reply is done_r. */
-int admin_do(struct blocking_client *b, uint16_t code, struct bytes *take_body,
-             struct err_text *why);
+int admin_do(struct blocking_client *b, struct wire_message message, struct err_text *why);
 
 /* These fetch the jobs, the sessions, and the plan of a drain. The lists in the result point into
  * `out`, which the caller releases. */

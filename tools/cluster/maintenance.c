@@ -28,9 +28,7 @@ int maintenance_begin(struct blocking_client *b, const struct maintenance_order 
                                    .for_ms = order->for_ms,
                                    .force = order->force};
     for (unsigned try = 0;; try++) {
-        struct bytes body = {0};
-        encode_target_admin(&body, &ask);
-        int status = admin_do(b, MSG_target_admin, &body, why);
+        int status = admin_do(b, MESSAGE_OF(target_admin, &ask), why);
         if (!order->waits || (status != -ERR_LOCKED && !may_come_back(status)))
             return status;
         pause_for(why, try);

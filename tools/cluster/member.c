@@ -56,13 +56,17 @@ static void ask(struct question *q, const struct key *key, const char *address, 
     loop_destroy(q->loop);
 }
 
-int member_ask(const struct key *key, const char *address, uint16_t code, struct slice body,
+int member_ask(const struct key *key, const char *address, struct wire_message message,
                unsigned deadline_ms, uint16_t wanted_code, struct bytes *out, struct err_text *why)
 {
     struct question q = {.wanted_code = wanted_code, .out = out, .why = why};
-    struct rpc_call_options call = {
-        .code = code, .body = body, .deadline_ms = loop_now_ms() + deadline_ms};
+    struct bytes body = {0};
+    message_encode(&body, message);
+    struct rpc_call_options call = {.code = message.code,
+                                    .body = bytes_slice(&body),
+                                    .deadline_ms = loop_now_ms() + deadline_ms};
     ask(&q, key, address, ROLE_META, &call);
+    bytes_release(&body);
     return q.status;
 }
 
@@ -125,11 +129,8 @@ int server_take_keys(const struct key *key, const char *address, uint8_t role, c
 int member_fetch(const struct key *key, const char *address, struct bytes *bytes,
                  struct msg_meta_member_r *ret, struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_meta_member(&body, &(struct msg_meta_member){0});
-    int status = member_ask(key, address, MSG_meta_member, bytes_slice(&body), MEMBER_ASK_MS,
-                            MSG_meta_member_r, bytes, why);
-    bytes_release(&body);
+    int status = member_ask(key, address, MESSAGE(meta_member), MEMBER_ASK_MS, MSG_meta_member_r,
+                            bytes, why);
     return status ? status : decode_meta_member_r(bytes_slice(bytes), ret);
 }
 

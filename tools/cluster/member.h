@@ -11,7 +11,7 @@ enum { MEMBERS_MAX = 16, MEMBER_ASK_MS = 3000 };
 
 /* One request to `address`, by `key`; the answer's body is appended to `out`. Waits at most
  * deadline_ms. `why` tells a person what the server or the network said. */
-int member_ask(const struct key *key, const char *address, uint16_t code, struct slice body,
+int member_ask(const struct key *key, const char *address, struct wire_message message,
                unsigned deadline_ms, uint16_t wanted_code, struct bytes *out, struct err_text *why);
 
 /* Has the server at `address` connect to `node`, a server of the same `role` (enum wire_role). This

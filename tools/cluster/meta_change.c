@@ -20,13 +20,11 @@ enum {
 static int ask_change(const struct member *leader, enum meta_change_kind kind, uint32_t node,
                       const char *address, struct err_text *why)
 {
-    struct bytes body = {0}, answer = {0};
-    encode_meta_change(&body, &(struct msg_meta_change){.kind = (uint8_t)kind,
-                                                        .node = node,
-                                                        .address = slice_str(address)});
-    int status = member_ask(leader->key, leader->address, MSG_meta_change, bytes_slice(&body),
-                            ASK_MS, MSG_done_r, &answer, why);
-    bytes_release(&body);
+    struct bytes answer = {0};
+    int status = member_ask(
+        leader->key, leader->address,
+        MESSAGE(meta_change, .kind = (uint8_t)kind, .node = node, .address = slice_str(address)),
+        ASK_MS, MSG_done_r, &answer, why);
     bytes_release(&answer);
     return status;
 }

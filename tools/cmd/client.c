@@ -33,9 +33,7 @@ struct clients {
 
 static int fetch(struct clients *c, struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_client_list(&body, &(struct msg_client_list){0});
-    int status = admin_ask(c->client, MSG_client_list, &body, MSG_client_list_r, &c->bytes, why);
+    int status = admin_ask(c->client, MESSAGE(client_list), MSG_client_list_r, &c->bytes, why);
     return status ? status : decode_client_list_r(bytes_slice(&c->bytes), &c->list);
 }
 
@@ -156,7 +154,7 @@ static int add(const struct arguments *a, struct clients *c)
                      (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
                      (option_given(a, "watch") ? CLIENT_WATCH : 0);
     char texts[TABLE_CELL_MAX], path[PATH_MAX]; /* as the cluster has them */
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     struct msg_client_add_r r;
     struct msg_client_add ask = {
         .client = key_client_make(), .name = slice_str(name), .rights = rights};
@@ -171,8 +169,7 @@ static int add(const struct arguments *a, struct clients *c)
     int code = only ? find_dir(c, only, &ask) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
-    encode_client_add(&body, &ask);
-    int status = admin_ask(c->client, MSG_client_add, &body, MSG_client_add_r, &out, &why);
+    int status = admin_ask(c->client, MESSAGE_OF(client_add, &ask), MSG_client_add_r, &out, &why);
     if (status == 0)
         status = decode_client_add_r(bytes_slice(&out), &r);
     bool is_other = status == 0 && ((r.rights != rights && rights != 0) ||
@@ -229,15 +226,13 @@ const struct command command_client_add = {
 static int take_away(struct clients *c, const char *name)
 {
     struct rec_client_info one;
-    struct bytes body = {0};
     struct err_text why = {""};
     uint64_t begun_ms = loop_now_ms();
     char took[TEXT_SIZE];
     if (!find(c, name, &one))
         return complain_text(EXIT_NOT_FOUND, "no client is called %s\n  try: cairn client ls",
                              name);
-    encode_client_remove(&body, &(struct msg_client_remove){.client = one.client});
-    int status = admin_do(c->client, MSG_client_remove, &body, &why);
+    int status = admin_do(c->client, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", name, why.text);
     uint32_t sessions = one.sessions;
@@ -413,7 +408,6 @@ static int evict(const struct arguments *a, struct clients *c)
 {
     const char *word = a->words[0];
     struct rec_session_info one;
-    struct bytes body = {0};
     struct err_text why = {""};
     char label[TABLE_CELL_MAX], question[4 * TABLE_CELL_MAX];
     unsigned count = find_session(c, word, &one);
@@ -431,8 +425,7 @@ static int evict(const struct arguments *a, struct clients *c)
     int code = confirm_or_refuse(option_given(a, "yes"), question);
     if (code != EXIT_GOOD)
         return code;
-    encode_session_evict(&body, &(struct msg_session_evict){.evicted = one.session});
-    int status = admin_do(c->client, MSG_session_evict, &body, &why);
+    int status = admin_do(c->client, MESSAGE(session_evict, .evicted = one.session), &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", label, why.text);
     (void)printf("session %llu of %s has ended; a mount that still runs begins a new one\n",

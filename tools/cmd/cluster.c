@@ -258,15 +258,14 @@ static int give_up_own(const struct host *h, const struct key *own)
 
 static int ask_key(const struct client_cluster *line, struct key *ret_key, char *ret_from)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct err_text why = {""};
     struct msg_join_r r;
     int status = -ERR_UNREACHABLE;
-    encode_join(&body, &(struct msg_join){0});
     for (unsigned i = 0; status != 0 && i < line->count; i++) {
         bytes_clear(&answer);
-        status = member_ask(&line->key, line->address[i], MSG_join, bytes_slice(&body),
-                            MEMBER_ASK_MS, MSG_join_r, &answer, &why);
+        status = member_ask(&line->key, line->address[i], MESSAGE(join), MEMBER_ASK_MS, MSG_join_r,
+                            &answer, &why);
         (void)snprintf(ret_from, CLIENT_ADDRESS_SIZE, "%s", line->address[i]);
     }
     if (status == 0)
@@ -277,7 +276,6 @@ static int ask_key(const struct client_cluster *line, struct key *ret_key, char 
         status = key_parse(text, ret_key, &why);
         OPENSSL_cleanse(text, sizeof text);
     }
-    bytes_release(&body);
     bytes_release(&answer);
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status),

@@ -25,11 +25,9 @@ static void policy_end(struct policy *p)
 
 static int fetch(struct policy *p)
 {
-    struct bytes body = {0};
     struct msg_config_get_r reply;
     struct err_text why = {""};
-    encode_config_get(&body, &(struct msg_config_get){0});
-    int status = admin_ask(p->client, MSG_config_get, &body, MSG_config_get_r, &p->bytes, &why);
+    int status = admin_ask(p->client, MESSAGE(config_get), MSG_config_get_r, &p->bytes, &why);
     if (status == 0)
         status = decode_config_get_r(bytes_slice(&p->bytes), &reply);
     if (status != 0)
@@ -173,7 +171,6 @@ const struct command command_config_get = {
 static int run_config_set(const struct arguments *a)
 {
     struct policy p;
-    struct bytes body = {0};
     struct err_text why = {""};
     const char *name = a->words[0], *value = a->word_count > 1 ? a->words[1] : "";
     bool is_default = option_given(a, "default");
@@ -190,9 +187,8 @@ static int run_config_set(const struct arguments *a)
         policy_end(&p);
         return code;
     }
-    encode_config_set(&body,
-                      &(struct msg_config_set){.name = slice_str(name), .value = slice_str(value)});
-    int status = admin_do(p.client, MSG_config_set, &body, &why);
+    int status = admin_do(
+        p.client, MESSAGE(config_set, .name = slice_str(name), .value = slice_str(value)), &why);
     if (status != 0) {
         bool is_bad = status == -ERR_INVALID || status == -ERR_CONFIG || status == -ERR_RANGE;
         code = complain_text(is_bad ? EXIT_USAGE : (enum exit_code)exit_of(status),

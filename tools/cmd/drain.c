@@ -115,17 +115,15 @@ static int not_started(struct drain *d, int status, const struct err_text *said)
 static int start(struct drain *d, uint32_t *ret_job)
 {
     char user[40];
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     struct msg_job_start_r reply;
     struct err_text why = {""};
     admin_user(user, sizeof user);
-    encode_job_start(&body,
-                     &(struct msg_job_start){.kind = JOB_DRAIN,
-                                             .targets = target_refs(&d->set),
-                                             .rate_max = d->rate,
-                                             .by = slice_str(user),
-                                             .force = option_given(d->a, "accept-degraded")});
-    int status = admin_ask(d->client, MSG_job_start, &body, MSG_job_start_r, &out, &why);
+    int status = admin_ask(d->client,
+                           MESSAGE(job_start, .kind = JOB_DRAIN, .targets = target_refs(&d->set),
+                                   .rate_max = d->rate, .by = slice_str(user),
+                                   .force = option_given(d->a, "accept-degraded")),
+                           MSG_job_start_r, &out, &why);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
     if (status == 0)
@@ -137,11 +135,9 @@ static int start(struct drain *d, uint32_t *ret_job)
 /* Sets the rate limit of a running job. */
 static int set_rate(struct drain *d, uint32_t job)
 {
-    struct bytes body = {0};
     struct err_text why = {""};
-    encode_job_set(&body,
-                   &(struct msg_job_set){.job = job, .action = JOB_RATE, .rate_max = d->rate});
-    int status = admin_do(d->client, MSG_job_set, &body, &why);
+    int status = admin_do(
+        d->client, MESSAGE(job_set, .job = job, .action = JOB_RATE, .rate_max = d->rate), &why);
     return status == 0 ? EXIT_GOOD
                        : complain_text((enum exit_code)exit_of(status), "--bwlimit: %s", why.text);
 }

@@ -61,17 +61,15 @@ static int du_each(void *arg, struct blocking_client *b, const char *path)
 static int ask_mount(const char *word, struct client_usage *ret)
 {
     struct trash_top top;
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     struct msg_meta_usage_r r;
     int status = trash_top_in_mount(word, &top);
     if (status != 0)
         return status;
-    encode_meta_usage(&body, &(struct msg_meta_usage){.inode = top.inode});
-    status = trash_ask(&top, MSG_meta_usage, &body, &out);
+    status = trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
     if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
         *ret = (struct client_usage){
             .is_complete = r.is_complete, .bytes = r.bytes, .files = r.files, .dirs = r.dirs};
-    bytes_release(&body);
     bytes_release(&out);
     trash_top_close(&top);
     return status == -ERR_VERSION || status == -ERR_READ_ONLY ? -ERR_CROSS_DEVICE

@@ -62,13 +62,13 @@ static void print_report(const struct msg_fsck_r *r)
 
 static int check(const struct member *leader, unsigned findings_max, unsigned wait_s, bool json)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct err_text why = {""};
     struct msg_fsck_r r;
     int code;
-    encode_fsck(&body, &(struct msg_fsck){.findings_max = findings_max});
-    int status = member_ask(leader->key, leader->address, MSG_fsck, bytes_slice(&body),
-                            wait_s * 1000, MSG_fsck_r, &answer, &why);
+    int status =
+        member_ask(leader->key, leader->address, MESSAGE(fsck, .findings_max = findings_max),
+                   wait_s * 1000, MSG_fsck_r, &answer, &why);
     if (status == 0)
         status = decode_fsck_r(bytes_slice(&answer), &r);
     if (status == -ERR_TIMEOUT)
@@ -86,7 +86,6 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
                 EXIT_ERROR, "the metadata is damaged: keep a copy of all metaservers' directories "
                             "before anything else, and report it");
     }
-    bytes_release(&body);
     bytes_release(&answer);
     return code;
 }

@@ -184,7 +184,6 @@ static void say_changed(struct listing *l, const struct rec_job_info *job, enum 
 static int change(struct listing *l, const char *word, enum job_action action, uint64_t rate)
 {
     struct rec_job_info job;
-    struct bytes body = {0};
     struct err_text why = {""};
     uint32_t number = job_parse(word);
     int code = listing_fetch(l);
@@ -196,9 +195,9 @@ static int change(struct listing *l, const char *word, enum job_action action, u
      * would mislead. */
     if (action == JOB_CANCEL && job.state == JOB_CANCELLED)
         return complain_text(EXIT_NOTHING, "%.40s was cancelled before: nothing to do", word);
-    encode_job_set(
-        &body, &(struct msg_job_set){.job = number, .action = (uint8_t)action, .rate_max = rate});
-    int status = admin_do(l->client, MSG_job_set, &body, &why);
+    int status = admin_do(
+        l->client, MESSAGE(job_set, .job = number, .action = (uint8_t)action, .rate_max = rate),
+        &why);
     if (status == -ERR_REFUSED)
         return complain_text(EXIT_REFUSED, "refused: %.40s has ended (%s)\n  try: cairn job ls",
                              word, job_state_name(job.state));

@@ -196,14 +196,13 @@ static int choose(const struct arguments *a, const struct members *all,
 
 static int write_checkpoint(const struct member *one, unsigned wait_s, bool json)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct err_text why = {""};
     struct msg_meta_checkpoint_r r;
     char size[TEXT_SIZE], index[TEXT_SIZE];
     int code = EXIT_GOOD;
-    encode_meta_checkpoint(&body, &(struct msg_meta_checkpoint){0});
-    int status = member_ask(one->key, one->address, MSG_meta_checkpoint, bytes_slice(&body),
-                            wait_s * 1000, MSG_meta_checkpoint_r, &answer, &why);
+    int status = member_ask(one->key, one->address, MESSAGE(meta_checkpoint), wait_s * 1000,
+                            MSG_meta_checkpoint_r, &answer, &why);
     if (status == 0)
         status = decode_meta_checkpoint_r(bytes_slice(&answer), &r);
     if (status == -ERR_NO_SPACE)
@@ -229,7 +228,6 @@ static int write_checkpoint(const struct member *one, unsigned wait_s, bool json
     else
         (void)printf("m%u has a checkpoint of all it applied, at index %s: %s\n", r.node,
                      text_count(r.index, index), text_bytes(r.bytes, size));
-    bytes_release(&body);
     bytes_release(&answer);
     return code;
 }
@@ -271,25 +269,21 @@ const struct command command_meta_checkpoint = {
 
 static bool leads_now(const struct member *one)
 {
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     struct msg_meta_member_r said;
-    encode_meta_member(&body, &(struct msg_meta_member){0});
-    int status = member_ask(one->key, one->address, MSG_meta_member, bytes_slice(&body),
-                            MEMBER_ASK_MS, MSG_meta_member_r, &answer, NULL);
+    int status = member_ask(one->key, one->address, MESSAGE(meta_member), MEMBER_ASK_MS,
+                            MSG_meta_member_r, &answer, NULL);
     bool leads = status == 0 && decode_meta_member_r(bytes_slice(&answer), &said) == 0 &&
                  said.role == MEMBER_LEADER;
-    bytes_release(&body);
     bytes_release(&answer);
     return leads;
 }
 
 static int begin_transfer(const struct member *leader, uint32_t node, struct err_text *why)
 {
-    struct bytes body = {0}, answer = {0};
-    encode_meta_transfer(&body, &(struct msg_meta_transfer){.node = node});
-    int status = member_ask(leader->key, leader->address, MSG_meta_transfer, bytes_slice(&body),
+    struct bytes answer = {0};
+    int status = member_ask(leader->key, leader->address, MESSAGE(meta_transfer, .node = node),
                             MEMBER_ASK_MS, MSG_done_r, &answer, why);
-    bytes_release(&body);
     bytes_release(&answer);
     return status;
 }

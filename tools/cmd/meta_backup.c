@@ -47,14 +47,11 @@ static int failed(const struct backup *b, const char *what, struct err_text *why
 
 static int ask_checkpoint(struct backup *b, struct err_text *why)
 {
-    struct bytes body = {0}, answer = {0};
-    encode_meta_checkpoint(&body, &(struct msg_meta_checkpoint){0});
-    int status =
-        member_ask(b->leader->key, b->leader->address, MSG_meta_checkpoint, bytes_slice(&body),
-                   LEADER_WAIT_MS, MSG_meta_checkpoint_r, &answer, why);
+    struct bytes answer = {0};
+    int status = member_ask(b->leader->key, b->leader->address, MESSAGE(meta_checkpoint),
+                            LEADER_WAIT_MS, MSG_meta_checkpoint_r, &answer, why);
     if (status == 0)
         status = decode_meta_checkpoint_r(bytes_slice(&answer), &b->checkpoint);
-    bytes_release(&body);
     bytes_release(&answer);
     return status;
 }

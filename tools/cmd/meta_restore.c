@@ -132,15 +132,13 @@ static int finish(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *client;
-    struct bytes body = {0};
     struct err_text why = {""};
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &client);
     if (code != EXIT_GOOD)
         return code;
-    encode_config_set(&body, &(struct msg_config_set){.name = slice_str("hold_deletes")});
-    int status = admin_do(client, MSG_config_set, &body, &why);
+    int status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
     (void)blocking_stop(client);
     if (status != 0)
         return complain(status, "deletes are still held (%s)", why.text);

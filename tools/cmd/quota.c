@@ -235,19 +235,17 @@ static void add_near(const struct trash_top *top, struct rec_quota_info q, struc
 
 static int fetch_near(const struct trash_top *top, struct bytes *rows)
 {
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     struct msg_quota_list_r page = {.end = 0};
     struct rec_quota_info q;
     int status = 0;
     while (status == 0 && !page.end) {
-        encode_quota_near(&body, &(struct msg_quota_near){.top = top->inode, .after = page.last});
-        status = trash_ask(top, MSG_quota_near, &body, &out);
+        status = trash_ask(top, MESSAGE(quota_near, .top = top->inode, .after = page.last), &out);
         if (status == 0)
             status = decode_quota_list_r(bytes_slice(&out), &page);
         while (status == 0 && rec_quota_info_next(&page.quotas.raw, &q))
             add_near(top, q, rows);
     }
-    bytes_release(&body);
     bytes_release(&out);
     return status;
 }

@@ -38,20 +38,17 @@ static int start_job(struct blocking_client *b, const struct change *c, const ch
                      const struct wire_attr *attr, uint32_t *ret_job)
 {
     char user[40];
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     struct msg_job_start_r reply;
     struct err_text why = {""};
     size_t size = strlen(path), cut = size > JOB_WAIT_PATH_MAX ? size - JOB_WAIT_PATH_MAX : 0;
     admin_user(user, sizeof user);
-    encode_job_start(&body, &(struct msg_job_start){.kind = JOB_COPIES,
-                                                    .rate_max = c->rate,
-                                                    .by = slice_str(user),
-                                                    .inode = attr->inode,
-                                                    .copies = c->copies,
-                                                    .recursive = c->is_recursive,
-                                                    .uid = caller_self()->uid,
-                                                    .path = slice_str(path + cut)});
-    int status = admin_ask(b, MSG_job_start, &body, MSG_job_start_r, &out, &why);
+    int status =
+        admin_ask(b,
+                  MESSAGE(job_start, .kind = JOB_COPIES, .rate_max = c->rate, .by = slice_str(user),
+                          .inode = attr->inode, .copies = c->copies, .recursive = c->is_recursive,
+                          .uid = caller_self()->uid, .path = slice_str(path + cut)),
+                  MSG_job_start_r, &out, &why);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
     if (status == 0)

@@ -54,10 +54,9 @@ static int choose(struct disks *d, const struct arguments *a, struct rounds *ret
 static int ask(struct disks *d, void *arg)
 {
     struct round *r = arg;
-    struct bytes body = {0}, answer = {0};
+    struct bytes answer = {0};
     uint64_t before = r->said.incarnation;
-    encode_scrub(&body, &(struct msg_scrub){.action = (uint8_t)r->action});
-    int status = disks_ask(d, r->target, MSG_scrub, &body, &answer);
+    int status = disks_ask(d, r->target, MESSAGE(scrub, .action = (uint8_t)r->action), &answer);
     if (status == 0)
         status = decode_scrub_r(bytes_slice(&answer), &r->said);
     bytes_release(&answer);

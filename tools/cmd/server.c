@@ -57,10 +57,9 @@ static int order_begin(const struct arguments *a, bool exact, struct order *ret_
 
 static int activate(const struct order *o, struct err_text *why)
 {
-    struct bytes body = {0};
-    encode_target_admin(
-        &body, &(struct msg_target_admin){.targets = target_refs(&o->set), .admin = TARGET_ACTIVE});
-    return admin_do(o->client, MSG_target_admin, &body, why);
+    return admin_do(o->client,
+                    MESSAGE(target_admin, .targets = target_refs(&o->set), .admin = TARGET_ACTIVE),
+                    why);
 }
 
 /* Prints why the leader refused. If a job drains the targets, it names that job. */
@@ -559,16 +558,15 @@ static int run_target_accept(const struct arguments *a)
 {
     struct order o;
     struct err_text why = {""};
-    struct bytes body = {0};
     bool loses;
     int code = order_begin(a, true, &o);
     if (code != EXIT_GOOD)
         return code;
     code = agree_to_accept(&o, a, &loses);
     if (code == EXIT_GOOD) {
-        encode_target_accept(
-            &body, &(struct msg_target_accept){.targets = target_refs(&o.set), .data_loss = loses});
-        int status = admin_do(o.client, MSG_target_accept, &body, &why);
+        int status = admin_do(
+            o.client, MESSAGE(target_accept, .targets = target_refs(&o.set), .data_loss = loses),
+            &why);
         if (status == 0)
             (void)printf("%s is accepted as it is\n", o.set.text);
         else if (status == -ERR_REFUSED)

@@ -359,7 +359,7 @@ static int purge_chosen(struct run *r, size_t *purged)
 {
     const struct trash_listing *l = &r->listing;
     struct rec_trash_ref rows[PURGE_AT_ONCE];
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     uint32_t count = 0;
     int status = trash_top_allow_changes(&r->top);
     for (size_t next = 0; status == 0 && (next < l->count || count > 0);) {
@@ -367,10 +367,10 @@ static int purge_chosen(struct run *r, size_t *purged)
         for (; next < l->count && count < PURGE_AT_ONCE; next++)
             if (l->items[next].is_chosen)
                 rows[count++] = (struct rec_trash_ref){.row = l->items[next].entry.row};
-        encode_trash_purge(&body,
-                           &(struct msg_trash_purge){.top = r->top.inode,
-                                                     .rows = {.count = count, .items = rows}});
-        status = trash_ask(&r->top, MSG_trash_purge, &body, &out);
+        status = trash_ask(
+            &r->top,
+            MESSAGE(trash_purge, .top = r->top.inode, .rows = {.count = count, .items = rows}),
+            &out);
         if (status == 0 && (decode_trash_purge_r(bytes_slice(&out), &reply) != 0 ||
                             reply.taken > count || (reply.taken == 0 && count > 0)))
             status = -ERR_PROTOCOL;
@@ -380,7 +380,6 @@ static int purge_chosen(struct run *r, size_t *purged)
         count -= reply.taken;
         memmove(rows, rows + reply.taken, count * sizeof *rows);
     }
-    bytes_release(&body);
     bytes_release(&out);
     return status;
 }
@@ -431,17 +430,16 @@ const struct command command_trash_purge = {
 
 static int set(struct run *r)
 {
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     bool is_on = r->a->command == &command_trash_on;
     int code = trash_top_at(r->client, r->word, &r->top);
     if (code != EXIT_GOOD)
         return code;
-    encode_trash_set(&body, &(struct msg_trash_set){.top = r->top.inode,
-                                                    .setting = is_on ? TRASH_ON : TRASH_OFF});
     int status = trash_top_allow_changes(&r->top);
     if (status == 0)
-        status = trash_ask(&r->top, MSG_trash_set, &body, &out);
-    bytes_release(&body);
+        status = trash_ask(
+            &r->top,
+            MESSAGE(trash_set, .top = r->top.inode, .setting = is_on ? TRASH_ON : TRASH_OFF), &out);
     bytes_release(&out);
     trash_top_close(&r->top);
     if (status == -ERR_PERMISSION)

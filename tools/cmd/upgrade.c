@@ -153,7 +153,6 @@ static json_t *survey_json(const struct survey *s)
 static int finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
 {
     unsigned level = level_of_servers(s, true);
-    struct bytes body = {0};
     struct err_text why = {""};
     char question[160];
     if (level == s->level && level_of_servers(s, false) > level) {
@@ -170,8 +169,7 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
     int code = confirm_or_refuse(is_confirmed, question);
     if (code != EXIT_GOOD)
         return code;
-    encode_level_raise(&body, &(struct msg_level_raise){.level = (uint16_t)level});
-    int status = admin_do(client, MSG_level_raise, &body, &why);
+    int status = admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
                              why.text);

@@ -11,9 +11,7 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
     uint64_t after = 0;
     int status = 0;
     while (status == 0 && !page.end) {
-        struct bytes body = {0};
-        encode_quota_list(&body, &(struct msg_quota_list){.after = after});
-        status = admin_ask(b, MSG_quota_list, &body, MSG_quota_list_r, &out, why);
+        status = admin_ask(b, MESSAGE(quota_list, .after = after), MSG_quota_list_r, &out, why);
         if (status == 0)
             status = decode_quota_list_r(bytes_slice(&out), &page);
         if (status == 0 && !page.has_sums)

@@ -37,12 +37,11 @@ static struct node *add_node(struct trash_listing *l, uint64_t dir, uint64_t par
 static const struct node *fetch_node(struct trash_listing *l, uint64_t dir)
 {
     struct msg_trash_dir_r r = {.cookie = 0};
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     int status;
     do {
-        encode_trash_dir(
-            &body, &(struct msg_trash_dir){.top = l->top->inode, .dir = dir, .cookie = r.cookie});
-        status = trash_ask(l->top, MSG_trash_dir, &body, &out);
+        status = trash_ask(
+            l->top, MESSAGE(trash_dir, .top = l->top->inode, .dir = dir, .cookie = r.cookie), &out);
         if (status == 0)
             status = decode_trash_dir_r(bytes_slice(&out), &r);
     } while (status == 0 && r.cookie != 0);
@@ -51,7 +50,6 @@ static const struct node *fetch_node(struct trash_listing *l, uint64_t dir)
     else if (r.parent == l->top_inode && l->top->rest[0])
         r.name = first_name(l->top);
     const struct node *n = add_node(l, dir, r.parent, r.name.size ? r.name : slice_str("?"));
-    bytes_release(&body);
     bytes_release(&out);
     return n;
 }
@@ -139,12 +137,11 @@ static int fetch_items(struct trash_listing *l, int64_t since_ns)
         .top = l->top->inode, .name = first_name(l->top), .since_ns = since_ns};
     struct msg_trash_list_r r = {.last = 0};
     struct rec_trash_entry entry;
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     int status;
     do {
         ask.after = r.last;
-        encode_trash_list(&body, &ask);
-        status = trash_ask(l->top, MSG_trash_list, &body, &out);
+        status = trash_ask(l->top, MESSAGE_OF(trash_list, &ask), &out);
         if (status == 0)
             status = decode_trash_list_r(bytes_slice(&out), &r);
         while (status == 0 && rec_trash_entry_next(&r.entries.raw, &entry))
@@ -152,7 +149,6 @@ static int fetch_items(struct trash_listing *l, int64_t since_ns)
     } while (status == 0 && r.last != 0);
     l->top_inode = r.top;
     l->is_off = r.is_off != 0;
-    bytes_release(&body);
     bytes_release(&out);
     return status;
 }

@@ -122,25 +122,23 @@ static bool is_about_the_name(int status)
 static void *work(void *arg)
 {
     struct wave *w = arg;
-    struct bytes body = {0}, out = {0};
+    struct bytes out = {0};
     for (size_t i; w->failure == 0 && (i = w->next++) < w->count;) {
         struct trash_item *item = w->steps[i].item;
         if (w->steps[i].parent == 0)
             continue;
-        encode_trash_restore(&body, &(struct msg_trash_restore){.top = w->through->inode,
-                                                                .inode = item->entry.inode,
-                                                                .parent = w->steps[i].parent,
-                                                                .name = item->entry.name,
-                                                                .row = item->entry.row,
-                                                                .sets_mtime = sets_mtime(item)});
-        int status = trash_ask(w->through, MSG_trash_restore, &body, &out);
+        int status =
+            trash_ask(w->through,
+                      MESSAGE(trash_restore, .top = w->through->inode, .inode = item->entry.inode,
+                              .parent = w->steps[i].parent, .name = item->entry.name,
+                              .row = item->entry.row, .sets_mtime = sets_mtime(item)),
+                      &out);
         item->back_as = status == 0 ? item->entry.inode : 0;
         if (is_about_the_name(status))
             w->steps[i].status = status;
         else if (status != 0)
             w->failure = status;
     }
-    bytes_release(&body);
     bytes_release(&out);
     return NULL;
 }

@@ -275,13 +275,15 @@ static int ask_mount(int fd, uint16_t code, struct slice body, struct bytes *out
     return call.status;
 }
 
-int trash_ask(const struct trash_top *t, uint16_t code, struct bytes *body, struct bytes *out)
+int trash_ask(const struct trash_top *t, struct wire_message message, struct bytes *out)
 {
+    struct bytes body = {0};
+    message_encode(&body, message);
     bytes_clear(out);
-    int status =
-        t->client ? blocking_trash(t->client, caller_self(), t->inode, code, bytes_slice(body), out)
-                  : ask_mount(t->fd, code, bytes_slice(body), out);
-    bytes_clear(body);
+    int status = t->client ? blocking_trash(t->client, caller_self(), t->inode, message.code,
+                                            bytes_slice(&body), out)
+                           : ask_mount(t->fd, message.code, bytes_slice(&body), out);
+    bytes_release(&body);
     return status == -ERR_NOT_SUPPORTED ? -ERR_VERSION : status;
 }
 

@@ -62,8 +62,8 @@ static void ask_metas(struct attempt *a)
         struct msg_meta_member_r said;
         struct err_text why = {""};
         bytes_clear(&bytes);
-        int status = member_ask(&a->key, one->address, MSG_meta_member, slice_of(NULL, 0),
-                                META_ASK_MS, MSG_meta_member_r, &bytes, &why);
+        int status = member_ask(&a->key, one->address, MESSAGE(meta_member), META_ASK_MS,
+                                MSG_meta_member_r, &bytes, &why);
         one->is_up = status == 0 || status == -ERR_WRONG_CLUSTER;
         if (status == -ERR_WRONG_CLUSTER) /* it runs: the fault is our key */
             a->work.status = err_set(ERR_WRONG_CLUSTER, &a->why, "a metaserver refuses the key");
