@@ -47,7 +47,8 @@ static bool awaits_hold(struct metaserver *m, const struct rpc_request *request)
     if (request->code != MSG_meta_open || decode_meta_open(request->body, &ask) != 0 ||
         !(ask.flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask.caller.session, ask.inode))
         return false;
-    claims_opened(m->claims, ask.caller.session, ask.inode, false); /* or the hold is released */
+    deleg_table_opened(m->deleg_table, ask.caller.session, ask.inode,
+                       false); /* or the hold is released */
     return true;
 }
 

@@ -100,8 +100,8 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
     quotas_applied(m, result);
     if (result->unlocked_inode)
         locks_freed(m, result->unlocked_inode);
-    if (result->freed_inode && m->claims)
-        claims_forget(m->claims, result->freed_inode);
+    if (result->freed_inode && m->deleg_table)
+        deleg_table_forget(m->deleg_table, result->freed_inode);
     if (result->orphan_inode)
         sessions_orphaned(m);
     if (result->table_changed)

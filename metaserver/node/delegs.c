@@ -11,7 +11,7 @@
 #include "common/base/banned.h"
 
 struct waiting_claim {
-    struct claim claim;
+    struct deleg_claim claim;
     struct rpc_request *request;
     struct list node; /* m->waiting_claims */
 };
@@ -55,12 +55,12 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     }
     struct waiting_claim *w = xcalloc(1, sizeof *w);
     w->request = take_request;
-    w->claim = (struct claim){.session = ask.caller.session,
-                              .inode = ask.inode,
-                              .hold = ask.hold,
-                              .is_open = ask.is_open != 0};
+    w->claim = (struct deleg_claim){.session = ask.caller.session,
+                                    .inode = ask.inode,
+                                    .mode = ask.hold,
+                                    .is_open = ask.is_open != 0};
     list_append(&m->waiting_claims, &w->node);
-    claims_add(m->claims, &w->claim, loop_now_ms());
+    deleg_table_add(m->deleg_table, &w->claim, loop_now_ms());
     if (ask.is_open)
         (void)sessions_hold_trashed(m, ask.caller.session, ask.inode);
     else
@@ -78,8 +78,8 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
     uint16_t code = 0;
     struct msg_meta_claim ask;
     bool is_refused = decode_meta_claim(request->body, &ask) != 0 ||
-                      ask.hold != take_claim->claim.hold || !may_claim(m, request, &ask);
-    request->hold = take_claim->claim.hold;
+                      ask.hold != take_claim->claim.mode || !may_claim(m, request, &ask);
+    request->hold = take_claim->claim.mode;
     uint64_t inode = take_claim->claim.inode;
     list_remove(&take_claim->node);
     free(take_claim);
@@ -88,7 +88,7 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
                      ? -ERR_BUSY
                      : fs_query(m->fs, meta_view(m), request->code, request->body, &code, &out);
     if (status == -ERR_STALE_HANDLE && !delegs_may_exist(m, inode)) {
-        claims_forget(m->claims, inode);
+        deleg_table_forget(m->deleg_table, inode);
         request->hold = DELEG_MODE_NONE;
     }
     leasing_told(request, status, code, bytes_slice(&out), &told);
@@ -106,13 +106,13 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
 {
     uint64_t session = load_u64(request->body.data);
     bool writes = may_write && sessions_is_tool(m, session);
-    if (!m->claims || !sessions_exists(m, session))
+    if (!m->deleg_table || !sessions_exists(m, session))
         return;
     if (is_in_order(m, request, session))
-        request->hold =
-            claims_take(m->claims, session, inode, may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
+        request->hold = deleg_table_take(m->deleg_table, session, inode,
+                                         may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else
-        claims_opened(m->claims, session, inode, writes);
+        deleg_table_opened(m->deleg_table, session, inode, writes);
     if (writes)
         tickets_wanted(m, inode);
 }
@@ -124,7 +124,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
     uint64_t session = load_u64(request->body.data);
     uint8_t hold = DELEG_MODE_NONE;
     if (private_is_of(m, session, inode))
-        hold = claims_made(m->claims, session, inode);
+        hold = deleg_table_made(m->deleg_table, session, inode);
     if (!is_in_order(m, request, session))
         hold = DELEG_MODE_NONE;
     if (hold < request->hold)
@@ -138,7 +138,7 @@ struct expired {
 
 void delegs_dropped(struct metaserver *m, uint64_t session)
 {
-    claims_drop(m->claims, session, loop_now_ms());
+    deleg_table_drop(m->deleg_table, session, loop_now_ms());
     leasing_go_on(m);
 }
 
@@ -162,8 +162,8 @@ void delegs_began(struct metaserver *m)
     bool is_recent = loop_now_ms() < m->session_lost_ms + m->options.lease + LEASE_MARGIN_MS;
     if (m->session_lost_ms == 0 || !is_recent)
         return;
-    claims_add_unknown(m->claims, CLAIMS_FORMER, 0, false);
-    wait_for(m, CLAIMS_FORMER, m->session_lost_ms);
+    deleg_table_add_unknown(m->deleg_table, HOLDER_FORMER, 0, false);
+    wait_for(m, HOLDER_FORMER, m->session_lost_ms);
 }
 
 void delegs_tick(struct metaserver *m)
@@ -181,12 +181,12 @@ void delegs_tick(struct metaserver *m)
 
 static void go_on(struct metaserver *m)
 {
-    struct claim *claim;
+    struct deleg_claim *claim;
     uint64_t session, inode;
-    while (claims_has_news(m->claims)) {
-        while ((claim = claims_next_answer(m->claims)))
+    while (deleg_table_has_news(m->deleg_table)) {
+        while ((claim = deleg_table_next_answer(m->deleg_table)))
             answer(m, CONTAINER_OF(claim, struct waiting_claim, claim));
-        while (claims_next_recall(m->claims, &session, &inode))
+        while (deleg_table_next_recall(m->deleg_table, &session, &inode))
             if (session == 0)
                 tickets_wanted(m, inode);
             else
@@ -198,7 +198,7 @@ static void on_sure(void *arg, int status)
 {
     struct metaserver *m = arg;
     m->awaits_sure = false;
-    if (status != 0 || !m->claims || meta_commit(m) != 0)
+    if (status != 0 || !m->deleg_table || meta_commit(m) != 0)
         return; /* the next tick asks again */
     go_on(m);
     leasing_go_on(m);
@@ -207,7 +207,7 @@ static void on_sure(void *arg, int status)
 /* Replies leave before recalls, so that no recall overtakes the grant that it concerns. */
 void delegs_go_on(struct metaserver *m)
 {
-    if (!m->claims || m->awaits_sure || !claims_has_news(m->claims))
+    if (!m->deleg_table || m->awaits_sure || !deleg_table_has_news(m->deleg_table))
         return;
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         go_on(m);
@@ -219,7 +219,7 @@ void delegs_go_on(struct metaserver *m)
 
 void delegs_start(struct metaserver *m)
 {
-    m->claims = claims_create(m->leader_term);
+    m->deleg_table = deleg_table_create(m->leader_term);
 }
 
 void delegs_stop(struct metaserver *m)
@@ -237,6 +237,6 @@ void delegs_stop(struct metaserver *m)
             rpc_request_drop(w->request);
         free(w);
     }
-    claims_destroy(m->claims);
-    m->claims = NULL;
+    deleg_table_destroy(m->deleg_table);
+    m->deleg_table = NULL;
 }

@@ -1,11 +1,11 @@
-/* The leader's side of delegations (docs/internals/coherence.md). metaserver/leases/claims.h
+/* The leader's side of delegations (docs/internals/coherence.md). metaserver/leases/deleg_table.h
  * decides which request is granted next. This module feeds it the meta_claim requests, and sends
  * its recalls in keep-alive replies. Runs on the loop. */
 #ifndef CAIRN_METASERVER_NODE_DELEGS_H
 #define CAIRN_METASERVER_NODE_DELEGS_H
 
 #include "common/net/rpc_server.h"
-#include "metaserver/leases/claims.h"
+#include "metaserver/leases/deleg_table.h"
 
 struct metaserver;
 

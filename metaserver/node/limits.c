@@ -4,7 +4,7 @@
  * The leader checks before it proposes. The state machine does not, because it must give an old log
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
 #include "metaserver/fs/job.h"
-#include "metaserver/leases/claims.h"
+#include "metaserver/leases/deleg_table.h"
 #include "metaserver/node/metaserver.h"
 
 #include "common/base/banned.h"
@@ -107,7 +107,8 @@ static void sort_groups(const struct rpc_request *request)
  * return its delegations. */
 static int check_open(struct metaserver *m, uint64_t session, uint64_t inode, struct err_text *why)
 {
-    if (claims_may_have_open(m->claims, session, inode) || sessions_may_open_more(m, session))
+    if (deleg_table_may_have_open(m->deleg_table, session, inode) ||
+        sessions_may_open_more(m, session))
         return 0;
     return err_set(ERR_BUSY, why, "this client has too many files open");
 }

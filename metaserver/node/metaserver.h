@@ -43,7 +43,7 @@ struct trial;
 struct session_state;
 struct allowed_list;
 struct private_block;
-struct claims;
+struct deleg_table;
 struct leases;
 struct quotas;
 struct meta_results;
@@ -113,12 +113,12 @@ struct metaserver {
     struct list commands;  /* the leader's commands that wait for recalls */
     struct leases *leases; /* leader: metadata leases; NULL = not ready */
     struct loop_defer leasing_hook;
-    struct map sessions;            /* leader: id -> struct session_state */
-    struct wire_load client_load;   /* leader: of all sessions in this term */
-    uint64_t allowlist_index;       /* leader: the last entry by which a session began or ended */
-    struct allowed_list *allowlist; /* leader: of allowlist.c; NULL until it is needed */
-    struct list lock_waits;         /* leader: of locks.c */
-    struct claims *claims;          /* delegations and open files; with `leases` */
+    struct map sessions;             /* leader: id -> struct session_state */
+    struct wire_load client_load;    /* leader: of all sessions in this term */
+    uint64_t allowlist_index;        /* leader: the last entry by which a session began or ended */
+    struct allowed_list *allowlist;  /* leader: of allowlist.c; NULL until it is needed */
+    struct list lock_waits;          /* leader: of locks.c */
+    struct deleg_table *deleg_table; /* delegations and open files; with `leases` */
     struct list waiting_claims, expired; /* of delegs.c */
     bool awaits_sure;                    /* grants of delegations wait for a Raft read */
     bool is_data_ample;                  /* the chunkservers have ample space */
@@ -317,8 +317,8 @@ struct private_block *sessions_private(const struct metaserver *m, uint64_t sess
 bool sessions_rights(const struct metaserver *m, const struct rpc_request *request,
                      uint8_t *ret_rights, uint64_t *ret_root);
 /* Another client waits for a lock or for private inodes of this session. Expires the session if it
- * is silent, or stuck (claims_is_stuck) since the recall at `since_ms`. With `since_ms` 0, only
- * silence counts. */
+ * is silent, or stuck (deleg_table_is_stuck) since the recall at `since_ms`. With `since_ms` 0,
+ * only silence counts. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
 /* True until a mount has returned the delegations of the last leader. */
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session);

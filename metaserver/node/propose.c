@@ -169,7 +169,7 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
         else if (change.code == MSG_meta_rename && decode_meta_rename(change.body, &rename) == 0)
             closed = rename.closed;
         if (private_is_of(m, session, closed))
-            claims_forget(m->claims, closed);
+            deleg_table_forget(m->deleg_table, closed);
     }
 }
 
@@ -234,7 +234,8 @@ static void on_applied(void *arg, int status, uint64_t index)
     if (status == 0 && is_same_term)
         note_answer(m, p->request, code, body);
     if (status == 0 && is_same_term && p->removes)
-        claims_ask_all(m->claims, p->removes, load_u64(p->request->body.data), loop_now_ms());
+        deleg_table_ask_all(m->deleg_table, p->removes, load_u64(p->request->body.data),
+                            loop_now_ms());
     if (status == 0 && is_repeated(m, index))
         p->request->hold = DELEG_MODE_NONE; /* others may have written to the file since */
     if (status == -ERR_NOT_LEADER)

@@ -8,7 +8,7 @@
 #include "common/base/escape.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/leases/claims.h"
+#include "metaserver/leases/deleg_table.h"
 #include "metaserver/leases/pause.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/private_inodes.h"
@@ -253,7 +253,7 @@ static bool has_private_stake(struct stake_search *s, uint64_t session)
 static bool has_stake(struct stake_search *s, uint64_t session)
 {
     return fs_has_credit(meta_view(s->m), session) || has_private_stake(s, session) ||
-           claims_any_written(s->m->claims, session, is_at_stake, s);
+           deleg_table_any_written(s->m->deleg_table, session, is_at_stake, s);
 }
 
 /* With a new lease number, a mount gets no delegation before a keep-alive has told it of the pause

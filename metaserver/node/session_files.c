@@ -1,4 +1,4 @@
-/* The open files of sessions. The table is in claims.h; this file fills and queries it.
+/* The open files of sessions. The table is in deleg_table.h; this file fills and queries it.
  *
  * An open needs no log entry. So a new leader does not know a session's open files until the
  * session has listed them all (reclaim). Until then the session counts as holding every inode that
@@ -49,7 +49,8 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
     struct map_entry *e;
     while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX && (e = map_next(&m->sessions, &cursor))) {
         const struct session_state *s = e->value;
-        bool may_have = may_have_untold(s, inode) || claims_may_have_open(m->claims, s->id, inode);
+        bool may_have =
+            may_have_untold(s, inode) || deleg_table_may_have_open(m->deleg_table, s->id, inode);
         if (s->id != except && may_have)
             bytes_append(out, &s->id, sizeof s->id);
     }
@@ -94,7 +95,7 @@ void session_release_unheld(struct metaserver *m, struct session_state *s)
     unsigned gone = 0;
     uint64_t inode = 0;
     while (gone < RECONCILE_MAX && fs_next_hold(meta_view(m), s->id, inode, &inode) == 0)
-        if (!claims_may_have_open(m->claims, s->id, inode))
+        if (!deleg_table_may_have_open(m->deleg_table, s->id, inode))
             refs[gone++] = (struct rec_inode_ref){.inode = inode};
     s->reconcile = gone == RECONCILE_MAX;
     if (gone == 0)
@@ -119,8 +120,9 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
         if (other != s &&
             !(uuid_is_custom(&s->owner) && memcmp(&other->owner, &s->owner, sizeof s->owner) == 0))
             continue;
-        count += claims_count(m->claims, other->id);
-        if (claims_count(m->claims, other->id) > claims_count(m->claims, (*ret_largest)->id))
+        count += deleg_table_count(m->deleg_table, other->id);
+        if (deleg_table_count(m->deleg_table, other->id) >
+            deleg_table_count(m->deleg_table, (*ret_largest)->id))
             *ret_largest = other;
     }
     return count;
@@ -129,11 +131,11 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
 bool sessions_may_open_more(struct metaserver *m, uint64_t session)
 {
     struct session_state *largest, *s = session_find(m, session);
-    if (!s || claims_count(m->claims, session) < s->files_allowed)
+    if (!s || deleg_table_count(m->deleg_table, session) < s->files_allowed)
         return true;
     uint64_t count = files_of_client(m, s, &largest);
     if (count < FILES_MAX) {
-        s->files_allowed = claims_count(m->claims, session) + FILES_STEP;
+        s->files_allowed = deleg_table_count(m->deleg_table, session) + FILES_STEP;
         return true;
     }
     leases_renumber(m->leases, largest->id);
@@ -168,7 +170,7 @@ void session_take_set(struct metaserver *m, struct session_state *s,
             s->reclaimed = false; /* so it is asked for the set again */
             return;
         }
-        claims_opened(m->claims, s->id, ref.inode, writes);
+        deleg_table_opened(m->deleg_table, s->id, ref.inode, writes);
         proposed += sessions_hold_trashed(m, s->id, ref.inode);
         if (writes)
             tickets_wanted(m, ref.inode);

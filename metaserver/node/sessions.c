@@ -33,8 +33,8 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     (void)map_put(&m->sessions, row->id, s);
     s->may_hold = row->keeps && !reclaimed;
     if (s->may_hold)
-        claims_add_unknown(m->claims, s->id, export_of(s->root),
-                           (s->rights & CLIENT_READ_ONLY) != 0);
+        deleg_table_add_unknown(m->deleg_table, s->id, export_of(s->root),
+                                (s->rights & CLIENT_READ_ONLY) != 0);
     if (row->keeps)
         leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
@@ -62,9 +62,9 @@ void sessions_report_worst(const struct metaserver *m, struct msg_status_r *stat
             status->client_skew_ms = f->skew_ms;
             status->skewed_client = slice_str(f->row.name);
         }
-        uint64_t since_ms = claims_awaits_unknown(m->claims, s->id)
+        uint64_t since_ms = deleg_table_awaits_unknown(m->deleg_table, s->id)
                                 ? m->leader_ready_ms
-                                : claims_wanted_since(m->claims, s->id);
+                                : deleg_table_wanted_since(m->deleg_table, s->id);
         if (since_ms == 0)
             since_ms = private_wanted_since(m, s->id);
         if (since_ms != 0 && loop_now_ms() - since_ms > status->awaited_ms) {
@@ -240,9 +240,9 @@ unsigned sessions_behind(const struct metaserver *m)
     return count;
 }
 
-static struct claims_progress progress_of(const struct session_state *s)
+static struct holder_progress progress_of(const struct session_state *s)
 {
-    return (struct claims_progress){
+    return (struct holder_progress){
         .heard_ms = s->heard_ms, .moved_ms = s->moved_ms, .blocked_ms = s->blocked_ms};
 }
 
@@ -250,7 +250,7 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
     uint64_t now = loop_now_ms();
-    bool is_slow = since_ms != 0 && s && claims_is_stuck(since_ms, progress_of(s), now);
+    bool is_slow = since_ms != 0 && s && deleg_table_is_stuck(since_ms, progress_of(s), now);
     if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
         session_expire(m, s);
 }
@@ -311,7 +311,7 @@ bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t
 bool sessions_is_asleep(const struct metaserver *m, uint64_t session)
 {
     const struct session_state *s = session_find(m, session);
-    return s && s->keeps && !s->may_hold && loop_now_ms() >= s->heard_ms + CLAIMS_SILENT_MS;
+    return s && s->keeps && !s->may_hold && loop_now_ms() >= s->heard_ms + HOLDER_SILENT_MS;
 }
 
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session)
@@ -332,10 +332,10 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s)
 {
     uint64_t now = loop_now_ms();
-    bool is_silent = now >= s->heard_ms + CLAIMS_SILENT_MS;
-    bool is_slow = claims_is_stuck(m->leader_ready_ms, progress_of(s), now);
-    return claims_must_end(m->claims, s->id, progress_of(s), now) ||
-           ((is_silent || is_slow) && claims_awaits_unknown(m->claims, s->id));
+    bool is_silent = now >= s->heard_ms + HOLDER_SILENT_MS;
+    bool is_slow = deleg_table_is_stuck(m->leader_ready_ms, progress_of(s), now);
+    return deleg_table_must_end(m->deleg_table, s->id, progress_of(s), now) ||
+           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->deleg_table, s->id));
 }
 
 /* True if a silent session must end although it blocks no client. A mount may be asleep, with

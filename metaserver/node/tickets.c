@@ -1,4 +1,4 @@
-/* Tickets: read delegations (claims.h) that the leader itself holds on files.
+/* Tickets: read delegations (deleg_table.h) that the leader itself holds on files.
  *
  * No client may write to a file while a change of replicas copies its chunks
  * (docs/internals/replicas.md). The log does not show uncommitted writes, so the leader takes a
@@ -27,9 +27,9 @@ struct ticket {
 static void give_back(struct metaserver *m, uint64_t inode)
 {
     free(map_remove(&m->tickets, inode));
-    if (!m->claims)
+    if (!m->deleg_table)
         return; /* the term is ending */
-    claims_release(m->claims, inode, loop_now_ms());
+    deleg_table_unpin(m->deleg_table, inode, loop_now_ms());
     leasing_go_on(m);
 }
 
@@ -39,8 +39,8 @@ int tickets_take(struct metaserver *m, uint64_t inode)
     int status = t && t->is_wanted ? -ERR_BUSY
                  : sessions_may_write_unreported(m, inode)
                      ? -ERR_BUSY
-                     : claims_reserve(m->claims, inode, loop_now_ms());
-    leasing_go_on(m); /* claims_reserve may have queued a recall */
+                     : deleg_table_pin(m->deleg_table, inode, loop_now_ms());
+    leasing_go_on(m); /* deleg_table_pin may have queued a recall */
     if (status != 0)
         return status;
     if (!t) {
@@ -148,7 +148,8 @@ static int take_for_restore(struct metaserver *m, struct slice body, uint64_t *r
         return 0;
     int status = tickets_take(m, ask.inode);
     *ret_taken = status == 0 ? ask.inode : 0;
-    return status != 0 && claims_has_writer(m->claims, ask.inode) ? -ERR_QUOTA_HELD : status;
+    return status != 0 && deleg_table_has_writer(m->deleg_table, ask.inode) ? -ERR_QUOTA_HELD
+                                                                            : status;
 }
 
 int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_taken,

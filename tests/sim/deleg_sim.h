@@ -1,6 +1,6 @@
 /* The world of sim-deleg: mounts that share one file, each with a kernel that has pages and locks
  * them as Linux does, a client with client/pure/deleg.h, and a leader with
- * metaserver/leases/claims.h. Chunks are a plain array.
+ * metaserver/leases/deleg_table.h. Chunks are a plain array.
  *
  * The file is counted in units, two to a page. A unit has the number of the write that it comes
  * from. The first units are overwritten in place, behind them everybody appends. */
@@ -14,7 +14,7 @@
 #include "common/base/list.h"
 #include "common/base/prng.h"
 #include "client/pure/deleg.h"
-#include "metaserver/leases/claims.h"
+#include "metaserver/leases/deleg_table.h"
 
 enum {
     MOUNTS = 3,

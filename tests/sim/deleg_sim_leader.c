@@ -14,11 +14,11 @@ static struct session {
 } sessions[MOUNTS];
 
 struct called_claim {
-    struct claim claim;
+    struct deleg_claim claim;
     uint64_t call;
 };
 
-static struct claims *claims;
+static struct deleg_table *claims;
 static uint64_t last_number, term;
 uint64_t sessions_ended;
 
@@ -85,18 +85,18 @@ static int mount_of(uint64_t session)
 
 static void go_on(void)
 {
-    struct claim *claim;
+    struct deleg_claim *claim;
     uint64_t session, inode;
-    while ((claim = claims_next_answer(claims))) {
+    while ((claim = deleg_table_next_answer(claims))) {
         int mount = mount_of(claim->session);
         uint64_t call = CONTAINER_OF(claim, struct called_claim, claim)->call;
         if (mount >= 0)
             post(
                 (struct message){
-                    .mount = mount, .hold = claim->hold, .call = call, .on = to_granted},
+                    .mount = mount, .hold = claim->mode, .call = call, .on = to_granted},
                 true);
     }
-    while (claims_next_recall(claims, &session, &inode))
+    while (deleg_table_next_recall(claims, &session, &inode))
         post((struct message){.mount = mount_of(session), .on = to_recalled}, true);
 }
 
@@ -109,7 +109,7 @@ static void end_session(int mount)
     *s = (struct session){.id = ++last_number, .last_to = s->last_to, .last_from = s->last_from};
     sessions_ended++;
     oracle_lost(mount);
-    claims_drop(claims, id, now_us / 1000);
+    deleg_table_drop(claims, id, now_us / 1000);
     go_on();
 }
 
@@ -118,13 +118,13 @@ static void on_tick(void *arg, uint64_t number)
     (void)arg;
     for (int i = 0; i < MOUNTS; i++) {
         struct session *s = &sessions[i];
-        bool is_silent = now_us / 1000 >= s->heard_us / 1000 + CLAIMS_SILENT_MS;
+        bool is_silent = now_us / 1000 >= s->heard_us / 1000 + HOLDER_SILENT_MS;
         if (is_silent && s->is_unknown) {
             end_session(i);
             continue;
         }
-        struct claims_progress progress = {.heard_ms = s->heard_us / 1000};
-        if (claims_must_end(claims, s->id, progress, now_us / 1000)) {
+        struct holder_progress progress = {.heard_ms = s->heard_us / 1000};
+        if (deleg_table_must_end(claims, s->id, progress, now_us / 1000)) {
             if (!is_silent)
                 fail("mount %d works, but its session ends", i);
             end_session(i);
@@ -149,7 +149,7 @@ static void alive(const struct message *m)
     } else if (!s->is_said) {
         s->is_said = true;
         s->is_unknown = false;
-        claims_drop(claims, s->id, now_us / 1000);
+        deleg_table_drop(claims, s->id, now_us / 1000);
         go_on();
     }
     post((struct message){.mount = m->mount,
@@ -179,12 +179,12 @@ static void on_claim(const struct message *m)
     if (!is_in_order(m))
         return; /* the client will hear a new number */
     struct called_claim *called = alloc(sizeof *called);
-    struct claim *claim = &called->claim;
+    struct deleg_claim *claim = &called->claim;
     called->call = m->call;
     claim->session = m->session;
     claim->inode = INODE;
-    claim->hold = m->hold;
-    claims_add(claims, claim, now_us / 1000);
+    claim->mode = m->hold;
+    deleg_table_add(claims, claim, now_us / 1000);
     go_on();
 }
 
@@ -203,7 +203,7 @@ static void on_open(const struct message *m)
 {
     uint8_t hold = DELEG_MODE_NONE;
     if (is_in_order(m))
-        hold = claims_take(claims, m->session, INODE, DELEG_MODE_WRITE);
+        hold = deleg_table_take(claims, m->session, INODE, DELEG_MODE_WRITE);
     post((struct message){.mount = m->mount, .thread = m->thread, .hold = hold, .on = to_opened},
          true);
 }
@@ -220,7 +220,7 @@ void leader_on_open(int mount, uint64_t session, uint64_t leased, int thread)
 
 void leader_start(void)
 {
-    claims = claims_create(1);
+    claims = deleg_table_create(1);
     last_number = 0;
     for (int i = 0; i < MOUNTS; i++)
         sessions[i] = (struct session){.id = ++last_number};
@@ -229,7 +229,7 @@ void leader_start(void)
 
 void leader_stop(void)
 {
-    claims_destroy(claims);
+    deleg_table_destroy(claims);
     claims = NULL;
 }
 
@@ -238,19 +238,19 @@ void leader_change(void)
     term++;
     last_number += 1000;
     /* Those that wait are lost with their messages. */
-    claims_add_unknown(claims, CLAIMS_FORMER, 0, false);
+    deleg_table_add_unknown(claims, HOLDER_FORMER, 0, false);
     for (int i = 0; i < MOUNTS; i++) {
         struct session *s = &sessions[i];
-        claims_drop(claims, s->id, 0);
+        deleg_table_drop(claims, s->id, 0);
         s->leased = 0;
         s->is_said = false;
         s->is_unknown = true;
         s->heard_us = now_us;
     }
     leader_stop();
-    claims = claims_create(last_number);
+    claims = deleg_table_create(last_number);
     for (int i = 0; i < MOUNTS; i++)
-        claims_add_unknown(claims, sessions[i].id, 0, false);
+        deleg_table_add_unknown(claims, sessions[i].id, 0, false);
 }
 
 void leader_forget(int mount)
