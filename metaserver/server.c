@@ -62,7 +62,7 @@ static bool has_session(struct metaserver *m, const struct rpc_request *request)
 
 static void answer_query(struct metaserver *m, struct rpc_request *take_request, bool is_confirmed)
 {
-    struct bytes out = {0}, told = {0};
+    struct bytes out = {0}, described = {0};
     uint16_t code = 0;
     int status = 0;
     /* The leadership may have ended while the query waited. Or acknowledged changes are rolled back
@@ -85,13 +85,15 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
         bytes_release(&out);
         return;
     }
-    leasing_told(take_request, status, code, bytes_slice(&out), &told);
-    if (private_holds_up_query(m, take_request, bytes_slice(&told), query)) {
+    fs_described(
+        &(struct fs_exchange){take_request->code, take_request->body, status, bytes_slice(&out)},
+        &described);
+    if (private_holds_up_query(m, take_request, bytes_slice(&described), query)) {
         bytes_release(&out);
-        bytes_release(&told);
+        bytes_release(&described);
         return;
     }
-    leasing_answer(m, take_request, bytes_slice(&told));
+    leasing_answer(m, take_request, bytes_slice(&described));
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
     } else {
@@ -100,7 +102,7 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
         rpc_reply(take_request, code, bytes_slice(&out), NULL, 0);
     }
     bytes_release(&out);
-    bytes_release(&told);
+    bytes_release(&described);
 }
 
 static void answer_sure(struct metaserver *m, struct rpc_request *take_request)
@@ -129,9 +131,9 @@ void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned
             answer_query(m, a->request, false); /* on the loop, or it might never catch up */
             continue;
         }
-        if (private_holds_up_query(m, a->request, a->told, query))
+        if (private_holds_up_query(m, a->request, a->described, query))
             continue;
-        leasing_answer(m, a->request, a->told);
+        leasing_answer(m, a->request, a->described);
         if (a->status != 0)
             rpc_reply_error(a->request, a->status, NULL, NULL);
         else
@@ -148,11 +150,11 @@ static void query(struct metaserver *m, struct rpc_request *take_request)
         return;
     }
     leasing_asked(m, take_request);
-    rpc_request_expect(take_request, queries_reply_bytes(take_request));
+    rpc_request_expect(take_request, fs_reply_bytes(take_request->code, take_request->body));
     /* Without the commit a helper's snapshot could be older than the request. */
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         /* An open stays on the loop, which must record the holder at the same moment. */
-        if (queries_takes(take_request->code))
+        if (fs_query_is_for_any_thread(take_request->code))
             queries_add(m->queries, take_request, m->leader_term, m->private_ends);
         else
             answer_query(m, take_request, false);

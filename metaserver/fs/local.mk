@@ -46,6 +46,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/session.c \
     %D%/snapshot.c \
     %D%/state.h \
+    %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/trash.c %D%/trash.h \
     %D%/sums.c %D%/sums.h \
     %D%/xattr.c

@@ -74,7 +74,7 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
 static void answer(struct metaserver *m, struct waiting_claim *take_claim)
 {
     struct rpc_request *request = take_claim->request;
-    struct bytes out = {0}, told = {0};
+    struct bytes out = {0}, described = {0};
     uint16_t code = 0;
     struct msg_meta_claim ask;
     bool is_refused = decode_meta_claim(request->body, &ask) != 0 ||
@@ -91,14 +91,15 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
         deleg_table_forget(m->deleg_table, inode);
         request->hold = DELEG_MODE_NONE;
     }
-    leasing_told(request, status, code, bytes_slice(&out), &told);
-    leasing_answer(m, request, bytes_slice(&told));
+    fs_described(&(struct fs_exchange){request->code, request->body, status, bytes_slice(&out)},
+                 &described);
+    leasing_answer(m, request, bytes_slice(&described));
     if (status != 0)
         rpc_reply_error(request, status, NULL, NULL);
     else
         rpc_reply(request, code, bytes_slice(&out), NULL, 0);
     bytes_release(&out);
-    bytes_release(&told);
+    bytes_release(&described);
 }
 
 void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,

@@ -1,11 +1,12 @@
 /* Metadata leases at the leader: grants them with replies, and recalls them before changes
  * (docs/internals/coherence.md). metaserver/leases decides. This module tells it which inodes a
- * request or reply concerns. Runs on the loop, except leasing_told. */
+ * request or reply concerns. Runs on the loop. */
 #ifndef CAIRN_METASERVER_NODE_LEASING_H
 #define CAIRN_METASERVER_NODE_LEASING_H
 
 #include "common/base/bytes.h"
 #include "common/net/rpc_server.h"
+#include "metaserver/fs/touches.h"
 #include "metaserver/leases/leases.h"
 
 struct metaserver;
@@ -16,7 +17,10 @@ enum { LEASING_FEW = 4 };
 struct leasing_change {
     struct leases_change change;
     void (*propose)(struct leasing_change *c); /* called when no other client has a lease */
-    const struct rpc_request *request;
+    const struct rpc_request *request;         /* NULL for a command of the leader */
+    uint16_t code;
+    struct slice body; /* borrowed until leasing_end */
+    struct touches touches;
     uint64_t term;
     bool has_turn;                    /* first in line for its names; `found` is set */
     uint64_t found[LEASES_NAMES];     /* the inode of each name; FS_VICTIM_NONE = none */
@@ -29,17 +33,14 @@ struct leasing_change {
 void leasing_begin(struct metaserver *m, struct leasing_change *c,
                    const struct rpc_request *request, uint16_t code, struct slice body);
 void leasing_end(struct metaserver *m, struct leasing_change *c);
-/* Resumes a change that waited for another client's private inodes (private_inodes.h). */
-void leasing_again(struct metaserver *m, struct leasing_change *c);
+/* Finds the inodes of a change that is first in line for its names. Call it again after the change
+ * has waited for another client's private inodes (private_inodes.h). */
+void leasing_take_turn(struct metaserver *m, struct leasing_change *c);
 
-/* Appends the inodes that a reply describes, as u64 each: those whose attributes it contains, and
- * the directories that the request names. Any thread. */
-void leasing_told(const struct rpc_request *request, int status, uint16_t code, struct slice body,
-                  struct bytes *out);
 /* Records when a query arrived. Call it before the query runs. */
 void leasing_asked(struct metaserver *m, struct rpc_request *request);
 /* Call this just before a query's reply leaves. Sets request->is_leased. */
-void leasing_answer(struct metaserver *m, struct rpc_request *request, struct slice told);
+void leasing_answer(struct metaserver *m, struct rpc_request *request, struct slice described);
 /* The same for the reply to a change. The lease also covers the changed inodes. */
 void leasing_changed(struct metaserver *m, struct rpc_request *request,
                      const struct leasing_change *c, uint16_t code, struct slice body);

@@ -26,5 +26,4 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/sums.c \
     %D%/sweep.c \
     %D%/tickets.c \
-    %D%/told.c \
     %D%/delegs.c %D%/delegs.h

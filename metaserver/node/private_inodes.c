@@ -134,12 +134,12 @@ static bool is_guess(const struct rpc_request *request)
            ask.is_guess;
 }
 
-bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, struct slice told,
-                            meta_request_fn *ask)
+bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
+                            struct slice described, meta_request_fn *ask)
 {
     uint64_t session = request->body.size >= sizeof(uint64_t) ? load_u64(request->body.data) : 0;
-    const uint64_t *inodes = (const uint64_t *)(const void *)told.data;
-    unsigned count = (unsigned)(told.size / sizeof(uint64_t));
+    const uint64_t *inodes = (const uint64_t *)(const void *)described.data;
+    unsigned count = (unsigned)(described.size / sizeof(uint64_t));
     if (!is_guess(request))
         return wait(m, session, inodes, count, (struct waiter){.request = request, .ask = ask});
     for (unsigned i = 0; i < count; i++)
@@ -167,7 +167,7 @@ void private_go_on(struct metaserver *m)
         if (w->request)
             w->ask(m, w->request);
         else
-            leasing_again(m, w->change);
+            leasing_take_turn(m, w->change);
         free(w);
     }
 }

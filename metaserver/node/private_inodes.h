@@ -37,12 +37,12 @@ uint64_t private_session(const struct metaserver *m, uint64_t inode);
 /* True if the inode is private to this session. */
 bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode);
 
-/* Checks the inodes that a reply describes (leasing_told). True: one is private to another session.
+/* Checks the inodes that a reply describes (fs_described). True: one is private to another session.
  * Then this module recalls it, keeps the request, and later passes it to `ask` to run again. A
  * prefetched listing (`is_guess`) is refused instead. */
-bool private_holds_up_query(struct metaserver *m, struct rpc_request *request, struct slice told,
-                            meta_request_fn *ask);
-/* The same for a change whose inodes are known. The change resumes in leasing_again. */
+bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
+                            struct slice described, meta_request_fn *ask);
+/* The same for a change whose inodes are known. The change resumes in leasing_take_turn. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
 void private_go_on(struct metaserver *m); /* leasing.c calls it with its other work */

@@ -156,20 +156,13 @@ static void note_many(struct metaserver *m, struct rpc_request *request)
     uint64_t session = load_u64(request->body.data);
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
-    struct msg_meta_create create;
-    struct msg_meta_unlink unlink;
-    struct msg_meta_rename rename;
     request->hold = DELEG_MODE_WRITE;
     while (rec_change_next(&changes, &change)) {
-        uint64_t closed = 0;
-        if (change.code == MSG_meta_create && decode_meta_create(change.body, &create) == 0)
-            delegs_on_made(m, request, create.number);
-        else if (change.code == MSG_meta_unlink && decode_meta_unlink(change.body, &unlink) == 0)
-            closed = unlink.closed;
-        else if (change.code == MSG_meta_rename && decode_meta_rename(change.body, &rename) == 0)
-            closed = rename.closed;
-        if (private_is_of(m, session, closed))
-            deleg_table_forget(m->deleg_table, closed);
+        struct touches t = fs_touches(change.code, change.body);
+        if (t.entries[0].kind == ENTRY_OPENED)
+            delegs_on_made(m, request, t.made);
+        if (private_is_of(m, session, t.closed))
+            deleg_table_forget(m->deleg_table, t.closed);
     }
 }
 
@@ -248,22 +241,9 @@ static void on_applied(void *arg, int status, uint64_t index)
 /* The inode whose last name the request may take; 0 for requests that take none. */
 static uint64_t victim_of(const struct pending *p)
 {
-    uint16_t code = p->request->code;
-    return code == MSG_meta_unlink   ? p->change.found[0]
-           : code == MSG_meta_rename ? p->change.found[1]
-                                     : 0;
-}
-
-/* The sender's session, if the request says that it does not have the victim open; else 0. That
- * session needs no orphan, even if it still has a delegation. */
-static uint64_t not_a_holder(const struct rpc_request *r, uint64_t victim)
-{
-    struct msg_meta_unlink unlink;
-    struct msg_meta_rename rename;
-    if (r->code == MSG_meta_unlink && decode_meta_unlink(r->body, &unlink) == 0)
-        return unlink.closed == victim ? unlink.caller.session : 0;
-    if (r->code == MSG_meta_rename && decode_meta_rename(r->body, &rename) == 0)
-        return rename.closed == victim ? rename.caller.session : 0;
+    for (unsigned i = 0; i < TOUCHED_ENTRIES; i++)
+        if (p->change.touches.entries[i].kind == ENTRY_VICTIM)
+            return p->change.found[i];
     return 0;
 }
 
@@ -348,7 +328,8 @@ static void propose_request(struct leasing_change *c)
     uint64_t victim = victim_of(p);
     if (victim != 0 && victim != FS_VICTIM_NONE) {
         p->removes = victim;
-        sessions_holders(m, victim, not_a_holder(request, victim), &holders);
+        /* A sender that has closed the file needs no orphan, even if it still has a delegation. */
+        sessions_holders(m, victim, c->touches.closed == victim ? c->change.session : 0, &holders);
     }
     struct fs_command command = {.code = request->code,
                                  .victim = victim,

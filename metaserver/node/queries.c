@@ -10,7 +10,6 @@
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "common/wire/codec.h"
-#include "metaserver/node/leasing.h"
 
 enum {
     QUERIES_MAGIC = 0x71757279,
@@ -25,14 +24,14 @@ enum {
 struct item {
     struct query_answer answer;
     size_t at, size;
-    size_t told_at, told_size;
+    size_t described_at, described_size;
 };
 
 struct block {
     struct list node;
     unsigned count;
     struct item items[QUERIES_BLOCK];
-    struct bytes out, told;
+    struct bytes out, described;
 };
 
 struct helper {
@@ -94,7 +93,7 @@ static struct block *block_take(struct queries *q)
 static void block_destroy(struct block *b)
 {
     bytes_release(&b->out);
-    bytes_release(&b->told);
+    bytes_release(&b->described);
     free(b);
 }
 
@@ -106,7 +105,7 @@ static void block_give_back(struct queries *q, struct block *b)
     }
     if (b->out.capacity > OUT_KEPT) {
         bytes_release(&b->out);
-        bytes_release(&b->told);
+        bytes_release(&b->described);
     }
     b->count = 0;
     list_append(&q->free, &b->node);
@@ -135,7 +134,7 @@ static void move_all(struct list *from, struct list *to)
 static void block_run(struct fs *fs, struct fs_view *view, int status, struct block *b)
 {
     bytes_clear(&b->out);
-    bytes_clear(&b->told);
+    bytes_clear(&b->described);
     for (unsigned i = 0; i < b->count; i++) {
         struct item *item = &b->items[i];
         const struct rpc_request *r = item->answer.request;
@@ -146,15 +145,17 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
         if (item->answer.status != 0)
             b->out.size = item->at;
         item->size = b->out.size - item->at;
-        item->told_at = b->told.size;
-        leasing_told(r, item->answer.status, item->answer.code,
-                     slice_of(b->out.data + item->at, item->size), &b->told);
-        item->told_size = b->told.size - item->told_at;
+        item->described_at = b->described.size;
+        fs_described(&(struct fs_exchange){r->code, r->body, item->answer.status,
+                                           slice_of(b->out.data + item->at, item->size)},
+                     &b->described);
+        item->described_size = b->described.size - item->described_at;
     }
     for (unsigned i = 0; i < b->count; i++) { /* the buffers no longer move */
         struct item *item = &b->items[i];
         item->answer.body = slice_of(b->out.data + item->at, item->size);
-        item->answer.told = slice_of(b->told.data + item->told_at, item->told_size);
+        item->answer.described =
+            slice_of(b->described.data + item->described_at, item->described_size);
     }
 }
 
@@ -298,30 +299,12 @@ static void append(struct block *b, const struct query_answer *answer)
     b->items[b->count++].answer = *answer;
 }
 
-uint32_t queries_reply_bytes(const struct rpc_request *request)
-{
-    enum { SLOT_BYTES = 32, OTHER_BYTES = 4096 };
-    struct msg_meta_readdir list;
-    struct msg_meta_chunks chunks;
-    if (request->code == MSG_meta_readdir && decode_meta_readdir(request->body, &list) == 0)
-        return list.bytes_max < FS_READDIR_BYTES_MAX ? list.bytes_max : FS_READDIR_BYTES_MAX;
-    if (request->code == MSG_meta_chunks && decode_meta_chunks(request->body, &chunks) == 0)
-        return SLOT_BYTES * (chunks.count_max < FS_CHUNKS_MAX ? chunks.count_max : FS_CHUNKS_MAX);
-    return request->code == MSG_meta_xattrs ? XATTR_ALL_MAX : OTHER_BYTES;
-}
-
-bool queries_takes(uint16_t code)
-{
-    return code == MSG_meta_lookup || code == MSG_meta_getattr || code == MSG_meta_readlink ||
-           code == MSG_meta_xattrs || code == MSG_meta_readdir || code == MSG_meta_chunks;
-}
-
 void queries_add(struct queries *q, struct rpc_request *take_request, uint64_t term,
                  uint64_t moment)
 {
     const struct query_answer answer = {.request = take_request, .term = term, .moment = moment};
     CHECK_OBJ(q, QUERIES_MAGIC);
-    CHECK(q->fs != NULL && queries_takes(take_request->code));
+    CHECK(q->fs != NULL && fs_query_is_for_any_thread(take_request->code));
     if (q->options.helper_count > 0 && is_long(take_request)) {
         struct block *b = block_take(q);
         append(b, &answer);

@@ -29,6 +29,7 @@
 #include "common/net/loop.h"
 #include "common/net/rpc_server.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/fs/touches.h"
 
 enum { QUERIES_BLOCK = 32, QUERIES_HELPERS_MAX = 64 };
 
@@ -39,8 +40,8 @@ struct query_answer {
     uint64_t term, moment;       /* as passed to queries_add */
     int status;                  /* 0 or a negated err */
     uint16_t code;
-    struct slice body; /* valid for the callback */
-    struct slice told; /* from leasing_told; valid for the callback */
+    struct slice body;      /* valid for the callback */
+    struct slice described; /* from fs_described; valid for the callback */
 };
 
 struct queries_options {
@@ -61,12 +62,8 @@ int queries_open(struct queries *q, struct fs *fs, struct fs_view *view);
  * when not open. */
 void queries_close(struct queries *q);
 
-/* True for the queries that queries_add accepts: lookup, getattr, readlink, xattrs, readdir and
- * chunks. The caller answers the others on the loop. */
-bool queries_takes(uint16_t code);
-/* An estimate of the largest possible reply to this query. */
-uint32_t queries_reply_bytes(const struct rpc_request *request);
-/* Queues a query. The callback runs at the end of this iteration or later, never in this call. */
+/* Queues a query of which fs_query_is_for_any_thread is true. The callback runs at the end of this
+ * iteration or later, never in this call. */
 void queries_add(struct queries *q, struct rpc_request *take_request, uint64_t term,
                  uint64_t moment);
 

@@ -261,7 +261,9 @@ static void answer_question(struct metaserver *of, struct rpc_request *take_requ
     else
         status =
             fs_query(of->fs, meta_view(of), take_request->code, take_request->body, &code, &out);
-    leasing_told(take_request, status, code, bytes_slice(&out), &told);
+    fs_described(
+        &(struct fs_exchange){take_request->code, take_request->body, status, bytes_slice(&out)},
+        &told);
     if (!private_holds_up_query(of, take_request, bytes_slice(&told), answer_question)) {
         bool may_write = (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
         leasing_answer(of, take_request, bytes_slice(&told));

@@ -279,10 +279,11 @@ static void close_answers_and_open_goes_on(void)
 
 static void takes_only_what_needs_no_loop(void)
 {
-    CU_ASSERT(queries_takes(MSG_meta_lookup) && queries_takes(MSG_meta_getattr));
-    CU_ASSERT(!queries_takes(MSG_meta_open));   /* counts a holder */
-    CU_ASSERT(!queries_takes(MSG_shard_table)); /* reads the mirror of the table */
-    CU_ASSERT(!queries_takes(MSG_meta_create));
+    CU_ASSERT(fs_query_is_for_any_thread(MSG_meta_lookup) &&
+              fs_query_is_for_any_thread(MSG_meta_getattr));
+    CU_ASSERT(!fs_query_is_for_any_thread(MSG_meta_open));   /* counts a holder */
+    CU_ASSERT(!fs_query_is_for_any_thread(MSG_shard_table)); /* reads the mirror of the table */
+    CU_ASSERT(!fs_query_is_for_any_thread(MSG_meta_create));
 }
 
 int main(int argc, char **argv)

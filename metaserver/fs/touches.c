@@ -1,0 +1,137 @@
+/* Expands touches.tbl, and finds the inodes in the replies to queries. */
+#include "metaserver/fs/touches.h"
+
+#include "metaserver/fs/fs.h"
+
+#include "common/base/banned.h"
+
+/* ---- what replies describe ---- */
+
+static void describe(struct bytes *out, uint64_t inode)
+{
+    bytes_append(out, &inode, sizeof inode);
+}
+
+static void describe_nothing(const struct fs_exchange *x, struct bytes *out)
+{
+    (void)x, (void)out;
+}
+
+/* The reply begins with attributes, whose first field is the inode number. */
+static void describe_attr(const struct fs_exchange *x, struct bytes *out)
+{
+    if (x->status == 0 && x->reply.size >= sizeof(uint64_t))
+        describe(out, load_u64(x->reply.data));
+}
+
+/* A client caches "no such name", too. */
+static void describe_entry(const struct fs_exchange *x, struct bytes *out)
+{
+    struct msg_meta_lookup ask;
+    if ((x->status != 0 && x->status != -ERR_NO_ENTRY) || decode_meta_lookup(x->request, &ask) != 0)
+        return;
+    if (!slice_equal(ask.name, slice_str(".")))
+        describe(out, ask.parent);
+    describe_attr(x, out);
+}
+
+static bool describe_one(void *out, uint64_t *inode)
+{
+    describe(out, *inode);
+    return true;
+}
+
+/* The inode that the request names. */
+static void describe_named(const struct fs_exchange *x, struct bytes *out)
+{
+    if (x->status == 0)
+        (void)msg_each_inode(x->code, x->request, describe_one, out, NULL);
+}
+
+static void describe_listing(const struct fs_exchange *x, struct bytes *out)
+{
+    struct msg_meta_readdir_r list;
+    struct rec_dirent entry;
+    if (x->status != 0 || decode_meta_readdir_r(x->reply, &list) != 0)
+        return;
+    describe_named(x, out);
+    while (rec_dirent_next(&list.entries.raw, &entry))
+        describe(out, entry.attr.inode);
+}
+
+/* ---- each row of touches.tbl defines a name ---- */
+
+struct query_row {
+    void (*describe)(const struct fs_exchange *x, struct bytes *out);
+    enum { ON_LOOP, ON_ANY } thread;
+};
+
+#define TOUCHES(name, ...)                                  \
+    static struct touches touches_##name(struct slice body) \
+    {                                                       \
+        struct msg_##name m;                                \
+        if (decode_##name(body, &m) != 0)                   \
+            return (struct touches){0};                     \
+        return (struct touches){__VA_ARGS__};               \
+    }
+#define TOUCHES_NOTHING(name)                               \
+    static struct touches touches_##name(struct slice body) \
+    {                                                       \
+        (void)body;                                         \
+        return (struct touches){0};                         \
+    }
+#define DESCRIBES(name, what, thread) \
+    static const struct query_row describes_##name = {describe_##what, ON_##thread};
+#include "metaserver/fs/touches.tbl"
+
+/* ---- each row of ops.tbl needs that name ---- */
+
+struct touches fs_touches(uint16_t code, struct slice body)
+{
+    switch (code) {
+#define COMMAND(name, ...) \
+    case MSG_##name:       \
+        return (&touches_##name)(body);
+#define QUERY(...)
+#include "metaserver/fs/ops.tbl"
+#undef COMMAND
+#undef QUERY
+    default:
+        return (struct touches){0};
+    }
+}
+
+static struct query_row query_row_of(uint16_t code)
+{
+    switch (code) {
+#define COMMAND(...)
+#define QUERY(name, ...) \
+    case MSG_##name:     \
+        return describes_##name;
+#include "metaserver/fs/ops.tbl"
+    default:
+        return (struct query_row){describe_nothing, ON_LOOP};
+    }
+}
+
+void fs_described(const struct fs_exchange *exchange, struct bytes *out)
+{
+    query_row_of(exchange->code).describe(exchange, out);
+}
+
+bool fs_query_is_for_any_thread(uint16_t code)
+{
+    return query_row_of(code).thread == ON_ANY;
+}
+
+uint32_t fs_reply_bytes(uint16_t code, struct slice body)
+{
+    enum { SLOT_BYTES = 32, OTHER_BYTES = 4096 };
+    struct msg_meta_readdir list;
+    struct msg_meta_chunks chunks;
+    if (code == MSG_meta_readdir && decode_meta_readdir(body, &list) == 0)
+        return list.bytes_max < FS_READDIR_BYTES_MAX ? list.bytes_max : FS_READDIR_BYTES_MAX;
+    if (code == MSG_meta_chunks && decode_meta_chunks(body, &chunks) == 0)
+        return SLOT_BYTES * (chunks.count_max < FS_CHUNKS_MAX ? chunks.count_max : FS_CHUNKS_MAX);
+    return code == MSG_meta_xattrs ? XATTR_ALL_MAX : OTHER_BYTES;
+}
