@@ -39,120 +39,77 @@ static bool is_within(void *arg, uint64_t *inode)
     return export_of(*inode) == *(const uint16_t *)arg;
 }
 
-/* Confines a client to its export (S23). Refuses an inode outside, ".." of the root, and the list
- * of jobs, which has paths. */
-static int check_dir(const struct rpc_request *request, uint64_t root)
+/* Confines a client to its export (S23). */
+static int check_dir(const struct rpc_request *request, const struct request_needs *needs,
+                     uint64_t root)
 {
-    struct msg_meta_lookup lookup;
-    struct msg_meta_statfs statfs;
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     uint16_t export_id = export_of(root);
-    if (request->code == MSG_meta_statfs && decode_meta_statfs(request->body, &statfs) == 0 &&
-        statfs.inode == 0)
-        return 0; /* of the whole cluster */
-    int status = request->code == MSG_job_list
-                     ? -ERR_REFUSED
-                     : msg_each_inode(request->code, request->body, is_within, &export_id, NULL);
+    if ((needs->rights & RIGHT_ALL_EXPORTS) || needs->leaves == root)
+        return -ERR_REFUSED;
+    if (needs->names_no_inode)
+        return 0;
+    int status = msg_each_inode(request->code, request->body, is_within, &export_id, NULL);
     while (status == 0 && rec_change_next(&changes, &change))
         status = msg_each_inode(change.code, change.body, is_within, &export_id, NULL);
-    if (status == 0 && request->code == MSG_meta_lookup &&
-        decode_meta_lookup(request->body, &lookup) == 0 && lookup.parent == root &&
-        slice_equal(lookup.name, slice_str("..")))
-        status = -ERR_REFUSED;
     return status;
 }
 
-/* True if the request needs admin rights. */
-static bool changes_cluster(const struct rpc_request *request)
+static int check_watcher(const struct request_needs *needs, struct err_text *why)
 {
-    struct msg_job_start job;
-    if (request->code == MSG_job_start)
-        return decode_job_start(request->body, &job) == 0 && job.kind != JOB_COPIES;
-    return request->code == MSG_job_set || !msg_may_send(request->code, ROLE_CLIENT);
-}
-
-static bool changes_files(const struct rpc_request *request)
-{
-    struct msg_meta_open open;
-    struct msg_meta_lock lock;
-    struct msg_meta_claim claim;
-    if (request->code == MSG_meta_open)
-        return decode_meta_open(request->body, &open) == 0 &&
-               (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-    if (request->code == MSG_meta_lock) /* a reader may take a shared lock */
-        return decode_meta_lock(request->body, &lock) == 0 && lock.type == LOCK_EXCLUSIVE;
-    if (request->code == MSG_meta_claim) /* a write delegation would block other readers */
-        return decode_meta_claim(request->body, &claim) == 0 && claim.hold == DELEG_MODE_WRITE;
-    return fs_is_command(request->code) && msg_may_send(request->code, ROLE_CLIENT) &&
-           request->code != MSG_session_open && request->code != MSG_session_close;
-}
-
-/* The requests that a --watch key may make, so that a stolen one does little harm (S27). A new
- * request is refused by default. The key gets no session, so it reaches no chunk. */
-static int check_watcher(const struct rpc_request *request, struct err_text *why)
-{
-    switch (request->code) {
-    case MSG_status:
-    case MSG_shard_table:
-    case MSG_meta_member:
-    case MSG_job_list:
-    case MSG_client_list:
-    case MSG_session_list:
-    case MSG_quota_list:
+    if (needs->rights & RIGHT_OR_WATCH)
         return 0;
-    default:
-        return err_set(
-            ERR_REFUSED, why,
-            "this key may only watch the cluster (--watch): run the command on a server");
-    }
+    return err_set(ERR_REFUSED, why,
+                   "this key may only watch the cluster (--watch): run the command on a server");
 }
 
 /* Maps root to the user `nobody` (S20). This must run before any code reads the caller. */
-static int squash_root(const struct rpc_request *request, struct err_text *why)
+static int squash_root(const struct rpc_request *request, const struct request_needs *needs,
+                       struct err_text *why)
 {
-    struct msg_job_start job;
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     if (msg_has_caller(request->code)) /* in place: the request owns its body */
         caller_squash_root((uint8_t *)(uintptr_t)request->body.data, request->body.size);
     while (rec_change_next(&changes, &change))
         caller_squash_root((uint8_t *)(uintptr_t)change.body.data, change.body.size);
-    if (request->code == MSG_job_start && decode_job_start(request->body, &job) == 0 &&
-        job.kind == JOB_COPIES && job.uid == 0)
+    if (needs->rights & RIGHT_ROOT)
         return err_set(ERR_PERMISSION, why,
                        "root of this host is mapped to nobody (--squash-root)");
     return 0;
 }
 
-static int judge(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+static int judge(struct metaserver *m, const struct rpc_request *request,
+                 const struct request_needs *needs, struct err_text *why)
 {
     struct uuid joins_as;
     uint64_t end_s, root = 0;
     uint8_t rights = 0;
     bool is_joiner = key_is_joiner(&request->remote->identity.client, &joins_as, &end_s);
-    if (is_joiner != (request->code == MSG_join))
+    if (is_joiner != ((needs->rights & RIGHT_JOIN) != 0))
         return err_set(ERR_REFUSED, why,
                        is_joiner ? "a join line is valid only for cairn join"
                                  : "this host is a client; to make it a server: sudo cairn token, "
                                    "on a server");
     if (is_joiner)
         return 0;
-    if (request->code == MSG_client_add)
-        return err_set(ERR_REFUSED, why, "only a server can make keys; " ON_A_SERVER);
+    if (needs->rights & RIGHT_SERVER)
+        return err_set(ERR_REFUSED, why,
+                       "only a server can make keys or copy the metadata; " ON_A_SERVER);
     int status = find_rights(m, request, &rights, &root, why);
     if (status == 0 && (rights & CLIENT_WATCH))
-        return check_watcher(request, why);
-    if (status == 0 && !(rights & CLIENT_ADMIN) && changes_cluster(request))
+        return check_watcher(needs, why);
+    if (status == 0 && !(rights & CLIENT_ADMIN) && (needs->rights & RIGHT_ADMIN))
         return err_set(ERR_REFUSED, why,
                        "this host's key has no admin rights: run the command on a server, or on a "
                        "host that was added with --admin");
-    if (status == 0 && (rights & CLIENT_READ_ONLY) && changes_files(request))
+    if (status == 0 && (rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE))
         return err_set(ERR_READ_ONLY, why, "the key of this host is for reading only");
     if (status == 0 && root != 0)
-        status = check_dir(request, root);
+        status = check_dir(request, needs, root);
     if (status == 0 && (rights & CLIENT_SQUASH_ROOT))
-        status = squash_root(request, why);
+        status = squash_root(request, needs, why);
     if (status == -ERR_REFUSED && why->text[0] == '\0')
         (void)err_set(ERR_REFUSED, why,
                       "the key of this host is confined to an export, and this is outside it");
@@ -166,10 +123,11 @@ bool clients_know(void *arg, const struct uuid *client)
     return m->driver && fs_find_client(meta_view(m), client, &row) == 0;
 }
 
-bool clients_admit(struct metaserver *m, struct rpc_request *request)
+bool clients_admit(struct metaserver *m, struct rpc_request *request,
+                   const struct request_needs *needs)
 {
     struct err_text why = {""};
-    int status = request->remote->has_client_key ? judge(m, request, &why) : 0;
+    int status = judge(m, request, needs, &why);
     if (status == -ERR_NOT_LEADER)
         meta_refuse(m, request);
     else if (status != 0)

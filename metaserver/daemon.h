@@ -58,22 +58,43 @@ void bootstrap_stop(struct bootstrap *f); /* NULL is allowed */
 /* Replies with this node's member file, for another node's bootstrap. */
 void bootstrap_on_request(struct metaserver *m, struct rpc_request *take_request);
 
-/* ---- server.c ---- */
+/* ---- requests.c ---- */
+/* What a request asks of a client's key. A server's key may do all. */
+enum request_right {
+    RIGHT_READ = 0,       /* any key but one that may only watch */
+    RIGHT_WRITE = 1 << 0, /* not a read-only key */
+    RIGHT_ADMIN = 1 << 1,
+    RIGHT_OR_WATCH = 1 << 2, /* also a --watch key, which gets no session and so no chunk (S27) */
+    RIGHT_JOIN = 1 << 3,     /* a join line, which may do nothing else */
+    RIGHT_SERVER = 1 << 4,   /* no client's key at all */
+    RIGHT_ALL_EXPORTS = 1 << 5, /* not a key that is bound to an export */
+    RIGHT_ROOT = 1 << 6,        /* not a key with --squash-root */
+};
+struct request_needs {
+    unsigned rights;     /* enum request_right */
+    uint64_t leaves;     /* it asks for ".." of this directory; 0 = of none */
+    bool names_no_inode; /* its inode 0 stands for the whole cluster */
+    bool adds;           /* it may add bytes or files to a quota */
+};
 /* Checks each incoming request, and passes it to its handler. Here and below, `arg` is the
  * metaserver. */
 void meta_dispatch(void *arg, struct rpc_request *take_request);
+/* As queries_options.answer. */
+void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count);
+
+/* ---- server.c ---- */
+/* As rpc_server_options.event. */
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why);
 /* As raft_driver_ops.role_changed: begins or ends a term as leader. */
 void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t term);
 /* Makes a new leader ready, and proposes the first command of a new cluster. */
 void meta_leader_tick(struct metaserver *m);
-/* As queries_options.answer. */
-void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count);
 
 /* ---- member.c: any metaserver, whether it leads or not ---- */
-/* Takes the request if it is meta_member, join or meta_checkpoint. False: the caller keeps it. */
-bool member_dispatch(struct metaserver *m, struct rpc_request *take_request);
+/* Handle meta_member and join. */
+void member_on_status(struct metaserver *m, struct rpc_request *take_request);
+void member_on_join(struct metaserver *m, struct rpc_request *take_request);
 /* Leader. Handle a transfer of the leadership, and a change of the members. */
 void member_on_transfer(struct metaserver *m, struct rpc_request *take_request);
 void member_on_change(struct metaserver *m, struct rpc_request *take_request);
@@ -85,9 +106,10 @@ void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request
 /* ---- clients.c ---- */
 /* As rpc_server_options.knows; `arg` is the metaserver. */
 bool clients_know(void *arg, const struct uuid *client);
-/* Checks a request against the rights of its client key (S8). A server's key always passes. False:
+/* Checks a request against the rights of its client key (S8).  False:
  * the request is refused and taken. */
-bool clients_admit(struct metaserver *m, struct rpc_request *request);
+bool clients_admit(struct metaserver *m, struct rpc_request *request,
+                   const struct request_needs *needs);
 /* The key that a joining host gets: a client's key, or `server`, which is ours. -ERR_REFUSED: the
  * client of the join line was removed. */
 int clients_key(struct metaserver *m, const struct rpc_request *request, const struct key *server,
@@ -97,8 +119,17 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request);
 void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request);
 
 /* ---- upgrade.c ---- */
-/* Leader. 0 if this level_raise may be proposed. -ERR_REFUSED names a server that is not ready. */
-int upgrade_refusal(struct metaserver *m, struct slice body, struct err_text *why);
+/* Leader. Proposes a level_raise. A refusal names a server that is not ready. */
+void upgrade_on_raise(struct metaserver *m, struct rpc_request *take_request);
+
+/* ---- limits.c: only on a ready leader ---- */
+/* The limits that requests.tbl can name. Each returns 0, or the error to refuse the request with.
+ */
+typedef int limit_fn(struct metaserver *m, const struct rpc_request *request, struct err_text *why);
+limit_fn limit_acl, limit_batch, limit_commit, limit_create, limit_job;
+/* Checks the limits of all requests, and `limit` unless that is NULL. Servers always pass. */
+int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,
+                 struct err_text *why);
 
 /* ---- fsck.c ---- */
 struct fsck *fsck_create(struct metaserver *m);

@@ -6,10 +6,12 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/daemon.h \
     %D%/dump.c \
     %D%/fsck.c \
+    %D%/limits.c \
     %D%/main.c \
     %D%/maintenance.c \
     %D%/member.c \
     %D%/recover.c \
+    %D%/requests.c %D%/requests.tbl \
     %D%/restore.c \
     %D%/restore_chunks.c \
     %D%/restore_survey.c \

@@ -26,7 +26,7 @@ static uint8_t role_of(enum raft_role role)
     UNREACHABLE("role %d", (int)role);
 }
 
-static void answer_member(struct metaserver *m, struct rpc_request *take_request)
+void member_on_status(struct metaserver *m, struct rpc_request *take_request)
 {
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct checkpoint_figures checkpoint;
@@ -55,7 +55,7 @@ static void answer_member(struct metaserver *m, struct rpc_request *take_request
 
 /* Gives a joining host its key. The join line's expiry needs no check here: it is part of the key
  * that opened this connection (S14). */
-static void answer_join(struct metaserver *m, struct rpc_request *take_request)
+void member_on_join(struct metaserver *m, struct rpc_request *take_request)
 {
     char text[KEY_TEXT_SIZE];
     struct key key;
@@ -73,23 +73,6 @@ static void answer_join(struct metaserver *m, struct rpc_request *take_request)
     log_info("meta.join", "peer=%s gets the key of %s", take_request->remote->address,
              key_is_server(&key) ? "the cluster" : "a client");
     rpc_answer(take_request, MESSAGE(join_r, .key = slice_str(text)));
-}
-
-bool member_dispatch(struct metaserver *m, struct rpc_request *take_request)
-{
-    switch (take_request->code) {
-    case MSG_meta_member:
-        answer_member(m, take_request);
-        return true;
-    case MSG_join:
-        answer_join(m, take_request);
-        return true;
-    case MSG_meta_checkpoint:
-        checkpointer_on_request(m, take_request);
-        return true;
-    default:
-        return false;
-    }
 }
 
 /* Refuses a successor that does not answer: the attempt would only stop all changes for a while. */

@@ -19,7 +19,7 @@ static int judge(const char *name, bool is_heard, struct slice release, unsigned
     return 0;
 }
 
-int upgrade_refusal(struct metaserver *m, struct slice body, struct err_text *why)
+static int check(struct metaserver *m, struct slice body, struct err_text *why)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
@@ -43,4 +43,14 @@ int upgrade_refusal(struct metaserver *m, struct slice body, struct err_text *wh
                        h ? h->program.level_max : 0, ask.level, why);
     }
     return status;
+}
+
+void upgrade_on_raise(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct err_text why = {""};
+    int status = check(m, take_request->body, &why);
+    if (status != 0)
+        meta_refuse_change(m, take_request, status, why.text);
+    else
+        meta_propose_request(m, take_request);
 }

@@ -68,6 +68,13 @@ const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
 uint64_t copy_tasks_rate(const struct copy_tasks *t, uint32_t target,
                          const uint64_t rates[JOBS_RUNNING_MAX]);
 
+/* ---- copies_set.c ---- */
+
+/* Handles meta_set_copies. */
+void copies_on_set(struct metaserver *m, struct rpc_request *take_request);
+/* -ERR_REFUSED if a job gives some of these files other replicas. The two would undo each other. */
+int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
+
 /* ---- copies.c ---- */
 
 struct copies *copies_create(struct metaserver *m);

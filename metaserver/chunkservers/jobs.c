@@ -344,7 +344,7 @@ static int may_start_copies(struct metaserver *m, const struct msg_job_start *as
                                 .copies = ask->copies,
                                 .is_recursive = ask->recursive != 0,
                                 .uid = ask->uid};
-    int status = tickets_check_jobs(m, &wanted, why);
+    int status = copies_check_jobs(m, &wanted, why);
     return status == 0 ? targets_suffice(m, ask->copies, why) : status;
 }
 

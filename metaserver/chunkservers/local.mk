@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/copies.h \
     %D%/copies_file.c \
     %D%/copies_private.h \
+    %D%/copies_set.c \
     %D%/copy_tasks.c \
     %D%/dead_chunks.c \
     %D%/expiry.c \
@@ -19,6 +20,7 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/jobs_text.c \
     %D%/returns.c \
     %D%/returns.h \
+    %D%/shard_reports.c \
     %D%/slow.c \
     %D%/slow.h \
     %D%/targets.c \

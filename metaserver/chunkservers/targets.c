@@ -63,28 +63,8 @@ static struct target_heard *heard_of(struct metaserver *m, uint32_t target)
     return h;
 }
 
-static void on_registered(struct metaserver *m, uint32_t target,
-                          const struct msg_target_register *ask)
-{
-    struct target_heard *h = heard_of(m, target);
-    h->is_told = h->is_told && h->incarnation == ask->incarnation;
-    h->incarnation = ask->incarnation;
-    h->heard_ms = h->up_since_ms = loop_now_ms();
-    h->figures.bytes_total = ask->bytes_total;
-    h->figures.bytes_used = ask->bytes_used;
-    h->figures.bytes_reserve = ask->bytes_reserve;
-    h->failed = h->has_waited = false;
-    h->flushed_index = 0;
-    h->silent_ms = 0;
-    /* A machine that lost power may lack what it had not flushed. */
-    h->kept_index = ask->memory_since == ask->incarnation ? ask->flushed_index : UINT64_MAX;
-    h->deleted_batch = 0;
-    m->plan_at_ms = 0;
-}
-
 void targets_start(struct metaserver *m)
 {
-    m->registered = on_registered;
     m->plan_at_ms = 0;
     m->is_data_ample = false; /* until the first plan */
 }
@@ -122,7 +102,7 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
 /* A restarted target loses its in-sync state to members that are up. A new leader does not know yet
  * which are, and could prefer one that died in the same power cut. So the registration waits for
  * one lease, unless the leader has heard all other targets. */
-bool targets_may_register(struct metaserver *m, struct rpc_request *request)
+static bool may_register(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_target_register ask;
     int status = decode_target_register(request->body, &ask);
@@ -157,6 +137,36 @@ bool targets_may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     return true;
+}
+
+static void on_registered(struct metaserver *m, struct rpc_request *request, struct slice reply)
+{
+    struct msg_target_register ask;
+    struct msg_target_register_r done;
+    if (decode_target_register_r(reply, &done) != 0 ||
+        decode_target_register(request->body, &ask) != 0)
+        return;
+    struct target_heard *h = heard_of(m, done.target);
+    h->is_told = h->is_told && h->incarnation == ask.incarnation;
+    h->incarnation = ask.incarnation;
+    h->heard_ms = h->up_since_ms = loop_now_ms();
+    h->figures.bytes_total = ask.bytes_total;
+    h->figures.bytes_used = ask.bytes_used;
+    h->figures.bytes_reserve = ask.bytes_reserve;
+    h->failed = h->has_waited = false;
+    h->flushed_index = 0;
+    h->silent_ms = 0;
+    /* A machine that lost power may lack what it had not flushed. */
+    h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
+    h->deleted_batch = 0;
+    m->plan_at_ms = 0;
+}
+
+void targets_on_register(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.applied = on_registered};
+    if (may_register(m, take_request))
+        meta_propose_with(m, take_request, &steps);
 }
 
 /* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves. A moving

@@ -12,8 +12,10 @@ void targets_tick(struct metaserver *m);
 void targets_excuse(struct metaserver *m, uint64_t ms); /* as sessions_excuse */
 /* Replies with the allowlist, and to a target that is up with its lease, deletes and tasks. */
 void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request);
-/* True if the registration may be proposed. False: it is refused and taken. */
-bool targets_may_register(struct metaserver *m, struct rpc_request *request);
+/* Proposes the registration, or refuses it. */
+void targets_on_register(struct metaserver *m, struct rpc_request *take_request);
+/* Handles shard_reports (shard_reports.c). */
+void targets_on_reports(struct metaserver *m, struct rpc_request *take_request);
 /* What a target has reported in this term. targets_heard returns NULL if nothing. */
 struct target_heard {
     uint32_t target;

@@ -42,7 +42,10 @@ bool delegs_may_exist(struct metaserver *m, uint64_t inode)
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_claim ask;
+    struct err_text why = {""};
     int status = decode_meta_claim(take_request->body, &ask);
+    if (status == 0 && (ask.is_open || ask.hold != DELEG_MODE_NONE))
+        status = sessions_check_open(m, ask.caller.session, ask.inode, &why);
     if (status == 0 && !sessions_exists(m, ask.caller.session))
         status = -ERR_NO_SESSION;
     else if (status == 0 && ask.hold > DELEG_MODE_WRITE)
@@ -50,7 +53,7 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     else if (status == 0 && !may_claim(m, take_request, &ask))
         status = -ERR_BUSY;
     if (status != 0) {
-        rpc_reply_error(take_request, status, NULL, NULL);
+        rpc_reply_error(take_request, status, why.text, NULL);
         return;
     }
     struct waiting_claim *w = xcalloc(1, sizeof *w);
@@ -116,6 +119,21 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
         deleg_table_opened(m->deleg_table, session, inode, writes);
     if (writes)
         tickets_wanted(m, inode);
+}
+
+static void on_created(struct metaserver *m, struct rpc_request *request, struct slice reply)
+{
+    struct msg_meta_create create;
+    struct msg_meta_open_r opened;
+    if (decode_meta_open_r(reply, &opened) == 0 && decode_meta_create(request->body, &create) == 0)
+        delegs_on_open(m, request, opened.attr.inode,
+                       (create.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
+}
+
+void delegs_on_create(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.applied = on_created};
+    meta_propose_with(m, take_request, &steps);
 }
 
 /* A client with another lease number returns all its delegations, including this one. Until then it

@@ -9,6 +9,8 @@
 
 struct metaserver;
 
+/* These handle meta_create and meta_claim. */
+void delegs_on_create(struct metaserver *m, struct rpc_request *take_request);
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request);
 /* Records that the session has the inode open. Call it just before the reply to an open or create.
  * Sets request->hold to the session's delegation mode. */

@@ -17,7 +17,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/queries.h \
     %D%/session_figures.c %D%/session_figures.h \
     %D%/quotas.c %D%/quotas.h \
-    %D%/limits.c \
+    %D%/answers.c %D%/answers.h \
     %D%/session_files.c \
     %D%/session_state.h \
     %D%/sessions.c \

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/node/answers.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 
@@ -168,23 +169,24 @@ static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote
     return w;
 }
 
-bool locks_on_find(struct metaserver *m, struct rpc_request *request)
+void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock_find ask;
-    if (decode_meta_lock_find(request->body, &ask) != 0 || ask.wait == 0)
-        return false;
+    if (decode_meta_lock_find(take_request->body, &ask) != 0 || ask.wait == 0) {
+        answers_on_query(m, take_request);
+        return;
+    }
     bool is_known = sessions_exists(m, ask.caller.session);
     struct lock_wait *w =
-        is_known ? place_for(m, request->remote, ask.caller.session, ask.wait) : NULL;
+        is_known ? place_for(m, take_request->remote, ask.caller.session, ask.wait) : NULL;
     if (!w) {
-        rpc_reply_error(request, is_known ? -ERR_LOCKED : -ERR_NO_SESSION, NULL, NULL);
-        return true;
+        rpc_reply_error(take_request, is_known ? -ERR_LOCKED : -ERR_NO_SESSION, NULL, NULL);
+        return;
     }
     w->number = ask.wait;
-    w->request = request;
+    w->request = take_request;
     w->wanted = FS_LOCK_OF(&ask);
     look(m, w);
-    return true;
 }
 
 static bool is_free(struct metaserver *m, const struct fs_lock *wanted)

@@ -58,7 +58,6 @@ struct dumper;
 struct bootstrap;
 struct jobs;
 struct copies;
-struct job_copies;
 
 struct metaserver {
     struct metaserver_options options;
@@ -131,10 +130,7 @@ struct metaserver {
     bool is_sweeping;      /* sweep.c: a step is proposed */
     struct quotas *quotas; /* leader: of quotas.c; NULL = not ready */
     struct map tickets;    /* leader: inode -> struct ticket */
-    /* Called on the leader when a target's registration has been applied. */
-    void (*registered)(struct metaserver *m, uint32_t target,
-                       const struct msg_target_register *ask);
-    struct map heard; /* leader: target -> struct target_heard */
+    struct map heard;      /* leader: target -> struct target_heard */
     struct planner *planner;
     struct plan *plan;
     struct trial *trial; /* slow.c: the running probe, or NULL; and when the last one began */
@@ -233,6 +229,18 @@ _Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
 /* Recalls conflicting leases, proposes the request, and replies when its entry is applied. If space
  * is lacking (space_refusal), refuses it as meta_refuse_change does. */
 void meta_propose_request(struct metaserver *m, struct rpc_request *take_request);
+/* The same, with the steps of one kind of request. Each may be NULL; the struct must stay valid. */
+struct change_steps {
+    /* The last check, after the recalls. If it pins a file, it sets *ret_pinned to that inode,
+     * which is unpinned when the request ends. */
+    int (*check)(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
+                 struct err_text *why);
+    /* The change has succeeded in the term in which it came, and `reply` is about to leave. */
+    void (*applied)(struct metaserver *m, struct rpc_request *request, struct slice reply);
+    bool is_batch; /* of write-behind: it may take several log entries */
+};
+void meta_propose_with(struct metaserver *m, struct rpc_request *take_request,
+                       const struct change_steps *steps);
 /* Refuses a change with `status`. But a resent change that has already taken effect gets its first
  * reply (R22), and -ERR_BUSY while the leader cannot tell. */
 void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, int status,
@@ -260,18 +268,12 @@ void meta_begin_results(struct metaserver *m, uint64_t first);
 struct meta_results *meta_results_create(void);
 void meta_results_destroy(struct meta_results *r); /* NULL is allowed */
 
-/* ---- limits.c ---- */
-/* Only on a ready leader. False: the request exceeds a limit, and is refused and taken. */
-bool limits_admit(struct metaserver *m, struct rpc_request *request);
-
 /* ---- sessions.c, session_files.c ---- */
 void sessions_start(struct metaserver *m); /* a new term as leader */
 void sessions_stop(struct metaserver *m);
 void sessions_tick(struct metaserver *m);
 /* The leader was stalled for `ms`. That time does not count as silence of any session. */
 void sessions_excuse(struct metaserver *m, uint64_t ms);
-/* Adds a session that was opened in this term, and so holds nothing yet. */
-void sessions_begun(struct metaserver *m, uint64_t session);
 /* Removes a session. `is_lost`: its client has not closed it, and may have writes in flight. */
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost);
 /* The client at the other end has closed this connection. */
@@ -309,8 +311,9 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
 /* Fills in the client whose clock is farthest from ours, and the one that others have waited for
  * longest. */
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status);
-/* Takes the last figures from a session_close, before it is proposed. */
-void sessions_on_close(struct metaserver *m, struct slice body);
+/* These handle session_open and session_close. */
+void sessions_on_open(struct metaserver *m, struct rpc_request *take_request);
+void sessions_on_close(struct metaserver *m, struct rpc_request *take_request);
 /* The session's private inodes; NULL if there is no such session. */
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* The rights and export root of the session that the request names. False: no such session. */
@@ -334,15 +337,17 @@ bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t
  * client's largest session to return what it only caches, and ends it if the number keeps
  * growing. */
 bool sessions_may_open_more(struct metaserver *m, uint64_t session);
+/* -ERR_BUSY if the file is new to the session, and sessions_may_open_more is false. */
+int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
+                        struct err_text *why);
 /* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 
 /* ---- locks.c ---- */
 /* Proposes a lock request, or refuses it with -ERR_LOCKED if it conflicts. */
 void locks_on_lock(struct metaserver *m, struct rpc_request *take_request);
-/* Handles a meta_lock_find that wants to wait: takes it, replies when no lock conflicts, and
- * returns true. False: the caller answers it as an ordinary query. */
-bool locks_on_find(struct metaserver *m, struct rpc_request *request);
+/* Handles meta_lock_find. If that wants to wait, replies when no lock conflicts. */
+void locks_on_find(struct metaserver *m, struct rpc_request *take_request);
 /* A lock of the inode was released, so its waiters are checked again. 0 = of any inode. */
 void locks_freed(struct metaserver *m, uint64_t inode);
 /* Replies to waiters whose lock is free. leasing.c calls it with its other work. */
@@ -368,15 +373,8 @@ bool tickets_is_changing(const struct metaserver *m, uint64_t inode);
 /* A client wants to write. Gives up the ticket as soon as no command uses it. */
 void tickets_wanted(struct metaserver *m, uint64_t inode);
 void tickets_stop(struct metaserver *m); /* the term has ended */
-/* Checks a change of replicas, or a restore below a quota, and takes the ticket that it needs.
- * Returns 0 if the request may be proposed now, and for all other requests. If a ticket was taken,
- * sets *ret_taken to its inode: pass that to tickets_answered with the request's result. */
-int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_taken,
-                    struct err_text *why);
+/* A request that took the ticket has ended with `status`. */
 void tickets_answered(struct metaserver *m, uint64_t taken, int status);
-/* -ERR_REFUSED if a job gives some of these files other replicas. The two would undo each other. */
-int tickets_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why);
-
 /* ---- sums.c ---- */
 /* After an upgrade from level 1: proposes the next step of counting the sums. */
 void sums_tick(struct metaserver *m);

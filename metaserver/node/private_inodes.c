@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/node/delegs.h"
 #include "metaserver/node/leasing.h"
 
 #include "common/base/banned.h"
@@ -184,4 +185,38 @@ void private_stop(struct metaserver *m)
             rpc_request_drop(w->request);
         free(w);
     }
+}
+
+/* ---- batches of write-behind ---- */
+
+/* Records the effects of a write-behind batch. The client has each file that it has created open,
+ * with the write delegation. A file that it has closed and removed has no holder. The leader
+ * believes this only of the client's private inodes. */
+static void on_batch_applied(struct metaserver *m, struct rpc_request *request, struct slice reply)
+{
+    (void)reply;
+    uint64_t session = load_u64(request->body.data);
+    struct slice changes = msg_changes(request->code, request->body);
+    struct rec_change change;
+    request->hold = DELEG_MODE_WRITE;
+    while (rec_change_next(&changes, &change)) {
+        struct touches t = fs_touches(change.code, change.body);
+        if (t.entries[0].kind == ENTRY_OPENED)
+            delegs_on_made(m, request, t.made);
+        if (private_is_of(m, session, t.closed))
+            deleg_table_forget(m->deleg_table, t.closed);
+    }
+}
+
+static int check_batch(struct metaserver *m, const struct rpc_request *request,
+                       uint64_t *ret_pinned, struct err_text *why)
+{
+    (void)ret_pinned, (void)why;
+    return private_from(m, load_u64(request->body.data)) == 0 ? -ERR_BUSY : 0;
+}
+
+void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {check_batch, on_batch_applied, .is_batch = true};
+    meta_propose_with(m, take_request, &steps);
 }

@@ -45,6 +45,8 @@ bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
 /* The same for a change whose inodes are known. The change resumes in leasing_take_turn. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
+/* Handles meta_many. */
+void private_on_batch(struct metaserver *m, struct rpc_request *take_request);
 void private_go_on(struct metaserver *m); /* leasing.c calls it with its other work */
 void private_stop(struct metaserver *m);
 

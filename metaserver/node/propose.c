@@ -116,6 +116,7 @@ struct pending {
     struct metaserver *m;
     struct rpc_request *request;
     struct leasing_change change;
+    const struct change_steps *steps;
     bool is_proposed; /* false: it waits for recalls */
     uint64_t term;    /* in which it came */
     uint64_t removes; /* inode that may lose its last name */
@@ -141,52 +142,10 @@ bool meta_is_proposed(const struct metaserver *m, uint16_t code)
 bool meta_is_told(const struct metaserver *m, uint64_t session)
 {
     LIST_EACH_OF(const struct pending, p, &m->proposals, node) {
-        if (p->is_proposed && p->request->code == MSG_meta_many &&
-            p->change.change.session == session)
+        if (p->is_proposed && p->steps->is_batch && p->change.change.session == session)
             return true;
     }
     return false;
-}
-
-/* Records the effects of a write-behind batch. The client has each file that it has created open,
- * with the write delegation. A file that it has closed and removed has no holder. The leader
- * believes this only of the client's private inodes. */
-static void note_many(struct metaserver *m, struct rpc_request *request)
-{
-    uint64_t session = load_u64(request->body.data);
-    struct slice changes = msg_changes(request->code, request->body);
-    struct rec_change change;
-    request->hold = DELEG_MODE_WRITE;
-    while (rec_change_next(&changes, &change)) {
-        struct touches t = fs_touches(change.code, change.body);
-        if (t.entries[0].kind == ENTRY_OPENED)
-            delegs_on_made(m, request, t.made);
-        if (private_is_of(m, session, t.closed))
-            deleg_table_forget(m->deleg_table, t.closed);
-    }
-}
-
-/* Updates the leader's unreplicated state from a successful reply. */
-static void note_answer(struct metaserver *m, struct rpc_request *request, uint16_t code,
-                        struct slice body)
-{
-    struct msg_meta_create create;
-    struct msg_meta_open_r opened;
-    struct msg_target_register_r registered;
-    struct msg_target_register ask;
-    if (code == MSG_meta_open_r && decode_meta_open_r(body, &opened) == 0 &&
-        decode_meta_create(request->body, &create) == 0) {
-        bool may_write = (create.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-        delegs_on_open(m, request, opened.attr.inode, may_write);
-    }
-    if (request->code == MSG_meta_many)
-        note_many(m, request);
-    struct msg_session_open_r begun;
-    if (code == MSG_session_open_r && decode_session_open_r(body, &begun) == 0)
-        sessions_begun(m, begun.session);
-    if (code == MSG_target_register_r && decode_target_register_r(body, &registered) == 0 &&
-        decode_target_register(request->body, &ask) == 0)
-        m->registered(m, registered.target, &ask);
 }
 
 static void answer(struct rpc_request *take_request, int status, uint16_t code, struct slice body)
@@ -205,7 +164,7 @@ static void on_applied(void *arg, int status, uint64_t index)
     uint16_t code = 0;
     bool is_same_term = m->is_leader && m->leader_term == p->term;
     /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
-    if (status == 0 && is_same_term && p->request->code == MSG_meta_many &&
+    if (status == 0 && is_same_term && p->steps->is_batch &&
         find_result(m, index, &code, &body) == -ERR_BUSY) {
         p->change.propose(&p->change);
         return;
@@ -222,10 +181,8 @@ static void on_applied(void *arg, int status, uint64_t index)
         status = -ERR_BUSY; /* it may be a repeat: meta_refuse_change judges the retry */
     if (is_same_term && p->ticket)
         tickets_answered(m, p->ticket, status);
-    if (status == 0 && p->request->code == MSG_meta_set_copies)
-        m->plan_at_ms = 0; /* its table may have to be formed */
-    if (status == 0 && is_same_term)
-        note_answer(m, p->request, code, body);
+    if (status == 0 && is_same_term && p->steps->applied)
+        p->steps->applied(m, p->request, body);
     if (status == 0 && is_same_term && p->removes)
         deleg_table_ask_all(m->deleg_table, p->removes, load_u64(p->request->body.data),
                             loop_now_ms());
@@ -293,12 +250,10 @@ void meta_refuse_change(struct metaserver *m, struct rpc_request *take_request, 
  * change during it. */
 static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *why)
 {
-    if (p->request->code == MSG_meta_many && private_from(m, p->change.change.session) == 0)
-        return -ERR_BUSY;
     int refusal = space_refusal(m, p->change.change.session, p->request->code);
     if (refusal == -ERR_NO_SPACE)
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
-    return refusal ? refusal : tickets_refusal(m, p->request, &p->ticket, why);
+    return refusal || !p->steps->check ? refusal : p->steps->check(m, p->request, &p->ticket, why);
 }
 
 /* Frees a pending change, and returns its request. Call it before meta_refuse_change, which would
@@ -342,6 +297,13 @@ static void propose_request(struct leasing_change *c)
 
 void meta_propose_request(struct metaserver *m, struct rpc_request *take_request)
 {
+    static const struct change_steps none;
+    meta_propose_with(m, take_request, &none);
+}
+
+void meta_propose_with(struct metaserver *m, struct rpc_request *take_request,
+                       const struct change_steps *steps)
+{
     int level = fs_command_level(take_request->code, take_request->body);
     if (level < 0) { /* it would stop all metaservers (R29) */
         rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
@@ -355,6 +317,7 @@ void meta_propose_request(struct metaserver *m, struct rpc_request *take_request
     struct pending *p = xcalloc(1, sizeof *p);
     p->m = m;
     p->request = take_request;
+    p->steps = steps;
     p->term = m->leader_term;
     p->change.propose = propose_request;
     list_append(&m->proposals, &p->node);

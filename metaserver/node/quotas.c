@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/escape.h"
 #include "common/base/log.h"
@@ -340,32 +341,33 @@ void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
     }
 }
 
-/* ---- clients of level 1 (Q8) ---- */
+/* ---- restores ---- */
 
-static bool may_add(const struct rpc_request *request)
+/* Q7: a file without a name grows without credit. So its writer must commit before the restore is
+ * checked, and learns of the quota with its next delegation. */
+static int pin_for_restore(struct metaserver *m, const struct rpc_request *request,
+                           uint64_t *ret_pinned, struct err_text *why)
 {
-    struct msg_meta_setattr set;
-    struct msg_meta_open open;
-    struct msg_meta_claim claim;
-    switch (request->code) {
-    case MSG_meta_create:
-    case MSG_meta_mknod:
-    case MSG_meta_mkdir:
-    case MSG_meta_symlink:
-    case MSG_meta_link:
-    case MSG_meta_commit:
-        return true;
-    case MSG_meta_setattr:
-        return decode_meta_setattr(request->body, &set) == 0 && (set.valid & SETATTR_SIZE);
-    case MSG_meta_open:
-        return decode_meta_open(request->body, &open) == 0 &&
-               (open.flags & (OPEN_WRITE | OPEN_TRUNCATE));
-    case MSG_meta_claim:
-        return decode_meta_claim(request->body, &claim) == 0 && claim.hold == DELEG_MODE_WRITE;
-    default:
-        return false;
-    }
+    (void)why;
+    struct msg_trash_restore ask;
+    struct wire_attr attr;
+    if (decode_trash_restore(request->body, &ask) != 0 ||
+        fs_quota_of(meta_view(m), ask.parent) == 0 ||
+        fs_get_attr(meta_view(m), ask.inode, &attr) != 0 || !S_ISREG(attr.mode) || attr.nlink != 0)
+        return 0;
+    int status = tickets_take(m, ask.inode);
+    *ret_pinned = status == 0 ? ask.inode : 0;
+    return status != 0 && deleg_table_has_writer(m->deleg_table, ask.inode) ? -ERR_QUOTA_HELD
+                                                                            : status;
 }
+
+void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = pin_for_restore};
+    meta_propose_with(m, take_request, &steps);
+}
+
+/* ---- clients of level 1 (Q8) ---- */
 
 static bool has_no_quota(void *m, uint64_t *inode)
 {
@@ -373,13 +375,11 @@ static bool has_no_quota(void *m, uint64_t *inode)
 }
 
 /* No quota appears while such a client has a session, so no admitted request meets one later. */
-bool quotas_admit(struct metaserver *m, struct rpc_request *request)
+int quotas_check_old_client(struct metaserver *m, const struct rpc_request *request,
+                            struct err_text *why)
 {
-    if (m->quotas->epoch == 0 || request->remote->program.level_max >= LEVEL_SUMS ||
-        !may_add(request) ||
+    if (m->quotas->epoch == 0 ||
         msg_each_inode(request->code, request->body, has_no_quota, m, NULL) != -ERR_REFUSED)
-        return true;
-    rpc_reply_error(request, -ERR_READ_ONLY,
-                    "this client is too old to write below a quota; upgrade it", NULL);
-    return false;
+        return 0;
+    return err_set(ERR_READ_ONLY, why, "this client is too old to write below a quota; upgrade it");
 }

@@ -21,8 +21,11 @@ void quotas_go_on(struct metaserver *m); /* leasing.c calls it with its other wo
 
 /* Replies when the quota is set, or when the pause is aborted. */
 void quotas_on_set(struct metaserver *m, struct rpc_request *take_request);
-/* False: the request is refused and taken. A client of level 1 takes no credit, so it may add
- * nothing below a quota. */
-bool quotas_admit(struct metaserver *m, struct rpc_request *request);
+/* Handles trash_restore. */
+void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request);
+/* For a request of a client of level 1 that may add bytes or files. Such a client takes no credit,
+ * so it gets -ERR_READ_ONLY below a quota. */
+int quotas_check_old_client(struct metaserver *m, const struct rpc_request *request,
+                            struct err_text *why);
 
 #endif

@@ -145,6 +145,17 @@ bool sessions_may_open_more(struct metaserver *m, uint64_t session)
     return false;
 }
 
+/* A file that the session already has open always passes. Else a session at the limit could not
+ * return its delegations. */
+int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
+                        struct err_text *why)
+{
+    if (deleg_table_may_have_open(m->deleg_table, session, inode) ||
+        sessions_may_open_more(m, session))
+        return 0;
+    return err_set(ERR_BUSY, why, "this client has too many files open");
+}
+
 /* ---- the set of a keep-alive ---- */
 
 /* With its set of open files the client says that it holds no delegation. Under a new lease number

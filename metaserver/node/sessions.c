@@ -108,12 +108,27 @@ void sessions_stop(struct metaserver *m)
     map_release(&m->sessions);
 }
 
-void sessions_begun(struct metaserver *m, uint64_t session)
+/* A session that was opened in this term holds nothing yet. */
+static void on_opened(struct metaserver *m, struct rpc_request *request, struct slice reply)
 {
+    struct msg_session_open_r begun;
     struct fs_session row;
-    if (!session_find(m, session) && fs_next_session(meta_view(m), session - 1, &row) == 0 &&
-        row.id == session)
+    (void)request;
+    if (decode_session_open_r(reply, &begun) == 0 && !session_find(m, begun.session) &&
+        fs_next_session(meta_view(m), begun.session - 1, &row) == 0 && row.id == begun.session)
         (void)add(m, &row, true);
+}
+
+/* S9: the owner decides the session's rights, so it must be the sender. */
+void sessions_on_open(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.applied = on_opened};
+    struct msg_session_open ask;
+    if (decode_session_open(take_request->body, &ask) == 0 &&
+        memcmp(&ask.owner, &take_request->remote->identity.client, sizeof ask.owner) != 0)
+        rpc_reply_error(take_request, -ERR_NO_SESSION, NULL, NULL);
+    else
+        meta_propose_with(m, take_request, &steps);
 }
 
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
@@ -170,10 +185,6 @@ void sessions_disconnected(struct metaserver *m, uint64_t connection)
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request)
 {
     const struct uuid *sender = &request->remote->identity.client;
-    struct msg_session_open open;
-    if (request->code == MSG_session_open)
-        return decode_session_open(request->body, &open) != 0 ||
-               memcmp(&open.owner, sender, sizeof *sender) == 0;
     if (!msg_names_session(request->code) || request->body.size < sizeof(uint64_t))
         return true;
     const struct session_state *s = session_find(m, load_u64(request->body.data));
@@ -425,11 +436,12 @@ void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)
         meta_await_sure(m, take_request, on_alive_sure);
 }
 
-void sessions_on_close(struct metaserver *m, struct slice body)
+void sessions_on_close(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_session_close ask;
     struct session_state *s =
-        decode_session_close(body, &ask) == 0 ? session_find(m, ask.session) : NULL;
+        decode_session_close(take_request->body, &ask) == 0 ? session_find(m, ask.session) : NULL;
     if (s)
         session_figures_take_load(&s->figures, &ask.load, &m->client_load);
+    meta_propose_request(m, take_request);
 }

@@ -7,7 +7,6 @@
  *
  * A restore below a quota takes a ticket, too (docs/internals/quotas.md). */
 #include <stdlib.h>
-#include <sys/stat.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -100,72 +99,6 @@ bool tickets_is_changing(const struct metaserver *m, uint64_t inode)
 void tickets_stop(struct metaserver *m)
 {
     map_release_and_free(&m->tickets);
-}
-
-/* ---- requests ---- */
-
-static bool read_change(const struct rpc_request *r, struct msg_meta_set_copies *ret)
-{
-    return r->code == MSG_meta_set_copies && decode_meta_set_copies(r->body, ret) == 0;
-}
-
-static bool is_file(struct metaserver *m, uint64_t inode)
-{
-    struct wire_attr attr;
-    return fs_get_attr(meta_view(m), inode, &attr) == 0 && S_ISREG(attr.mode);
-}
-
-/* Checks with the uid of the inode's owner: another user's job skips the inode, and so does not
- * conflict. */
-static int check_jobs_for(struct metaserver *m, const struct msg_meta_set_copies *set,
-                          struct err_text *why)
-{
-    struct job_copies wanted = {.inode = set->inode, .copies = set->copies};
-    struct wire_attr attr;
-    if (fs_get_attr(meta_view(m), set->inode, &attr) == 0)
-        wanted.uid = attr.uid;
-    return tickets_check_jobs(m, &wanted, why);
-}
-
-int tickets_check_jobs(struct metaserver *m, const struct job_copies *wanted, struct err_text *why)
-{
-    const struct job *other = fs_job_at_odds(m->fs, meta_view(m), wanted);
-    return !other
-               ? 0
-               : err_set(ERR_REFUSED, why,
-                         "job %u gives some of these files %u replicas: wait for it, or cancel it",
-                         other->number, other->of_copies.copies);
-}
-
-/* Q7: a file without a name grows without credit. So its writer must commit before the restore is
- * checked, and learns of the quota with its next delegation. */
-static int take_for_restore(struct metaserver *m, struct slice body, uint64_t *ret_taken)
-{
-    struct msg_trash_restore ask;
-    struct wire_attr attr;
-    if (decode_trash_restore(body, &ask) != 0 || fs_quota_of(meta_view(m), ask.parent) == 0 ||
-        fs_get_attr(meta_view(m), ask.inode, &attr) != 0 || !S_ISREG(attr.mode) || attr.nlink != 0)
-        return 0;
-    int status = tickets_take(m, ask.inode);
-    *ret_taken = status == 0 ? ask.inode : 0;
-    return status != 0 && deleg_table_has_writer(m->deleg_table, ask.inode) ? -ERR_QUOTA_HELD
-                                                                            : status;
-}
-
-int tickets_refusal(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_taken,
-                    struct err_text *why)
-{
-    struct msg_meta_set_copies set;
-    if (request->code == MSG_trash_restore)
-        return take_for_restore(m, request->body, ret_taken);
-    if (!read_change(request, &set))
-        return 0;
-    int status = check_jobs_for(m, &set, why);
-    if (status != 0 || !is_file(m, set.inode))
-        return status;
-    status = tickets_take(m, set.inode);
-    *ret_taken = status == 0 ? set.inode : 0;
-    return status;
 }
 
 void tickets_answered(struct metaserver *m, uint64_t taken, int status)

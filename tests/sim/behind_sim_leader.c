@@ -8,6 +8,7 @@
 
 #include "metaserver/fs/kv.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/node/answers.h"
 #include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/node/private_inodes.h"
@@ -244,39 +245,7 @@ void meta_end_diverged(const struct metaserver *of, uint64_t index)
     abort();
 }
 
-/* ---- requests: as metaserver/server.c ---- */
-
-static void answer_question(struct metaserver *of, struct rpc_request *take_request)
-{
-    struct bytes out = {0}, told = {0};
-    struct msg_meta_open open = {.inode = 0};
-    uint16_t code = 0;
-    bool opens = take_request->code == MSG_meta_open;
-    int status = opens ? decode_meta_open(take_request->body, &open) : 0;
-    leasing_asked(of, take_request);
-    if (opens && (meta_removes(of, open.inode) || tickets_is_changing(of, open.inode)))
-        status = -ERR_BUSY;
-    else if (opens && !sessions_exists(of, open.caller.session))
-        status = -ERR_NO_SESSION;
-    else
-        status =
-            fs_query(of->fs, meta_view(of), take_request->code, take_request->body, &code, &out);
-    fs_described(
-        &(struct fs_exchange){take_request->code, take_request->body, status, bytes_slice(&out)},
-        &told);
-    if (!private_holds_up_query(of, take_request, bytes_slice(&told), answer_question)) {
-        bool may_write = (open.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0;
-        leasing_answer(of, take_request, bytes_slice(&told));
-        if (opens && status == 0)
-            delegs_on_open(of, take_request, open.inode, may_write);
-        if (status != 0)
-            rpc_reply_error(take_request, status, NULL, NULL);
-        else
-            rpc_reply(take_request, code, bytes_slice(&out), NULL, 0);
-    }
-    bytes_release(&out);
-    bytes_release(&told);
-}
+/* ---- requests: as metaserver/requests.tbl ---- */
 
 void leader_serves(struct rpc_request *take_request)
 {
@@ -291,8 +260,18 @@ void leader_serves(struct rpc_request *take_request)
         delegs_on_claim(&m, take_request);
     else if (code == MSG_quota_set)
         quotas_on_set(&m, take_request);
+    else if (code == MSG_session_open)
+        sessions_on_open(&m, take_request);
+    else if (code == MSG_session_close)
+        sessions_on_close(&m, take_request);
+    else if (code == MSG_meta_create)
+        delegs_on_create(&m, take_request);
+    else if (code == MSG_meta_many)
+        private_on_batch(&m, take_request);
+    else if (code == MSG_meta_open)
+        answers_on_open(&m, take_request);
     else if (fs_is_query(code))
-        answer_question(&m, take_request);
+        answers_on_query(&m, take_request);
     else if (fs_is_command(code))
         meta_propose_request(&m, take_request);
     else

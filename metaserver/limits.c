@@ -3,9 +3,8 @@
  *
  * The leader checks before it proposes. The state machine does not, because it must give an old log
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
+#include "metaserver/daemon.h"
 #include "metaserver/fs/job.h"
-#include "metaserver/leases/deleg_table.h"
-#include "metaserver/node/metaserver.h"
 
 #include "common/base/banned.h"
 
@@ -52,37 +51,50 @@ static int check_commit(struct metaserver *m, bool is_confined, struct slice bod
                    BEYOND_MAX);
 }
 
-static int check_entry(struct metaserver *m, const struct rpc_request *request,
-                       struct err_text *why)
+static bool is_confined(const struct metaserver *m, const struct rpc_request *request)
+{
+    uint64_t root = 0;
+    uint8_t rights;
+    return sessions_rights(m, request, &rights, &root) && root != 0;
+}
+
+int limit_commit(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+{
+    return check_commit(m, is_confined(m, request), request->body, why);
+}
+
+int limit_batch(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
-    if (request->body.size > ENTRY_MAX)
-        return err_set(ERR_FILE_TOO_BIG, why, "one change has at most %d MiB", ENTRY_MAX >> 20);
+    int status = 0;
+    while (status == 0 && rec_change_next(&changes, &change))
+        if (change.code == MSG_meta_commit)
+            status = check_commit(m, is_confined(m, request), change.body, why);
+    return status ? status : limit_create(m, request, why);
+}
+
+static int check_entry(const struct rpc_request *request, struct err_text *why)
+{
     struct wire_in in = wire_in_of(request->body);
     struct wire_caller caller;
+    if (request->body.size > ENTRY_MAX)
+        return err_set(ERR_FILE_TOO_BIG, why, "one change has at most %d MiB", ENTRY_MAX >> 20);
     /* The end of its session would leave the row of this reply behind. */
     if (fs_has_caller(request->code) && get_caller(&in, &caller) && caller.sequence == UINT64_MAX)
         return -ERR_INVALID;
-    uint64_t root = 0;
-    uint8_t rights;
-    if (request->code == MSG_meta_commit || request->code == MSG_meta_many)
-        (void)sessions_rights(m, request, &rights, &root);
-    int status =
-        request->code == MSG_meta_commit ? check_commit(m, root != 0, request->body, why) : 0;
-    while (status == 0 && rec_change_next(&changes, &change))
-        status = change.code == MSG_meta_commit ? check_commit(m, root != 0, change.body, why) : 0;
-    return status;
+    return 0;
 }
 
 /* ---- permissions ---- */
 
 /* Limits the size of an ACL. A trash command checks each ACL entry of each directory on a path, so
  * long ACLs would let one log entry outlast the watchdog (S34). */
-static int check_acl(struct slice body, struct err_text *why)
+int limit_acl(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
+    (void)m;
     struct msg_meta_set_xattr set;
-    if (decode_meta_set_xattr(body, &set) != 0 || set.value.size <= ACL_MAX ||
+    if (decode_meta_set_xattr(request->body, &set) != 0 || set.value.size <= ACL_MAX ||
         !(slice_equal(set.name, slice_str(XATTR_ACL)) ||
           slice_equal(set.name, slice_str(XATTR_DEFAULT_ACL))))
         return 0;
@@ -103,29 +115,12 @@ static void sort_groups(const struct rpc_request *request)
 
 /* ---- open files ---- */
 
-/* A file that the session already has open always passes. Else a session at the limit could not
- * return its delegations. */
-static int check_open(struct metaserver *m, uint64_t session, uint64_t inode, struct err_text *why)
+/* A create is counted, but not refused: the mount may have to send it before it can return
+ * anything. The handlers of meta_open and meta_claim refuse. */
+int limit_create(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
-    if (deleg_table_may_have_open(m->deleg_table, session, inode) ||
-        sessions_may_open_more(m, session))
-        return 0;
-    return err_set(ERR_BUSY, why, "this client has too many files open");
-}
-
-static int check_opens(struct metaserver *m, const struct rpc_request *request,
-                       struct err_text *why)
-{
-    struct msg_meta_open open;
-    struct msg_meta_claim claim;
-    if (request->code == MSG_meta_open && decode_meta_open(request->body, &open) == 0)
-        return check_open(m, open.caller.session, open.inode, why);
-    if (request->code == MSG_meta_claim && decode_meta_claim(request->body, &claim) == 0 &&
-        (claim.is_open || claim.hold != DELEG_MODE_NONE))
-        return check_open(m, claim.caller.session, claim.inode, why);
-    /* A create is not refused: the mount may have to send it before it can return anything. */
-    if ((request->code == MSG_meta_create || request->code == MSG_meta_many) &&
-        request->body.size >= sizeof(uint64_t))
+    (void)why;
+    if (request->body.size >= sizeof(uint64_t))
         (void)sessions_may_open_more(m, load_u64(request->body.data));
     return 0;
 }
@@ -134,7 +129,7 @@ static int check_opens(struct metaserver *m, const struct rpc_request *request,
 
 /* Any client can state uid 0, and root's jobs share their limit with drains. So root of a host
  * without admin rights gets only half of that limit. */
-static int check_job(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+int limit_job(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct msg_job_start ask;
     struct fs_client client;
@@ -154,20 +149,15 @@ static int check_job(struct metaserver *m, const struct rpc_request *request, st
                : err_set(ERR_REFUSED, why, "too many jobs run; wait for one: cairn job ls");
 }
 
-bool limits_admit(struct metaserver *m, struct rpc_request *request)
+int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,
+                 struct err_text *why)
 {
-    struct err_text why = {""};
     if (request->remote->identity.role != ROLE_CLIENT && !request->remote->has_client_key)
-        return true;
-    int status = fs_is_command(request->code) ? check_entry(m, request, &why) : 0;
-    if (status == 0 && request->code == MSG_meta_set_xattr)
-        status = check_acl(request->body, &why);
-    if (status == 0)
-        status = request->code == MSG_job_start ? check_job(m, request, &why)
-                                                : check_opens(m, request, &why);
+        return 0;
+    int status = fs_is_command(request->code) ? check_entry(request, why) : 0;
+    if (status == 0 && limit)
+        status = limit(m, request, why);
     if (status == 0)
         sort_groups(request);
-    else
-        rpc_reply_error(request, status, why.text, NULL);
-    return status == 0;
+    return status;
 }

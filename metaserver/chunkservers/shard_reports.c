@@ -1,0 +1,48 @@
+/* Handles the reports of targets on their shards: a copy is in sync, or a member is silent. Targets
+ * repeat them, so the leader logs only those that can still change the shard table. */
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "metaserver/chunkservers/slow.h"
+#include "metaserver/chunkservers/targets.h"
+
+#include "common/base/banned.h"
+
+static void on_reports_done(struct metaserver *m, void *take_request, int status)
+{
+    if (status == 0)
+        rpc_answer(take_request, MESSAGE(done_r));
+    else if (status == -ERR_NOT_LEADER || status == -ERR_CLOSED)
+        meta_refuse(m, take_request);
+    else
+        rpc_reply_error(take_request, status, NULL, NULL);
+}
+
+/* False if the report is of another epoch, or is an accusation that no probe supports yet. */
+static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
+{
+    const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->copies, report->shard);
+    return s && s->epoch == report->epoch &&
+           (report->kind != REPORT_SILENT || slow_may_accuse(m, report->reporter, report->target));
+}
+
+void targets_on_reports(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_shard_reports ask;
+    int status = decode_shard_reports(take_request->body, &ask);
+    if (status != 0 || ask.reports.count > SHARD_REPORTS_MAX) {
+        rpc_reply_error(take_request, status ? status : -ERR_INVALID, NULL, NULL);
+        return;
+    }
+    struct rec_shard_report *kept = xcalloc(ask.reports.count + 1, sizeof *kept);
+    struct slice cursor = ask.reports.raw;
+    uint32_t count = 0;
+    while (rec_shard_report_next(&cursor, &kept[count]))
+        count += may_count(m, &kept[count]);
+    if (count > 0)
+        meta_propose_command(m, MESSAGE(shard_reports, .reports = {.count = count, .items = kept}),
+                             on_reports_done, take_request);
+    else
+        on_reports_done(m, take_request, 0);
+    free(kept);
+}

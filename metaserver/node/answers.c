@@ -1,0 +1,176 @@
+/* Runs queries on the loop, and checks all replies to queries before they leave (answers.h). */
+#include "metaserver/node/answers.h"
+
+#include "metaserver/node/delegs.h"
+#include "metaserver/node/leasing.h"
+#include "metaserver/node/private_inodes.h"
+
+#include "common/base/banned.h"
+
+/* False: the leader has no lease, and passes the request to `when_sure` after a round of Raft. */
+static bool begin(struct metaserver *m, struct rpc_request *request, meta_request_fn *when_sure)
+{
+    leasing_asked(m, request);
+    rpc_request_expect(request, fs_reply_bytes(request->code, request->body));
+    /* Without the commit a helper's snapshot could be older than the request. */
+    if (meta_commit(m) == 0 && raft_driver_may_read(m->driver))
+        return true;
+    meta_await_sure(m, request, when_sure);
+    return false;
+}
+
+static void reply(const struct query_answer *a)
+{
+    if (a->status != 0)
+        rpc_reply_error(a->request, a->status, NULL, NULL);
+    else
+        rpc_reply(a->request, a->code, a->body, NULL, 0);
+}
+
+/* False: the reply describes another client's private inode, and the request is taken. */
+static bool lease(struct metaserver *m, const struct query_answer *a, meta_request_fn *again)
+{
+    if (private_holds_up_query(m, a->request, a->described, again))
+        return false;
+    leasing_answer(m, a->request, a->described);
+    return true;
+}
+
+/* ---- on the loop ---- */
+
+/* Runs the query; a->body then points into `out`. False: the request is refused and taken. */
+static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out, bool is_confirmed)
+{
+    /* A commit fails if acknowledged changes are rolled back for lack of space. */
+    bool is_current = meta_is_ready(m) && meta_commit(m) == 0;
+    if (is_current) {
+        a->status =
+            fs_query(m->fs, meta_view(m), a->request->code, a->request->body, &a->code, out);
+        a->body = bytes_slice(out);
+        meta_note_status(m, a->status);
+    }
+    /* R16: the leader lease may have run out while the reply was built. */
+    if (is_current && (is_confirmed || raft_driver_may_read(m->driver)))
+        return true;
+    meta_refuse(m, a->request);
+    return false;
+}
+
+static bool describe_and_lease(struct metaserver *m, struct query_answer a, meta_request_fn *again)
+{
+    struct bytes described = {0};
+    fs_described(&(struct fs_exchange){a.request->code, a.request->body, a.status, a.body},
+                 &described);
+    a.described = bytes_slice(&described);
+    bool may_leave = lease(m, &a, again);
+    bytes_release(&described);
+    return may_leave;
+}
+
+static void answer_query(struct metaserver *m, struct rpc_request *take_request, bool is_confirmed)
+{
+    struct query_answer a = {.request = take_request};
+    struct bytes out = {0};
+    if (run(m, &a, &out, is_confirmed) && describe_and_lease(m, a, answers_on_query))
+        reply(&a);
+    bytes_release(&out);
+}
+
+static void query_when_sure(struct metaserver *m, struct rpc_request *take_request)
+{
+    answer_query(m, take_request, true);
+}
+
+void answers_on_query(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (begin(m, take_request, query_when_sure))
+        answer_query(m, take_request, false);
+}
+
+/* ---- open ---- */
+
+/* An open must not overtake a removal of the file that is on its way through the log: that entry
+ * lists the holders, and would free an open file. Nor may it overtake a change of its replicas. */
+static int check_open(struct metaserver *m, const struct msg_meta_open *ask, struct err_text *why)
+{
+    if (meta_removes(m, ask->inode) || tickets_is_changing(m, ask->inode))
+        return -ERR_BUSY;
+    if (!sessions_exists(m, ask->caller.session))
+        return -ERR_NO_SESSION;
+    return sessions_check_open(m, ask->caller.session, ask->inode, why);
+}
+
+/* An open of a file in the trash succeeds only when its hold is in the log. Until then the client
+ * retries. */
+static bool awaits_hold(struct metaserver *m, const struct msg_meta_open *ask)
+{
+    if (!(ask->flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask->caller.session, ask->inode))
+        return false;
+    /* Else the next tick would release the hold. */
+    deleg_table_opened(m->deleg_table, ask->caller.session, ask->inode, false);
+    return true;
+}
+
+static void finish_open(struct metaserver *m, struct query_answer *a)
+{
+    struct msg_meta_open ask;
+    struct err_text why = {""};
+    int refusal = decode_meta_open(a->request->body, &ask);
+    if (refusal == 0)
+        refusal = check_open(m, &ask, &why);
+    if (refusal == 0 && a->status == 0 && awaits_hold(m, &ask))
+        refusal = -ERR_BUSY;
+    if (refusal != 0 || a->status != 0) {
+        rpc_reply_error(a->request, refusal ? refusal : a->status, why.text, NULL);
+    } else if (describe_and_lease(m, *a, answers_on_open)) {
+        delegs_on_open(m, a->request, ask.inode, (ask.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
+        reply(a);
+    }
+}
+
+static void answer_open(struct metaserver *m, struct rpc_request *take_request, bool is_confirmed)
+{
+    struct query_answer a = {.request = take_request};
+    struct bytes out = {0};
+    if (run(m, &a, &out, is_confirmed))
+        finish_open(m, &a);
+    bytes_release(&out);
+}
+
+static void open_when_sure(struct metaserver *m, struct rpc_request *take_request)
+{
+    answer_open(m, take_request, true);
+}
+
+void answers_on_open(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (begin(m, take_request, open_when_sure))
+        answer_open(m, take_request, false);
+}
+
+/* ---- from helper threads ---- */
+
+bool answers_begin(struct metaserver *m, struct rpc_request *request, uint64_t *ret_moment)
+{
+    *ret_moment = m->private_ends;
+    return begin(m, request, query_when_sure);
+}
+
+/* The leader lease is checked after the last reply is built and before the first is sent, or a
+ * deposed leader could serve old state (R16). queries.h has the proof. */
+void answers_send(struct metaserver *m, const struct query_answer *answers, unsigned count,
+                  meta_request_fn *again)
+{
+    bool may_answer = meta_is_ready(m) && raft_driver_may_read(m->driver);
+    for (const struct query_answer *a = answers; a < answers + count; a++) {
+        meta_note_status(m, a->status);
+        if (!meta_is_ready(m) || a->term != m->leader_term)
+            meta_refuse(m, a->request);
+        else if (!may_answer)
+            meta_await_sure(m, a->request, query_when_sure);
+        else if (a->moment != m->private_ends)  /* it may lack changes of private inodes */
+            answer_query(m, a->request, false); /* on the loop, or it might never catch up */
+        else if (lease(m, a, again))
+            reply(a);
+    }
+}

@@ -1,0 +1,142 @@
+/* The way of each request into a metaserver: finds its row in requests.tbl, checks the sender's
+ * rights and limits, and calls its handler. */
+#include "metaserver/chunkservers/copies.h"
+#include "metaserver/chunkservers/garbage.h"
+#include "metaserver/chunkservers/jobs.h"
+#include "metaserver/chunkservers/slow.h"
+#include "metaserver/chunkservers/targets.h"
+#include "metaserver/daemon.h"
+#include "metaserver/node/answers.h"
+#include "metaserver/node/delegs.h"
+#include "metaserver/node/private_inodes.h"
+#include "metaserver/node/quotas.h"
+
+#include "common/base/banned.h"
+
+/* ---- handlers that only pass a request on ---- */
+
+static void on_query(struct metaserver *m, struct rpc_request *take_request)
+{
+    uint64_t moment;
+    if (!fs_query_is_for_any_thread(take_request->code))
+        answers_on_query(m, take_request);
+    else if (answers_begin(m, take_request, &moment))
+        queries_add(m->queries, take_request, m->leader_term, moment);
+}
+
+void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count)
+{
+    answers_send(arg, answers, count, on_query);
+}
+
+/* Any member may send the table that it has applied. An old one does no harm: targets check epochs.
+ */
+static void answer_table(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct bytes out = {0};
+    uint16_t code;
+    int status = fs_query(m->fs, meta_view(m), take_request->code, take_request->body, &code, &out);
+    if (status != 0)
+        rpc_reply_error(take_request, status, NULL, NULL);
+    else
+        rpc_reply(take_request, code, bytes_slice(&out), NULL, 0);
+    bytes_release(&out);
+}
+
+static void on_raft_message(struct metaserver *m, struct rpc_request *take_request)
+{
+    raft_driver_on_message(m->driver, take_request);
+}
+
+static void on_snapshot_fetch(struct metaserver *m, struct rpc_request *take_request)
+{
+    raft_driver_on_snapshot_fetch(m->driver, take_request);
+}
+
+/* ---- the table ---- */
+
+struct request_row {
+    enum { SERVER_ANY, SERVER_MEMBER, SERVER_LEADER } server;
+    meta_request_fn *handler;
+    limit_fn *limit;
+    struct request_needs (*needs)(struct slice body);
+};
+
+/* A body that cannot be decoded counts as all zero here. Its handler refuses it. */
+#define REQUEST(name, server, handler, limit, ...)              \
+    static struct request_needs needs_##name(struct slice body) \
+    {                                                           \
+        struct msg_##name m = {.no_field_ = 0};                 \
+        (void)decode_##name(body, &m);                          \
+        return (struct request_needs){.rights = __VA_ARGS__};   \
+    }                                                           \
+    static const struct request_row row_##name = {SERVER_##server, handler, limit, needs_##name};
+#include "metaserver/requests.tbl"
+
+/* NULL: no metaserver serves it. That is also true of commands that only the leader may log (S8).
+ */
+static const struct request_row *row_of(uint16_t code)
+{
+    switch (code) {
+#define CASE_META(name) \
+    case MSG_##name:    \
+        return &row_##name;
+#define CASE_RAFT CASE_META
+#define CASE_ANY(name)
+#define CASE_CHUNK(name)
+#define CASE_REPLY(name)
+#define CASE_LOG(name)
+#define MSG(code, name, served_by, ...) CASE_##served_by(name)
+#define RECORD(...)
+#define FIELD(...)
+#define LIST(...)
+#define END(...)
+#include "common/wire/messages.tbl"
+    default:
+        return NULL;
+    }
+}
+
+/* ---- dispatch ---- */
+
+static void dispatch_at_leader(struct metaserver *m, const struct request_row *row,
+                               struct rpc_request *take_request)
+{
+    struct err_text why = {""};
+    bool is_old = take_request->remote->program.level_max < LEVEL_SUMS;
+    int status = sessions_may_use(m, take_request) ? 0 : -ERR_NO_SESSION;
+    if (status == 0)
+        status = limits_check(m, take_request, row->limit, &why);
+    if (status == 0 && is_old && row->needs(take_request->body).adds)
+        status = quotas_check_old_client(m, take_request, &why);
+    if (status == 0)
+        row->handler(m, take_request);
+    else
+        rpc_reply_error(take_request, status, why.text, NULL);
+}
+
+void meta_dispatch(void *arg, struct rpc_request *take_request)
+{
+    struct metaserver *m = arg;
+    const struct request_row *row = row_of(take_request->code);
+    if (!row) {
+        rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, "not a request for a metaserver", NULL);
+        return;
+    }
+    if (!m->driver && row->server != SERVER_ANY) {
+        rpc_reply_error(take_request, -ERR_NOT_LEADER,
+                        "it waits for the other first metaservers of its cluster", "");
+        return;
+    }
+    if (take_request->remote->has_client_key) {
+        struct request_needs needs = row->needs(take_request->body);
+        if (!clients_admit(m, take_request, &needs))
+            return;
+    }
+    if (row->server != SERVER_LEADER)
+        row->handler(m, take_request);
+    else if (meta_is_ready(m))
+        dispatch_at_leader(m, row, take_request);
+    else
+        meta_refuse(m, take_request);
+}
