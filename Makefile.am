@@ -36,6 +36,7 @@ include metaserver/leases/local.mk
 include metaserver/store/local.mk
 include metaserver/driver/local.mk
 include metaserver/node/local.mk
+include metaserver/sessions/local.mk
 include metaserver/chunkservers/local.mk
 include metaserver/local.mk
 include chunkserver/store/local.mk

@@ -7,6 +7,7 @@
 #include "common/net/key.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
+#include "metaserver/sessions/sessions.h"
 
 #define ON_A_SERVER "on a server of the cluster: sudo cairn client add NAME"
 
@@ -205,6 +206,6 @@ void clients_on_sessions(struct metaserver *m, struct rpc_request *take_request)
     }
     rpc_answer(take_request,
                MESSAGE(session_list_r, .sessions = {.count = count, .raw = bytes_slice(&rows)},
-                       .term = m->leader_term, .total = m->client_load));
+                       .term = m->leader_term, .total = sessions_load(m)));
     bytes_release(&rows);
 }

@@ -131,6 +131,20 @@ limit_fn limit_acl, limit_batch, limit_commit, limit_create, limit_job;
 int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,
                  struct err_text *why);
 
+/* ---- state_hash.c ---- */
+/* Sends this node's state hash to its peers. The leader also compares theirs. */
+void hashes_tick(struct metaserver *m);
+/* Records a peer's state hash. There is no reply. */
+void hashes_on_report(struct metaserver *m, struct rpc_request *take_request);
+
+/* ---- sums.c ---- */
+/* After an upgrade from level 1: proposes the next step of counting the sums. */
+void sums_tick(struct metaserver *m);
+
+/* ---- sweep.c ---- */
+/* Proposes the next step of sweeping leftovers, if there are any. */
+void sweep_tick(struct metaserver *m);
+
 /* ---- fsck.c ---- */
 struct fsck *fsck_create(struct metaserver *m);
 void fsck_destroy(struct fsck *f); /* NULL is allowed; cancels a running check */

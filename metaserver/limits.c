@@ -5,6 +5,8 @@
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
 #include "metaserver/daemon.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
 
@@ -139,7 +141,7 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
         fs_find_client(meta_view(m), &request->remote->identity.client, &client) != 0 ||
         (client.rights & CLIENT_ADMIN))
         return 0;
-    if (meta_is_proposed(m, MSG_job_start))
+    if (changes_is_pending(m, MSG_job_start))
         return -ERR_BUSY;
     const struct job *jobs = fs_jobs(m->fs, &count);
     for (unsigned i = 0; i < count; i++)

@@ -15,13 +15,13 @@
 #include "common/net/tls.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
-#include "metaserver/node/leasing.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/daemon.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/sessions.h"
 
 #define ROW(...) CONF_ROW(struct metaserver_options, __VA_ARGS__)
 static const struct conf_option option_table[] = {METASERVER_OPTIONS(ROW)};
@@ -64,7 +64,7 @@ static void install(void *arg, uint64_t index, uint64_t term)
         exit(3);
     }
     m->checkpoint = (struct checkpoint_id){index, term};
-    m->session_lost_ms = loop_now_ms(); /* a checkpoint does not say when a session was lost */
+    m->allowlist_loss_ms = loop_now_ms(); /* a checkpoint does not say when a session was lost */
 }
 
 static void checkpoint_lost(void *arg)
@@ -281,7 +281,7 @@ static int start(struct metaserver *m, struct err_text *why)
     if (status != 0)
         return status;
     if (m->fs && fs_sessions_end(m->fs) > 1) /* a session may have been lost just before */
-        m->session_lost_ms = loop_now_ms();
+        m->allowlist_loss_ms = loop_now_ms();
     m->identity = (struct rpc_identity){.cluster = m->cluster,
                                         .tls = m->tls,
                                         .role = ROLE_META,
@@ -324,16 +324,13 @@ static void stop(struct metaserver *m, bool is_clean)
     m->is_stopping = true;
     space_destroy(m->space);
     queries_destroy(m->queries); /* while the driver can say whether they may be answered */
-    leasing_stop(m);
-    if (m->driver) {
-        meta_refuse_waiting(m);
-        raft_driver_destroy(m->driver); /* ends the pending proposals and reads */
-    }
-    m->driver = NULL;
-    m->leader_ready_ms = 0; /* so what ends below proposes nothing */
-    fsck_destroy(m->fsck);  /* after the driver: a read may have waited for it */
-    dumper_destroy(m->dumper);
+    m->leader_ready_ms = 0;      /* so what ends below proposes nothing */
     sessions_stop(m);
+    if (m->driver)
+        raft_driver_destroy(m->driver); /* ends the pending proposals and reads */
+    m->driver = NULL;
+    fsck_destroy(m->fsck); /* after the driver: a read may have waited for it */
+    dumper_destroy(m->dumper);
     targets_stop(m);
     if (m->server)
         rpc_server_destroy(m->server);
@@ -440,10 +437,6 @@ int main(int argc, char **argv)
         return code;
     }
     (void)signal(SIGPIPE, SIG_IGN);
-    list_init(&m.proposals);
-    list_init(&m.commands);
-    map_init(&m.sessions, random_u64());
-    map_init(&m.tickets, random_u64());
     map_init(&m.heard, random_u64());
     m.loop = loop_create();
     tls_keep_in(m.tls, m.loop, m.options.key_file);
@@ -452,7 +445,6 @@ int main(int argc, char **argv)
     meta_restart_by_damage(!m.options.restore[0]);
     loop_timer_init(&m.tick, m.loop, on_tick, &m);
     meta_apply_init(&m);
-    leasing_init(&m);
     loop_timer_init(&m.stop_timer, m.loop, on_stop_timer, &m);
     if (m.options.restore[0]) {
         code = meta_restore(&m, &why) == 0 ? 0 : complain(why.text);

@@ -2,13 +2,14 @@
 #include "metaserver/cluster/maintenance.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
 
 static int check(struct metaserver *m, const struct msg_target_admin *ask, struct err_text *why)
 {
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct leader_view look;
     /* Two requests that come together must not each count on the other's server. */
-    if (meta_is_proposed(m, MSG_target_admin))
+    if (changes_is_pending(m, MSG_target_admin))
         return err_set(ERR_BUSY, why, "the leader is deciding another request");
     targets_look(m, &look);
     struct maintenance_request request = {
@@ -29,5 +30,5 @@ void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
-        meta_propose_request(m, take_request);
+        changes_on_request(m, take_request);
 }

@@ -6,10 +6,13 @@
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
-#include "metaserver/node/answers.h"
-#include "metaserver/node/delegs.h"
-#include "metaserver/node/private_inodes.h"
-#include "metaserver/node/quotas.h"
+#include "metaserver/sessions/answers.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/locks.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/quotas.h"
+#include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
 

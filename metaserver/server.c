@@ -4,6 +4,8 @@
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sessions.h"
 
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why)
@@ -37,7 +39,7 @@ static void initialize(struct metaserver *m)
                                     .initial_targets = (uint32_t)m->options.initial_targets,
                                     .level = this_program.level_max};
     m->is_init_under_way = true;
-    meta_propose_command(m, MESSAGE_OF(cluster_init, &init), on_init, NULL);
+    changes_propose(m, MESSAGE_OF(cluster_init, &init), on_init, NULL);
 }
 
 /* Raft confirms a read only after this term's no-op is applied, and with it all entries of earlier
@@ -86,7 +88,6 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         m->is_leader = false;
         m->leader_ready_ms = 0;
         sessions_stop(m);
-        meta_refuse_waiting(m);
         targets_stop(m);
     }
     if (leads && !m->is_leader) {

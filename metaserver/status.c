@@ -10,6 +10,7 @@
 #include "metaserver/node/metaserver.h"
 #include "metaserver/daemon.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/sessions.h"
 
 uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT_MEMBERS_MAX],
                            uint64_t *ret_commit)

@@ -3,6 +3,7 @@
 
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
 
 /* A server that is down may come back with any release. */
 static int judge(const char *name, bool is_heard, struct slice release, unsigned level_max,
@@ -50,7 +51,7 @@ void upgrade_on_raise(struct metaserver *m, struct rpc_request *take_request)
     struct err_text why = {""};
     int status = check(m, take_request->body, &why);
     if (status != 0)
-        meta_refuse_change(m, take_request, status, why.text);
+        changes_refuse(m, take_request, status, why.text);
     else
-        meta_propose_request(m, take_request);
+        changes_on_request(m, take_request);
 }

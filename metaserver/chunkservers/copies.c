@@ -1,6 +1,6 @@
 /* Replica jobs at the leader (copies.h): one walk of the tree for each job.
  *
- * For a file with chunks, the leader takes a ticket to keep writers out (tickets.c). The log entry
+ * For a file with chunks, the leader takes a pin to keep writers out (delegs_pin). The log entry
  * copies_begin reserves a generation for the new chunks, chunkservers copy them (copy_tasks.c), and
  * copies_end switches the file to all of them at once. After any failure the file keeps its old
  * chunks, and is tried again later.
@@ -9,6 +9,9 @@
  * whole walk has found nothing to do. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/sessions.h"
 
 enum {
     LOOKS_MAX = 2000,   /* names in one tick: a few ms of the loop */
@@ -54,8 +57,8 @@ void copies_less_left(struct copies_run *run, const struct copies_left *done)
 static void clear(struct metaserver *m, struct inode_changes *ch)
 {
     for (unsigned i = 0; i < ch->count; i++)
-        if (ch->has_ticket[i] && copies_is_of_this_term(m, ch->term))
-            tickets_end(m, ch->inodes[i].inode);
+        if (ch->is_pinned[i] && copies_is_of_this_term(m, ch->term))
+            delegs_unpin(m, ch->inodes[i].inode);
     ch->count = ch->files = 0;
 }
 
@@ -74,10 +77,10 @@ static void propose_changes(struct metaserver *m)
     if (ch->count == 0 || ch->is_proposed)
         return;
     ch->is_proposed = true;
-    meta_propose_command(m,
-                         MESSAGE(copies_change, .job = ch->run->job,
-                                 .inodes = {.count = ch->count, .items = ch->inodes}),
-                         on_changed, ch);
+    changes_propose(m,
+                    MESSAGE(copies_change, .job = ch->run->job,
+                            .inodes = {.count = ch->count, .items = ch->inodes}),
+                    on_changed, ch);
 }
 
 /* True if the run may add an inode to the batch. All runs share one batch, one run at a time. */
@@ -94,7 +97,7 @@ static void add_change(struct metaserver *m, struct copies_run *run, const struc
     bool is_file = S_ISREG(item->attr.mode);
     ch->run = run;
     ch->term = m->leader_term;
-    ch->has_ticket[ch->count] = is_file;
+    ch->is_pinned[ch->count] = is_file;
     ch->inodes[ch->count++] = (struct rec_inode_ref){.inode = item->attr.inode};
     ch->files += is_file;
 }
@@ -102,13 +105,13 @@ static void add_change(struct metaserver *m, struct copies_run *run, const struc
 /* ---- walks ---- */
 
 /* Starts on an inode that needs the change: adds it to the batch, begins its copy, or lets it wait
- * for its ticket. `f` is NULL if the file is not in hand yet. */
+ * for its pin. `f` is NULL if the file is not in hand yet. */
 static void take_item(struct metaserver *m, struct copies_run *run, struct moving *f,
                       const struct copies_item *item)
 {
     struct copies *c = m->copies;
     bool copies_chunks = item->chunk_total > 0;
-    int status = S_ISREG(item->attr.mode) ? tickets_take(m, item->attr.inode) : 0;
+    int status = S_ISREG(item->attr.mode) ? delegs_pin(m, item->attr.inode) : 0;
     if (!copies_chunks && status == 0) {
         if (f)
             moving_drop(m, f);
@@ -149,7 +152,7 @@ static void try_again(struct metaserver *m, struct moving *f)
         moving_put_off(m, f, status);
 }
 
-/* Advances the files in hand: puts off those that have lost a copier or their ticket, retries those
+/* Advances the files in hand: puts off those that have lost a copier or their pin, retries those
  * that are due, and ends those that are copied. */
 static void tend_files(struct metaserver *m)
 {
@@ -158,13 +161,13 @@ static void tend_files(struct metaserver *m)
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
         moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
-        if (!tickets_is_undisturbed(m, f->inode))
+        if (!delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
     }
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_ALL_ELSE], node) {
         if (f->state == MOVING_WAITING && now >= f->due_ms)
             try_again(m, f);
-        else if (f->state == MOVING_COPYING && !tickets_is_undisturbed(m, f->inode))
+        else if (f->state == MOVING_COPYING && !delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
         else if (f->state == MOVING_COPYING && f->copied == f->given)
             moving_end(m, f);
@@ -270,7 +273,7 @@ static void end_job(struct metaserver *m, struct copies_run *run)
              run->job, j->slots_done, (unsigned long long)j->bytes_done,
              (unsigned long long)run->walk.refused, run->lost_seen);
     run->is_ending = true;
-    meta_propose_command(
+    changes_propose(
         m, MESSAGE(job_end, .job = run->job, .refused = run->walk.refused, .lost = run->lost_seen),
         on_job_ended, run);
 }
@@ -354,10 +357,10 @@ static void look_at_jobs(struct metaserver *m)
 }
 
 /* False without free space, and until all writing clients outside exports have listed their open
- * files to a new leader. For clients in an export, tickets_take waits file by file. */
+ * files to a new leader. For clients in an export, delegs_pin waits file by file. */
 static bool may_begin(struct metaserver *m)
 {
-    return space_refusal(m, 0, MSG_meta_set_copies) == 0 &&
+    return space_refusal(m, false, MSG_meta_set_copies) == 0 &&
            !sessions_may_write_unreported(m, ROOT_INODE);
 }
 

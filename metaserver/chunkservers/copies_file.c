@@ -2,6 +2,8 @@
  * the results, and proposes copies_end. After a failure it schedules another try. */
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/copies_private.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
 
 enum {
     WAIT_FIRST_MS = 1000, /* after an error; then twice as long each time */
@@ -48,18 +50,18 @@ static void forget_chunks(struct metaserver *m, struct moving *f)
     if ((f->given == 0 && f->state != MOVING_COPYING) || !meta_is_ready(m))
         return;
     f->given = 0;
-    meta_propose_command(m,
-                         MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
-                                 .copies = m->copies->runs[f->run].walk.wanted.copies,
-                                 .end = f->next_index),
-                         NULL, NULL);
+    changes_propose(m,
+                    MESSAGE(copies_drop, .inode = f->inode, .generation = f->generation,
+                            .copies = m->copies->runs[f->run].walk.wanted.copies,
+                            .end = f->next_index),
+                    NULL, NULL);
 }
 
 void moving_drop(struct metaserver *m, struct moving *f)
 {
     struct copies *c = m->copies;
     forget_chunks(m, f);
-    tickets_void(m, f->inode);
+    delegs_drop_pin(m, f->inode);
     set_state(c, f, MOVING_WAITING);
     copy_tasks_drop(&c->tasks, f->inode);
     list_remove(&f->node);
@@ -127,7 +129,7 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
     uint64_t now = loop_now_ms(), took_ms = f->given > 0 ? now - f->begun_ms : 0;
     copy_tasks_drop(&c->tasks, f->inode);
     forget_chunks(m, f);
-    tickets_void(m, f->inode);
+    delegs_drop_pin(m, f->inode);
     set_state(c, f, MOVING_WAITING);
     f->reason = reason_of(status);
     f->was_asked = status == -ERR_BUSY && took_ms == 0 && !f->was_asked;
@@ -162,7 +164,7 @@ static bool is_answered(struct metaserver *m, struct moving *f)
 {
     f->is_proposed = false;
     if (copies_is_of_this_term(m, f->term))
-        tickets_end(m, f->inode);
+        delegs_unpin(m, f->inode);
     if (f->is_dropped)
         free(f);
     else
@@ -176,7 +178,7 @@ static void propose_for(struct metaserver *m, struct moving *f, enum moving_stat
     set_state(m->copies, f, state);
     f->is_proposed = true;
     f->term = m->leader_term;
-    meta_propose_command(m, message, done, f);
+    changes_propose(m, message, done, f);
 }
 
 static void on_begun(struct metaserver *m, void *arg, int status)
@@ -195,7 +197,7 @@ static void on_begun(struct metaserver *m, void *arg, int status)
 
 void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item)
 {
-    tickets_keep(m, f->inode);
+    delegs_keep_pin(m, f->inode);
     f->item = *item;
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = 0;
@@ -227,7 +229,7 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 
 void moving_end(struct metaserver *m, struct moving *f)
 {
-    int status = f->copied == f->item.chunk_total ? tickets_take(m, f->inode) : -ERR_FILE_OPEN;
+    int status = f->copied == f->item.chunk_total ? delegs_pin(m, f->inode) : -ERR_FILE_OPEN;
     if (status != 0) {
         moving_put_off(m, f, status);
         return;

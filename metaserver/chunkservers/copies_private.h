@@ -60,7 +60,7 @@ struct inode_changes {
     unsigned count, files;
     bool is_proposed;
     struct rec_inode_ref inodes[COPIES_CHANGES_MAX];
-    bool has_ticket[COPIES_CHANGES_MAX]; /* true for files */
+    bool is_pinned[COPIES_CHANGES_MAX]; /* true for files */
 };
 
 struct copies_left {
@@ -102,14 +102,14 @@ struct copies {
 
 /* Puts a file into the run's hand, in the state MOVING_WAITING. */
 struct moving *moving_add(struct copies *c, struct copies_run *run, uint64_t inode);
-/* Removes a file that is finished or no longer wanted, with its ticket, tasks and unused new
+/* Removes a file that is finished or no longer wanted, with its pin, tasks and unused new
  * chunks. The caller must not use `f` afterwards. */
 void moving_drop(struct metaserver *m, struct moving *f);
 /* Abandons this try because of `status`, and schedules the next. The file keeps its old chunks.
  * Drops `f` instead if the file is removed, or the error says that the job no longer applies to
  * it. */
 void moving_put_off(struct metaserver *m, struct moving *f, int status);
-/* Proposes copies_begin. The caller has taken the file's ticket, and `f` owns it from now on. */
+/* Proposes copies_begin. The caller has taken the file's pin, and `f` owns it from now on. */
 void moving_begin(struct metaserver *m, struct moving *f, const struct copies_item *item);
 /* Proposes copies_end, which switches the file to its new chunks. Call it when all tasks are done.
  * May put the file off instead. */

@@ -4,6 +4,8 @@
 
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
 
 #include "common/base/banned.h"
 
@@ -45,7 +47,7 @@ static int check(struct metaserver *m, const struct rpc_request *request, uint64
         status = check_jobs_for(m, &set, why);
     if (status != 0 || !is_file(m, set.inode))
         return status;
-    status = tickets_take(m, set.inode);
+    status = delegs_pin(m, set.inode);
     *ret_pinned = status == 0 ? set.inode : 0;
     return status;
 }
@@ -65,7 +67,7 @@ void copies_on_set(struct metaserver *m, struct rpc_request *take_request)
                      ? targets_suffice(m, set.copies, &why)
                      : 0;
     if (status != 0)
-        meta_refuse_change(m, take_request, status, why.text);
+        changes_refuse(m, take_request, status, why.text);
     else
-        meta_propose_with(m, take_request, &steps);
+        changes_submit(m, take_request, &steps);
 }

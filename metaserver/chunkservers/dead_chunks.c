@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/node/private_inodes.h"
+#include "metaserver/sessions/private_inodes.h"
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/chunkservers/targets.h"

@@ -9,6 +9,7 @@
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/trash_plan.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
 
@@ -119,7 +120,7 @@ static void on_expired(struct metaserver *m, void *arg, int status)
 static void propose(struct metaserver *m, struct wire_message message)
 {
     m->expiry->is_proposing = true;
-    meta_propose_command(m, message, on_expired, NULL);
+    changes_propose(m, message, on_expired, NULL);
 }
 
 /* Purges the oldest entries. False: none has to go. */

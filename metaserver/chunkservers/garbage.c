@@ -16,6 +16,7 @@
 #include "metaserver/chunkservers/garbage.h"
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/sessions/changes.h"
 
 enum {
     WINDOW_ROWS = 4096,
@@ -174,8 +175,8 @@ void garbage_tick(struct metaserver *m)
     if (c->row_count == 0 || !is_window_done(m, c))
         return;
     c->proposing = true;
-    meta_propose_command(
-        m, MESSAGE(garbage_done, .rows = {.count = c->row_count, .items = c->rows}), on_done, NULL);
+    changes_propose(m, MESSAGE(garbage_done, .rows = {.count = c->row_count, .items = c->rows}),
+                    on_done, NULL);
 }
 
 void garbage_fill(struct metaserver *m, const struct target_heard *heard, struct msg_heartbeat_r *r)

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/changes.h"
 
 enum {
     LOOK_EVERY_MS = 1000,
@@ -116,7 +117,7 @@ static void end_jobs(struct metaserver *m)
         log_info("job.end", "job=%u slots=%u bytes=%llu: nothing is left to do", jobs[i].number,
                  jobs[i].slots_done, (unsigned long long)jobs[i].bytes_done);
         m->jobs->under_way++;
-        meta_propose_command(m, MESSAGE_OF(job_end, &end), on_proposed, NULL);
+        changes_propose(m, MESSAGE_OF(job_end, &end), on_proposed, NULL);
         return; /* proposing may apply it at once, and `jobs` is gone */
     }
 }
@@ -179,7 +180,7 @@ static void end_maintenances(struct metaserver *m)
     struct msg_target_admin active = {.targets = {.count = count, .items = over},
                                       .admin = TARGET_ACTIVE};
     m->jobs->under_way++;
-    meta_propose_command(m, MESSAGE_OF(target_admin, &active), on_proposed, NULL);
+    changes_propose(m, MESSAGE_OF(target_admin, &active), on_proposed, NULL);
 }
 
 void jobs_tick(struct metaserver *m)
@@ -359,7 +360,7 @@ void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
-        meta_propose_request(m, take_request);
+        changes_on_request(m, take_request);
 }
 
 /* ---- target_remove ---- */
@@ -389,7 +390,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
-        meta_propose_request(m, take_request);
+        changes_on_request(m, take_request);
 }
 
 /* ---- job_list ---- */

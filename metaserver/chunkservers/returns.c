@@ -8,6 +8,7 @@
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/fs/job.h"
+#include "metaserver/sessions/changes.h"
 
 enum {
     LOOK_EVERY_MS = 500,
@@ -70,7 +71,7 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
 static void propose(struct metaserver *m, struct wire_message message)
 {
     m->returns.under_way++;
-    meta_propose_command(m, message, on_proposed, NULL);
+    changes_propose(m, message, on_proposed, NULL);
 }
 
 static void log_news(struct metaserver *m)

@@ -5,6 +5,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
 
@@ -40,8 +41,8 @@ void targets_on_reports(struct metaserver *m, struct rpc_request *take_request)
     while (rec_shard_report_next(&cursor, &kept[count]))
         count += may_count(m, &kept[count]);
     if (count > 0)
-        meta_propose_command(m, MESSAGE(shard_reports, .reports = {.count = count, .items = kept}),
-                             on_reports_done, take_request);
+        changes_propose(m, MESSAGE(shard_reports, .reports = {.count = count, .items = kept}),
+                        on_reports_done, take_request);
     else
         on_reports_done(m, take_request, 0);
     free(kept);

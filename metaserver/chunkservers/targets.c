@@ -16,6 +16,8 @@
 #include "metaserver/chunkservers/returns.h"
 #include "metaserver/chunkservers/slow.h"
 #include "metaserver/chunkservers/targets.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sessions.h"
 
 enum {
     PLAN_EVERY_MS = 1000,
@@ -166,7 +168,7 @@ void targets_on_register(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.applied = on_registered};
     if (may_register(m, take_request))
-        meta_propose_with(m, take_request, &steps);
+        changes_submit(m, take_request, &steps);
 }
 
 /* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves. A moving
@@ -306,7 +308,7 @@ static void on_planned(struct metaserver *m, void *arg, int status)
 static void command(struct metaserver *m, struct wire_message message)
 {
     m->commands_under_way++;
-    meta_propose_command(m, message, on_planned, NULL);
+    changes_propose(m, message, on_planned, NULL);
 }
 
 const char *targets_name(const struct metaserver *m, uint32_t target)
@@ -485,7 +487,7 @@ void targets_excuse(struct metaserver *m, uint64_t ms)
 static bool have_ample_room(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    uint64_t wanted = AMPLE_BYTES + m->sessions.count * BEHIND_BYTES;
+    uint64_t wanted = AMPLE_BYTES + sessions_count(m) * BEHIND_BYTES;
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_heard *h = targets_heard(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP &&

@@ -533,3 +533,32 @@ void deleg_table_forget(struct deleg_table *c, uint64_t inode)
         take_back(CONTAINER_OF(node, struct hold, of_file));
     tidy(c, f);
 }
+
+void deleg_table_check(const struct deleg_table *c)
+{
+    size_t holds = 0;
+    CHECK_OBJ(c, DELEG_TABLE_MAGIC);
+    MAP_EACH(e, &c->files) {
+        const struct held_file *f = e->value;
+        unsigned delegations = 0, writers = 0;
+        CHECK(f->inode == e->key && !(list_empty(&f->holds) && list_empty(&f->waiting)));
+        LIST_EACH_OF(const struct hold, h, &f->holds, of_file) {
+            CHECK(h->file == f && find(f, h->session) == h);
+            CHECK(h->holder == map_get(&c->sessions, h->session));
+            CHECK(list_empty(&h->recall) || h->asked_ms != 0);
+            delegations += h->mode != DELEG_MODE_NONE;
+            writers += h->mode == DELEG_MODE_WRITE;
+            holds++;
+        }
+        CHECK(writers == 0 || delegations == 1);
+    }
+    MAP_EACH(e, &c->sessions) {
+        const struct holder *own = e->value;
+        uint32_t count = 0;
+        LIST_EACH(node, &own->holds)
+            count++;
+        CHECK(count == own->count);
+        holds -= count;
+    }
+    CHECK(holds == 0);
+}

@@ -25,8 +25,12 @@ enum {
 };
 
 struct deleg_table *deleg_table_create(uint64_t seed);
-void deleg_table_destroy(
-    struct deleg_table *c); /* NULL is allowed; the caller frees waiting requests */
+/* NULL is allowed. The caller frees the requests that still wait. */
+void deleg_table_destroy(struct deleg_table *c);
+/* Aborts unless these invariants hold. A file has one write delegation, or only read
+ * delegations. A file is in the table only while it is open, delegated or wanted. Each
+ * session's count is right. For tests: it reads everything. */
+void deleg_table_check(const struct deleg_table *c);
 
 /* The session may hold delegations of the last leader. Until deleg_table_drop, no other session
  * gets one that could conflict: of a file in its export, or of any if `export_id` is 0. A session

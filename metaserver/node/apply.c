@@ -16,9 +16,6 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/private_inodes.h"
-#include "metaserver/node/quotas.h"
-#include "metaserver/node/delegs.h"
 
 /* ---- the transaction ---- */
 
@@ -84,26 +81,13 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
 {
     m->identity.level = fs_level(m->fs);
     if (result->session_lost)
-        m->session_lost_ms = loop_now_ms();
+        m->allowlist_loss_ms = loop_now_ms();
     if (!m->is_leader)
         return;
     if (result->sessions_changed)
         m->allowlist_index = index;
-    if (result->block)
-        private_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
-    if (uuid_is_custom(&result->client_ended))
-        sessions_client_ended(m, &result->client_ended);
-    else if (result->session_ended)
-        sessions_ended(m, result->session_ended, result->session_lost);
-    if (result->is_too_deep && sessions_exists(m, result->session))
-        private_recall(m, result->session);
-    quotas_applied(m, result);
-    if (result->unlocked_inode)
-        locks_freed(m, result->unlocked_inode);
-    if (result->freed_inode && m->deleg_table)
-        deleg_table_forget(m->deleg_table, result->freed_inode);
-    if (result->orphan_inode)
-        sessions_orphaned(m);
+    if (m->on_applied)
+        m->on_applied(m, result);
     if (result->table_changed)
         m->plan_at_ms = 0;
 }

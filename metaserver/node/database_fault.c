@@ -13,6 +13,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -157,4 +158,15 @@ void meta_catch_faults(const char *data, char **argv)
     kv_lmdb_catch_damage(meta_end_by_damage);
     for (unsigned i = 0; i < CRASH_COUNT; i++)
         CHECK(sigaction(crashes[i], &action, &fault.before[i]) == 0);
+}
+
+void meta_end_diverged(const struct metaserver *m, uint64_t index)
+{
+    meta_distrust_database();
+    log_error("meta.diverged",
+              "index=%llu: this member's state is not that of the others; the next start rebuilds "
+              "it from checkpoint and log. If that one ends, too, move %s away and start again: it "
+              "is refilled",
+              (unsigned long long)index, m->options.data);
+    abort();
 }

@@ -292,12 +292,12 @@ enum space_level space_of_cluster(const struct metaserver *m)
     return is_stuck ? SPACE_NONE : level_of_cluster(m->space);
 }
 
-int space_refusal(const struct metaserver *m, uint64_t session, uint16_t code)
+int space_refusal(const struct metaserver *m, bool is_awaited, uint16_t code)
 {
     const struct space *s = m->space;
     enum space_level level = space_of_cluster(m);
     /* L45: all files wait until this mount has committed what it wrote under the last leader. */
-    if (level == SPACE_SHORT && sessions_is_unknown(m, session))
+    if (level == SPACE_SHORT && is_awaited)
         level = SPACE_LOW;
     if (!fs_is_refused_at(code, level))
         return 0;
@@ -336,11 +336,11 @@ bool space_is_ample(const struct metaserver *m)
 }
 
 /* A session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
-bool space_is_for_all(const struct metaserver *m)
+bool space_is_for_all(const struct metaserver *m, size_t session_count)
 {
     const struct space *s = m->space;
     const struct raft_config *config = raft_driver_config(m->driver);
-    uint64_t wanted = m->options.reserve + m->sessions.count * QUEUED_BYTES;
+    uint64_t wanted = m->options.reserve + session_count * QUEUED_BYTES;
     unsigned with_room = 0;
     for (unsigned i = 0; i < config->count; i++) {
         uint32_t id = config->servers[i].id;

@@ -1,4 +1,4 @@
-/* sim-behind: whole clients (client/) and what leads them (metaserver/node, fs and leases),
+/* sim-behind: whole clients (client/) and what leads them (metaserver/sessions, fs and leases),
  * in one process and in simulated time. The network, the log of the metaservers and the
  * chunkservers are imitated: they are late, break and fall silent.
  *

@@ -1,4 +1,4 @@
-/* The leader: all of metaserver/node that clients have to do with, above a log that only commits.
+/* The leader: metaserver/sessions and its part of metaserver/node, above a log that only commits.
  * When it ends, some of what was not committed yet may still be by the next one, whose volatile
  * state starts empty. */
 #include "tests/sim/behind_sim.h"
@@ -8,12 +8,13 @@
 
 #include "metaserver/fs/kv.h"
 #include "metaserver/fs/state.h"
-#include "metaserver/node/answers.h"
-#include "metaserver/node/leasing.h"
+#include "metaserver/sessions/answers.h"
+#include "metaserver/sessions/changes.h"
 #include "metaserver/node/metaserver.h"
-#include "metaserver/node/private_inodes.h"
-#include "metaserver/node/quotas.h"
-#include "metaserver/node/delegs.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/quotas.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/sessions.h"
 
 struct proposal {
     struct list node;
@@ -98,6 +99,7 @@ static void on_commit(void *arg)
             p->done(p->arg, 0, p->index);
         free(p);
     }
+    sessions_check(&m);
 }
 
 /* L8: one of the changes in the middle cannot be executed. */
@@ -210,9 +212,9 @@ const char *raft_driver_peer_address(const struct raft_driver *d, uint32_t id)
 
 /* ---- what else the node asks: there is room, and the database is good ---- */
 
-int space_refusal(const struct metaserver *of, uint64_t session, uint16_t code)
+int space_refusal(const struct metaserver *of, bool is_awaited, uint16_t code)
 {
-    (void)of, (void)session, (void)code;
+    (void)of, (void)is_awaited, (void)code;
     return 0;
 }
 
@@ -222,9 +224,9 @@ bool space_is_ample(const struct metaserver *of)
     return true;
 }
 
-bool space_is_for_all(const struct metaserver *of)
+bool space_is_for_all(const struct metaserver *of, size_t session_count)
 {
-    (void)of;
+    (void)of, (void)session_count;
     return true;
 }
 
@@ -273,9 +275,10 @@ void leader_serves(struct rpc_request *take_request)
     else if (fs_is_query(code))
         answers_on_query(&m, take_request);
     else if (fs_is_command(code))
-        meta_propose_request(&m, take_request);
+        changes_on_request(&m, take_request);
     else
         rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, NULL, NULL);
+    sessions_check(&m);
 }
 
 /* ---- terms ---- */
@@ -298,6 +301,7 @@ static void on_tick(void *arg)
         sessions_tick(&m);
     if (raft.leads && pauses_happen() && one_in(10))
         set_quota();
+    sessions_check(&m);
 }
 
 static void lead(void *arg)
@@ -329,7 +333,6 @@ void leader_fall(uint64_t ms)
     for (; raft.last > kept; raft.last--)
         buf_unref(raft.entries[raft.last].buf);
     sessions_stop(&m);
-    meta_refuse_waiting(&m);
     while (!list_empty(&raft.proposals)) {
         struct proposal *p = CONTAINER_OF(raft.proposals.next, struct proposal, node);
         list_remove(&p->node);
@@ -370,14 +373,11 @@ void leader_begin(void)
     raft = (struct raft_driver){.term = 1};
     m.options.lease = 3000;
     list_init(&raft.proposals);
-    list_init(&m.proposals);
-    list_init(&m.commands);
     loop_timer_init(&raft.commit, the_loop, on_commit, NULL);
     loop_timer_init(&m.tick, the_loop, on_tick, NULL);
     CHECK(fs_open(kv_mem_create(), &m.fs) == 0 && fs_view_begin(m.fs, &m.view) == 0);
     m.results = meta_results_create();
     meta_apply_init(&m);
-    leasing_init(&m);
     encode_cluster_init(&body,
                         &(struct msg_cluster_init){.copies = 1,
                                                    .shard_count = 8,
@@ -404,7 +404,6 @@ void leader_end(void)
     loop_timer_stop(&raft.commit);
     raft.leads = m.is_leader = false;
     sessions_stop(&m);
-    meta_refuse_waiting(&m);
     (void)meta_commit(&m);
     meta_results_destroy(m.results);
     fs_view_end(m.view);

@@ -1,5 +1,6 @@
-/* The leader of sim-deleg, as metaserver/node is one: sessions that are heard or silent, numbers
- * that belong to a connection, and delegation requests. What it decides about them is not here. */
+/* The leader of sim-deleg, as metaserver/sessions is one: sessions that are heard or silent,
+ * numbers that belong to a connection, and delegation requests. What it decides about them is not
+ * here. */
 #include "common/base/check.h"
 #include "tests/sim/deleg_sim.h"
 
@@ -87,6 +88,7 @@ static void go_on(void)
 {
     struct deleg_claim *claim;
     uint64_t session, inode;
+    deleg_table_check(claims);
     while ((claim = deleg_table_next_answer(claims))) {
         int mount = mount_of(claim->session);
         uint64_t call = CONTAINER_OF(claim, struct called_claim, claim)->call;

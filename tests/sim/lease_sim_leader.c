@@ -1,4 +1,4 @@
-/* A leader: what metaserver/node does around the table, in little. */
+/* A leader: what metaserver/sessions does around the table, in little. */
 #include "tests/sim/lease_sim.h"
 
 enum { HELD_MS = 1000, TICK_MS = 100, LEASES_FEW = 15, LOG_MS = 4, READ_MS = 3 };

@@ -89,5 +89,5 @@ check_PROGRAMS += %D%/sim-behind
     %D%/behind_sim_mount.c \
     %D%/behind_sim_net.c \
     %D%/behind_sim_tree.c
-%C%_sim_behind_LDADD = client/libclient.a metaserver/node/libnode.a metaserver/leases/libleases.a \
+%C%_sim_behind_LDADD = client/libclient.a metaserver/sessions/libsessions.a metaserver/node/libnode.a metaserver/leases/libleases.a \
     common/net/libnet.a $(FS_LIBS) $(EVENT_LIBS)

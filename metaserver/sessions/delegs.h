@@ -1,8 +1,8 @@
 /* The leader's side of delegations (docs/internals/coherence.md). metaserver/leases/deleg_table.h
  * decides which request is granted next. This module feeds it the meta_claim requests, and sends
  * its recalls in keep-alive replies. Runs on the loop. */
-#ifndef CAIRN_METASERVER_NODE_DELEGS_H
-#define CAIRN_METASERVER_NODE_DELEGS_H
+#ifndef CAIRN_METASERVER_SESSIONS_DELEGS_H
+#define CAIRN_METASERVER_SESSIONS_DELEGS_H
 
 #include "common/net/rpc_server.h"
 #include "metaserver/leases/deleg_table.h"
@@ -33,9 +33,30 @@ void delegs_expired(struct metaserver *m, uint64_t session);
 void delegs_began(struct metaserver *m);
 void delegs_tick(struct metaserver *m);
 
-/* Sends the replies and recalls that are due. leasing.c calls it with its other work. */
+/* Sends the replies and recalls that are due. See sessions_go_on. */
 void delegs_go_on(struct metaserver *m);
-void delegs_start(struct metaserver *m); /* a new term as leader */
-void delegs_stop(struct metaserver *m);
+
+/* ---- pins: read delegations of the leader itself ----
+ *
+ * No client may write to a file while a change of replicas copies its chunks, or while a restore
+ * counts it for a quota. The log does not show uncommitted writes, so the leader pins the file. A
+ * client that wants to write ends the pin, and the copy is discarded. That client waits only while
+ * a command about the file is on its way through the log. */
+
+/* Pins the file for one command. No client writes to it until delegs_unpin. -ERR_BUSY: a mount may
+ * be writing, or waits to; try again. -ERR_FILE_OPEN: a tool has the file open for writing. */
+int delegs_pin(struct metaserver *m, uint64_t inode);
+/* That command has ended. Do not call it for a pin of an earlier term. */
+void delegs_unpin(struct metaserver *m, uint64_t inode);
+/* Keeps a pin beyond delegs_unpin, while the file's chunks are copied. It lasts until
+ * delegs_drop_pin, or until a client wants to write. */
+void delegs_keep_pin(struct metaserver *m, uint64_t inode);
+void delegs_drop_pin(struct metaserver *m, uint64_t inode);
+/* True if the pin is kept, and no client has wanted to write since it was taken. */
+bool delegs_is_pin_kept(const struct metaserver *m, uint64_t inode);
+/* True between delegs_pin and delegs_unpin. */
+bool delegs_is_pin_in_use(const struct metaserver *m, uint64_t inode);
+/* A client wants to write. Gives up the pin as soon as no command uses it. */
+void delegs_recall_pin(struct metaserver *m, uint64_t inode);
 
 #endif

@@ -1,6 +1,6 @@
 /* Metadata leases at the leader (leasing.h): finds the inodes and names that a change touches, and
  * grants leases with replies. */
-#include "metaserver/node/leasing.h"
+#include "metaserver/sessions/leasing.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,10 +8,8 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
-#include "metaserver/node/metaserver.h"
-#include "metaserver/node/private_inodes.h"
-#include "metaserver/node/quotas.h"
-#include "metaserver/node/delegs.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/state.h"
 
 /* ---- what a change touches ---- */
 
@@ -70,14 +68,15 @@ static uint64_t changer_of(struct metaserver *m, const struct leasing_change *c)
     const struct rpc_request *request = c->request;
     if (!request || c->touches.bypasses_caches)
         return 0;
-    return fs_has_caller(request->code) ? session_of(request)
-                                        : leases_session_at(m->leases, request->remote->connection);
+    return fs_has_caller(request->code)
+               ? session_of(request)
+               : leases_session_at(m->sessions->leases, request->remote->connection);
 }
 
 static void begin(struct metaserver *m, struct leasing_change *c)
 {
     enum { RECALL_BYTES = 64, RECALLS_COUNTED = 1 << 22 };
-    if (leases_begin(m->leases, &c->change)) {
+    if (leases_begin(m->sessions->leases, &c->change)) {
         c->propose(c);
         return;
     }
@@ -86,7 +85,7 @@ static void begin(struct metaserver *m, struct leasing_change *c)
     uint32_t count = c->change.waits < RECALLS_COUNTED ? c->change.waits : RECALLS_COUNTED;
     if (c->request)
         rpc_request_expect(c->request, count * RECALL_BYTES);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 void leasing_take_turn(struct metaserver *m, struct leasing_change *c)
@@ -107,7 +106,7 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
                                  .body = body,
                                  .touches = fs_touches(code, body),
                                  .term = m->leader_term};
-    if (!m->leases) {
+    if (!m->sessions) {
         CHECK(request == NULL); /* a request needs a ready leader, which knows the open files */
         c->propose(c);
         return;
@@ -119,15 +118,15 @@ void leasing_begin(struct metaserver *m, struct leasing_change *c,
         const struct touched_entry *e = &c->touches.entries[i];
         c->change.names[i] = e->name.size > 0 ? leases_name(e->parent, e->name) : 0;
     }
-    if (leases_queue(m->leases, &c->change))
+    if (leases_queue(m->sessions->leases, &c->change))
         leasing_take_turn(m, c);
 }
 
 void leasing_end(struct metaserver *m, struct leasing_change *c)
 {
-    if (m->leases && m->is_leader && m->leader_term == c->term &&
-        leases_end(m->leases, &c->change, loop_now_ms()))
-        leasing_go_on(m);
+    if (m->sessions && m->leader_term == c->term &&
+        leases_end(m->sessions->leases, &c->change, loop_now_ms()))
+        sessions_go_on(m);
     free(c->many);
     c->many = NULL;
 }
@@ -136,8 +135,9 @@ void leasing_end(struct metaserver *m, struct leasing_change *c)
 
 void leasing_asked(struct metaserver *m, struct rpc_request *request)
 {
-    uint64_t since =
-        m->leases ? leases_asked(m->leases, session_of(request), request->remote->connection) : 0;
+    uint64_t since = m->sessions ? leases_asked(m->sessions->leases, session_of(request),
+                                                request->remote->connection)
+                                 : 0;
     request->user = (void *)(uintptr_t)since;
 }
 
@@ -149,7 +149,8 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
                                    .inodes = (const uint64_t *)(const void *)described.data,
                                    .count = count,
                                    .since = (uintptr_t)request->user};
-    request->is_leased = m->leases && count > 0 && leases_grant(m->leases, &answer, loop_now_ms());
+    request->is_leased =
+        m->sessions && count > 0 && leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 /* The client caches the inodes that it has created, also when they are no longer private. */
@@ -169,7 +170,7 @@ static void leasing_made(struct metaserver *m, struct rpc_request *request)
         if (made != 0)
             inodes[answer.count++] = made;
     }
-    request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
+    request->is_leased = leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 void leasing_changed(struct metaserver *m, struct rpc_request *request,
@@ -177,9 +178,9 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
 {
     uint64_t inodes[LEASING_FEW + 1];
     unsigned count = c->change.count;
-    if (m->leases && request->code == MSG_meta_many)
+    if (m->sessions && request->code == MSG_meta_many)
         leasing_made(m, request);
-    if (!m->leases || count == 0 || c->touches.listed > 0 || c->touches.bypasses_caches)
+    if (!m->sessions || count == 0 || c->touches.listed > 0 || c->touches.bypasses_caches)
         return; /* replies to bulk changes and to restores describe no inode */
     memcpy(inodes, c->few, count * sizeof inodes[0]);
     if ((code == MSG_meta_entry_r || code == MSG_meta_open_r) && body.size >= sizeof(uint64_t))
@@ -189,57 +190,19 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
                                    .inodes = inodes,
                                    .count = count,
                                    .since = LEASES_IN_ORDER};
-    request->is_leased = leases_grant(m->leases, &answer, loop_now_ms());
+    request->is_leased = leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
 /* ---- resuming work that waits ---- */
 
-static void on_hook(void *arg)
+void leasing_resume(struct metaserver *m)
 {
-    struct metaserver *m = arg;
     struct leases_change *change;
-    uint64_t session;
-    while (m->leases && (change = leases_next_ready(m->leases))) {
+    while ((change = leases_next_ready(m->sessions->leases)) != NULL) {
         struct leasing_change *c = CONTAINER_OF(change, struct leasing_change, change);
         if (c->has_turn)
             c->propose(c);
         else
             leasing_take_turn(m, c);
     }
-    private_go_on(m);
-    locks_go_on(m);
-    delegs_go_on(m);
-    quotas_go_on(m);
-    while (m->leases && (session = leases_next_asked(m->leases)))
-        sessions_answer(m, session);
-}
-
-void leasing_go_on(struct metaserver *m)
-{
-    loop_defer_schedule(&m->leasing_hook);
-}
-
-void leasing_init(struct metaserver *m)
-{
-    loop_defer_init(&m->leasing_hook, m->loop, on_hook, m);
-    list_init(&m->lock_waits);
-    list_init(&m->waiting_claims);
-    list_init(&m->expired);
-    list_init(&m->private_waiters);
-}
-
-void leasing_start(struct metaserver *m)
-{
-    leasing_stop(m);
-    m->leases = leases_create(m->leader_term << 32, LEASES_MAX);
-    delegs_start(m);
-}
-
-void leasing_stop(struct metaserver *m)
-{
-    loop_defer_cancel(&m->leasing_hook);
-    private_stop(m);
-    delegs_stop(m);
-    leases_destroy(m->leases);
-    m->leases = NULL;
 }

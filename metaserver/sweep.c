@@ -1,6 +1,7 @@
 /* The leader's part of removing leftovers (metaserver/fs/leftover.h): it proposes one step at a
  * time, so the changes of clients go in between. A new leader finds the rest in the state. */
-#include "metaserver/node/metaserver.h"
+#include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
 
@@ -15,8 +16,8 @@ static void on_swept(struct metaserver *m, void *arg, int status)
 void sweep_tick(struct metaserver *m)
 {
     if (!meta_is_ready(m) || m->is_sweeping || !fs_has_leftovers(meta_view(m)) ||
-        space_refusal(m, 0, MSG_sweep) != 0)
+        space_refusal(m, false, MSG_sweep) != 0)
         return;
     m->is_sweeping = true;
-    meta_propose_command(m, MESSAGE(sweep), on_swept, NULL);
+    changes_propose(m, MESSAGE(sweep), on_swept, NULL);
 }

@@ -1,7 +1,7 @@
 /* What the leader knows of a session only to show it to the operator: its load, its clock, its name
  * in the log (docs/internals/figures.md). No decision depends on it. On the loop. */
-#ifndef CAIRN_METASERVER_NODE_SESSION_FIGURES_H
-#define CAIRN_METASERVER_NODE_SESSION_FIGURES_H
+#ifndef CAIRN_METASERVER_SESSIONS_SESSION_FIGURES_H
+#define CAIRN_METASERVER_SESSIONS_SESSION_FIGURES_H
 
 #include "common/wire/codec.h"
 #include "metaserver/fs/fs.h"

@@ -1,5 +1,5 @@
 /* A session's load, clock and log lines, for the operator (session_figures.h). */
-#include "metaserver/node/session_figures.h"
+#include "metaserver/sessions/session_figures.h"
 
 #include <stdio.h>
 

@@ -7,20 +7,10 @@
 #include <stdlib.h>
 
 #include "common/base/log.h"
-#include "metaserver/node/metaserver.h"
+#include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
 
 enum { REPEAT_MS = 1000, FRESH_MS = 3000 };
-
-void meta_end_diverged(const struct metaserver *m, uint64_t index)
-{
-    meta_distrust_database();
-    log_error("meta.diverged",
-              "index=%llu: this member's state is not that of the others; the next start rebuilds "
-              "it from checkpoint and log. If that one ends, too, move %s away and start again: it "
-              "is refilled",
-              (unsigned long long)index, m->options.data);
-    abort();
-}
 
 static void tell(struct metaserver *m)
 {
@@ -92,7 +82,7 @@ static void propose(struct metaserver *m, uint64_t index)
     if (index <= m->hash_told || !fs_hash_at(m->fs, index, &told.hash))
         return;
     m->hash_told = index;
-    meta_propose_command(m, MESSAGE_OF(state_hash, &told), NULL, NULL);
+    changes_propose(m, MESSAGE_OF(state_hash, &told), NULL, NULL);
 }
 
 void hashes_tick(struct metaserver *m)

@@ -5,9 +5,10 @@
  * it can reach, so no open file is freed. Orphans that it did not have open are released later. */
 #include <string.h>
 
-#include "metaserver/node/delegs.h"
-#include "metaserver/node/leasing.h"
-#include "metaserver/node/session_state.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
@@ -47,10 +48,11 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
 {
     size_t cursor = 0;
     struct map_entry *e;
-    while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX && (e = map_next(&m->sessions, &cursor))) {
+    while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX &&
+           (e = map_next(&m->sessions->by_id, &cursor))) {
         const struct session_state *s = e->value;
-        bool may_have =
-            may_have_untold(s, inode) || deleg_table_may_have_open(m->deleg_table, s->id, inode);
+        bool may_have = may_have_untold(s, inode) ||
+                        deleg_table_may_have_open(m->sessions->deleg_table, s->id, inode);
         if (s->id != except && may_have)
             bytes_append(out, &s->id, sizeof s->id);
     }
@@ -58,7 +60,7 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
 
 bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 {
-    MAP_EACH(e, &m->sessions) {
+    MAP_EACH(e, &m->sessions->by_id) {
         const struct session_state *s = e->value;
         if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
             return true;
@@ -68,7 +70,7 @@ bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 
 void sessions_orphaned(struct metaserver *m)
 {
-    MAP_EACH(e, &m->sessions)
+    MAP_EACH(e, &m->sessions->by_id)
         ((struct session_state *)e->value)->reconcile = true;
 }
 
@@ -76,7 +78,7 @@ bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inod
 {
     if (!fs_lacks_hold(meta_view(m), session, inode))
         return false;
-    meta_propose_command(m, MESSAGE(orphan_hold, .session = session, .inode = inode), NULL, NULL);
+    changes_propose(m, MESSAGE(orphan_hold, .session = session, .inode = inode), NULL, NULL);
     return true;
 }
 
@@ -95,15 +97,14 @@ void session_release_unheld(struct metaserver *m, struct session_state *s)
     unsigned gone = 0;
     uint64_t inode = 0;
     while (gone < RECONCILE_MAX && fs_next_hold(meta_view(m), s->id, inode, &inode) == 0)
-        if (!deleg_table_may_have_open(m->deleg_table, s->id, inode))
+        if (!deleg_table_may_have_open(m->sessions->deleg_table, s->id, inode))
             refs[gone++] = (struct rec_inode_ref){.inode = inode};
     s->reconcile = gone == RECONCILE_MAX;
     if (gone == 0)
         return;
     struct msg_orphan_release command = {.session = s->id,
                                          .inodes = {.count = gone, .items = refs}};
-    meta_propose_command(m, MESSAGE_OF(orphan_release, &command), on_released,
-                         session_as_arg(s->id));
+    changes_propose(m, MESSAGE_OF(orphan_release, &command), on_released, session_as_arg(s->id));
 }
 
 /* ---- how many files a client may have open (S32) ---- */
@@ -115,14 +116,14 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
 {
     uint64_t count = 0;
     *ret_largest = s;
-    MAP_EACH(e, &m->sessions) {
+    MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *other = e->value;
         if (other != s &&
             !(uuid_is_custom(&s->owner) && memcmp(&other->owner, &s->owner, sizeof s->owner) == 0))
             continue;
-        count += deleg_table_count(m->deleg_table, other->id);
-        if (deleg_table_count(m->deleg_table, other->id) >
-            deleg_table_count(m->deleg_table, (*ret_largest)->id))
+        count += deleg_table_count(m->sessions->deleg_table, other->id);
+        if (deleg_table_count(m->sessions->deleg_table, other->id) >
+            deleg_table_count(m->sessions->deleg_table, (*ret_largest)->id))
             *ret_largest = other;
     }
     return count;
@@ -131,15 +132,15 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
 bool sessions_may_open_more(struct metaserver *m, uint64_t session)
 {
     struct session_state *largest, *s = session_find(m, session);
-    if (!s || deleg_table_count(m->deleg_table, session) < s->files_allowed)
+    if (!s || deleg_table_count(m->sessions->deleg_table, session) < s->files_allowed)
         return true;
     uint64_t count = files_of_client(m, s, &largest);
     if (count < FILES_MAX) {
-        s->files_allowed = deleg_table_count(m->deleg_table, session) + FILES_STEP;
+        s->files_allowed = deleg_table_count(m->sessions->deleg_table, session) + FILES_STEP;
         return true;
     }
-    leases_renumber(m->leases, largest->id);
-    leasing_go_on(m);
+    leases_renumber(m->sessions->leases, largest->id);
+    sessions_go_on(m);
     if (count > FILES_MAX + FILES_MAX / 8 && !largest->expiring)
         session_expire(m, largest);
     return false;
@@ -150,7 +151,7 @@ bool sessions_may_open_more(struct metaserver *m, uint64_t session)
 int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
                         struct err_text *why)
 {
-    if (deleg_table_may_have_open(m->deleg_table, session, inode) ||
+    if (deleg_table_may_have_open(m->sessions->deleg_table, session, inode) ||
         sessions_may_open_more(m, session))
         return 0;
     return err_set(ERR_BUSY, why, "this client has too many files open");
@@ -181,10 +182,10 @@ void session_take_set(struct metaserver *m, struct session_state *s,
             s->reclaimed = false; /* so it is asked for the set again */
             return;
         }
-        deleg_table_opened(m->deleg_table, s->id, ref.inode, writes);
+        deleg_table_opened(m->sessions->deleg_table, s->id, ref.inode, writes);
         proposed += sessions_hold_trashed(m, s->id, ref.inode);
         if (writes)
-            tickets_wanted(m, ref.inode);
+            delegs_recall_pin(m, ref.inode);
     }
     s->reclaimed = true;
     s->reconcile = true;

@@ -5,9 +5,10 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/node/answers.h"
-#include "metaserver/node/leasing.h"
-#include "metaserver/node/metaserver.h"
+#include "metaserver/sessions/answers.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/locks.h"
+#include "metaserver/sessions/state.h"
 
 enum {
     TURN_MS = 1000,          /* a free lock stays reserved this long for the woken waiter */
@@ -19,7 +20,7 @@ enum {
 };
 
 struct lock_wait {
-    struct list node; /* m->lock_waits, in the order in which they came */
+    struct list node; /* m->sessions->lock_waits, in the order in which they came */
     struct fs_lock wanted;
     struct uuid client;          /* of its key */
     uint64_t number;             /* the client's id of this wait */
@@ -43,10 +44,10 @@ static void refuse(struct lock_wait *take_w, int status)
 
 void locks_freed(struct metaserver *m, uint64_t inode)
 {
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (w->request && (inode == 0 || w->wanted.inode == inode)) {
             w->until_ms = 0;
-            leasing_go_on(m);
+            sessions_go_on(m);
         }
     }
 }
@@ -61,7 +62,7 @@ static bool is_same_owner(const struct fs_lock *a, const struct fs_lock *b)
 
 static bool is_promised(const struct metaserver *m, const struct fs_lock *wanted)
 {
-    LIST_EACH_OF(const struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(const struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (!w->request && fs_locks_conflict(wanted, &w->wanted))
             return true;
     }
@@ -70,7 +71,7 @@ static bool is_promised(const struct metaserver *m, const struct fs_lock *wanted
 
 static const struct lock_wait *find_wait_of(const struct metaserver *m, const struct fs_lock *owner)
 {
-    LIST_EACH_OF(const struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(const struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (w->request && is_same_owner(&w->wanted, owner))
             return w;
     }
@@ -95,7 +96,7 @@ static void answer(struct metaserver *m, struct lock_wait *w)
     rpc_answer(w->request, MESSAGE(meta_lock_r));
     w->request = NULL;
     w->until_ms = w->wanted.lock.type == LOCK_NONE ? 0 : loop_now_ms() + TURN_MS;
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 static void look(struct metaserver *m, struct lock_wait *w)
@@ -117,15 +118,15 @@ static void look(struct metaserver *m, struct lock_wait *w)
  * resumes in a later turn of the loop. */
 void locks_go_on(struct metaserver *m)
 {
-    if (list_empty(&m->lock_waits))
+    if (list_empty(&m->sessions->lock_waits))
         return;
     uint64_t now = loop_now_ms(), end_us = loop_now_us() + SLICE_US;
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         uint64_t inode = w->wanted.inode;
         if (w->is_passed || now < w->until_ms)
             continue;
         if (loop_now_us() > end_us) {
-            leasing_go_on(m);
+            sessions_go_on(m);
             return;
         }
         w->is_passed = true;
@@ -136,9 +137,9 @@ void locks_go_on(struct metaserver *m)
             locks_freed(m, inode);
         }
     }
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (w->is_passed && w->until_ms == 0) /* its file was unlocked since */
-            leasing_go_on(m);
+            sessions_go_on(m);
         w->is_passed = false;
     }
 }
@@ -152,7 +153,7 @@ static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote
 {
     const struct uuid *client = &remote->identity.client;
     unsigned count = 0, of_client = 0;
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         count += w->wanted.session == session;
         of_client += remote->has_client_key && memcmp(&w->client, client, sizeof *client) == 0;
         if (w->wanted.session != session || w->number != number)
@@ -165,7 +166,7 @@ static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote
         return NULL;
     struct lock_wait *w = xcalloc(1, sizeof *w);
     w->client = *client;
-    list_append(&m->lock_waits, &w->node);
+    list_append(&m->sessions->lock_waits, &w->node);
     return w;
 }
 
@@ -192,7 +193,7 @@ void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
 static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
 {
     struct fs_lock other;
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (!w->request && w->wanted.inode == wanted->inode && is_same_owner(&w->wanted, wanted))
             drop(w); /* the woken waiter takes its lock now */
     }
@@ -206,29 +207,27 @@ void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock ask;
     if (decode_meta_lock(take_request->body, &ask) == 0 && !is_free(m, &FS_LOCK_OF(&ask)))
-        meta_refuse_change(m, take_request, -ERR_LOCKED, "");
+        changes_refuse(m, take_request, -ERR_LOCKED, "");
     else
-        meta_propose_request(m, take_request);
+        changes_on_request(m, take_request);
 }
 
 /* ---- sessions and terms ---- */
 
 void locks_session_ended(struct metaserver *m, uint64_t session)
 {
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
+    LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (w->wanted.session == session)
             refuse(w, -ERR_NO_SESSION);
     }
     locks_freed(m, 0);
 }
 
-void locks_stop(struct metaserver *m)
+void locks_stop(struct metaserver *m, struct sessions *ended)
 {
-    LIST_EACH_OF(struct lock_wait, w, &m->lock_waits, node) {
-        if (w->request && m->driver)
+    LIST_EACH_OF(struct lock_wait, w, &ended->lock_waits, node) {
+        if (w->request)
             meta_refuse(m, w->request);
-        else if (w->request)
-            rpc_request_drop(w->request);
         drop(w);
     }
 }

@@ -3,8 +3,8 @@
  * leader neither shows it to another client nor lets one change it, until the owner has sent its
  * queue and given the inode up. This module keeps the requests that wait for that. Leader only;
  * runs on the loop. */
-#ifndef CAIRN_METASERVER_NODE_PRIVATE_INODES_H
-#define CAIRN_METASERVER_NODE_PRIVATE_INODES_H
+#ifndef CAIRN_METASERVER_SESSIONS_PRIVATE_INODES_H
+#define CAIRN_METASERVER_SESSIONS_PRIVATE_INODES_H
 
 #include "metaserver/node/metaserver.h"
 
@@ -47,7 +47,6 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
 /* Handles meta_many. */
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request);
-void private_go_on(struct metaserver *m); /* leasing.c calls it with its other work */
-void private_stop(struct metaserver *m);
+void private_go_on(struct metaserver *m); /* See sessions_go_on */
 
 #endif

@@ -1,7 +1,7 @@
 /* The leader's replies to queries. A reply leaves only while this node is sure to lead, shows no
  * private inode of another client, and carries a lease where it can. Runs on the loop. */
-#ifndef CAIRN_METASERVER_NODE_ANSWERS_H
-#define CAIRN_METASERVER_NODE_ANSWERS_H
+#ifndef CAIRN_METASERVER_SESSIONS_ANSWERS_H
+#define CAIRN_METASERVER_SESSIONS_ANSWERS_H
 
 #include "metaserver/node/metaserver.h"
 

@@ -1,19 +1,22 @@
 /* Delegations at the leader: from the request to the reply. */
-#include "metaserver/node/delegs.h"
+#include "metaserver/sessions/delegs.h"
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "metaserver/node/leasing.h"
-#include "metaserver/node/metaserver.h"
-#include "metaserver/node/private_inodes.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/leasing.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
 struct waiting_claim {
     struct deleg_claim claim;
     struct rpc_request *request;
-    struct list node; /* m->waiting_claims */
+    struct list node; /* m->sessions->waiting_claims */
 };
 
 /* True if the session may get delegations. A client that has not echoed its lease number could not
@@ -62,13 +65,13 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
                                     .inode = ask.inode,
                                     .mode = ask.hold,
                                     .is_open = ask.is_open != 0};
-    list_append(&m->waiting_claims, &w->node);
-    deleg_table_add(m->deleg_table, &w->claim, loop_now_ms());
+    list_append(&m->sessions->waiting_claims, &w->node);
+    deleg_table_add(m->sessions->deleg_table, &w->claim, loop_now_ms());
     if (ask.is_open)
         (void)sessions_hold_trashed(m, ask.caller.session, ask.inode);
     else
         sessions_closed(m, ask.caller.session);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 /* The reply shows the file as of the grant, not of the request. A client that has got a new lease
@@ -91,7 +94,7 @@ static void answer(struct metaserver *m, struct waiting_claim *take_claim)
                      ? -ERR_BUSY
                      : fs_query(m->fs, meta_view(m), request->code, request->body, &code, &out);
     if (status == -ERR_STALE_HANDLE && !delegs_may_exist(m, inode)) {
-        deleg_table_forget(m->deleg_table, inode);
+        deleg_table_forget(m->sessions->deleg_table, inode);
         request->hold = DELEG_MODE_NONE;
     }
     fs_described(&(struct fs_exchange){request->code, request->body, status, bytes_slice(&out)},
@@ -110,15 +113,15 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
 {
     uint64_t session = load_u64(request->body.data);
     bool writes = may_write && sessions_is_tool(m, session);
-    if (!m->deleg_table || !sessions_exists(m, session))
+    if (!sessions_exists(m, session))
         return;
     if (is_in_order(m, request, session))
-        request->hold = deleg_table_take(m->deleg_table, session, inode,
+        request->hold = deleg_table_take(m->sessions->deleg_table, session, inode,
                                          may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else
-        deleg_table_opened(m->deleg_table, session, inode, writes);
+        deleg_table_opened(m->sessions->deleg_table, session, inode, writes);
     if (writes)
-        tickets_wanted(m, inode);
+        delegs_recall_pin(m, inode);
 }
 
 static void on_created(struct metaserver *m, struct rpc_request *request, struct slice reply)
@@ -133,7 +136,7 @@ static void on_created(struct metaserver *m, struct rpc_request *request, struct
 void delegs_on_create(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.applied = on_created};
-    meta_propose_with(m, take_request, &steps);
+    changes_submit(m, take_request, &steps);
 }
 
 /* A client with another lease number returns all its delegations, including this one. Until then it
@@ -143,7 +146,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
     uint64_t session = load_u64(request->body.data);
     uint8_t hold = DELEG_MODE_NONE;
     if (private_is_of(m, session, inode))
-        hold = deleg_table_made(m->deleg_table, session, inode);
+        hold = deleg_table_made(m->sessions->deleg_table, session, inode);
     if (!is_in_order(m, request, session))
         hold = DELEG_MODE_NONE;
     if (hold < request->hold)
@@ -151,14 +154,14 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 }
 
 struct expired {
-    struct list node; /* m->expired, the oldest first */
+    struct list node; /* m->sessions->expired, the oldest first */
     uint64_t session, until_ms;
 };
 
 void delegs_dropped(struct metaserver *m, uint64_t session)
 {
-    deleg_table_drop(m->deleg_table, session, loop_now_ms());
-    leasing_go_on(m);
+    deleg_table_drop(m->sessions->deleg_table, session, loop_now_ms());
+    sessions_go_on(m);
 }
 
 static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms)
@@ -166,7 +169,7 @@ static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms)
     struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
     e->until_ms = since_ms + m->options.lease + LEASE_MARGIN_MS;
-    list_append(&m->expired, &e->node);
+    list_append(&m->sessions->expired, &e->node);
 }
 
 void delegs_expired(struct metaserver *m, uint64_t session)
@@ -178,17 +181,17 @@ void delegs_expired(struct metaserver *m, uint64_t session)
  * not know its files, so all grants wait for one target lease after that loss (L16). */
 void delegs_began(struct metaserver *m)
 {
-    bool is_recent = loop_now_ms() < m->session_lost_ms + m->options.lease + LEASE_MARGIN_MS;
-    if (m->session_lost_ms == 0 || !is_recent)
+    bool is_recent = loop_now_ms() < m->allowlist_loss_ms + m->options.lease + LEASE_MARGIN_MS;
+    if (m->allowlist_loss_ms == 0 || !is_recent)
         return;
-    deleg_table_add_unknown(m->deleg_table, HOLDER_FORMER, 0, false);
-    wait_for(m, HOLDER_FORMER, m->session_lost_ms);
+    deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
+    wait_for(m, HOLDER_FORMER, m->allowlist_loss_ms);
 }
 
 void delegs_tick(struct metaserver *m)
 {
-    while (!list_empty(&m->expired)) {
-        struct expired *e = CONTAINER_OF(m->expired.next, struct expired, node);
+    while (!list_empty(&m->sessions->expired)) {
+        struct expired *e = CONTAINER_OF(m->sessions->expired.next, struct expired, node);
         uint64_t session = e->session;
         if (loop_now_ms() < e->until_ms)
             return;
@@ -198,64 +201,147 @@ void delegs_tick(struct metaserver *m)
     }
 }
 
+/* ---- pins ---- */
+
+struct pin {
+    unsigned commands; /* proposed, and not ended yet */
+    bool is_kept;      /* it lasts between commands, too */
+    bool is_wanted;    /* a client waits to write */
+};
+
+/* NULL also after the term: a job learns of its end later. */
+static struct pin *pin_of(const struct metaserver *m, uint64_t inode)
+{
+    return m->sessions ? map_get(&m->sessions->pins, inode) : NULL;
+}
+
+static void give_back(struct metaserver *m, uint64_t inode)
+{
+    free(map_remove(&m->sessions->pins, inode));
+    deleg_table_unpin(m->sessions->deleg_table, inode, loop_now_ms());
+    sessions_go_on(m);
+}
+
+int delegs_pin(struct metaserver *m, uint64_t inode)
+{
+    struct pin *pin = pin_of(m, inode);
+    bool must_wait =
+        !m->sessions || (pin && pin->is_wanted) || sessions_may_write_unreported(m, inode);
+    int status =
+        must_wait ? -ERR_BUSY : deleg_table_pin(m->sessions->deleg_table, inode, loop_now_ms());
+    sessions_go_on(m); /* deleg_table_pin may have queued a recall */
+    if (status != 0)
+        return status;
+    if (!pin) {
+        pin = xcalloc(1, sizeof *pin);
+        (void)map_put(&m->sessions->pins, inode, pin);
+    }
+    pin->commands++;
+    return 0;
+}
+
+void delegs_unpin(struct metaserver *m, uint64_t inode)
+{
+    struct pin *pin = pin_of(m, inode);
+    if (pin && --pin->commands == 0 && (!pin->is_kept || pin->is_wanted))
+        give_back(m, inode);
+}
+
+void delegs_keep_pin(struct metaserver *m, uint64_t inode)
+{
+    struct pin *pin = pin_of(m, inode);
+    CHECK(pin != NULL);
+    pin->is_kept = true;
+}
+
+void delegs_drop_pin(struct metaserver *m, uint64_t inode)
+{
+    struct pin *pin = pin_of(m, inode);
+    if (!pin)
+        return;
+    pin->is_kept = false;
+    if (pin->commands == 0)
+        give_back(m, inode);
+}
+
+void delegs_recall_pin(struct metaserver *m, uint64_t inode)
+{
+    struct pin *pin = pin_of(m, inode);
+    if (!pin)
+        return;
+    pin->is_wanted = true;
+    if (pin->commands == 0)
+        give_back(m, inode);
+}
+
+bool delegs_is_pin_kept(const struct metaserver *m, uint64_t inode)
+{
+    const struct pin *pin = pin_of(m, inode);
+    return pin && pin->is_kept && !pin->is_wanted;
+}
+
+bool delegs_is_pin_in_use(const struct metaserver *m, uint64_t inode)
+{
+    const struct pin *pin = pin_of(m, inode);
+    return pin && pin->commands > 0;
+}
+
+/* ---- replies and recalls ---- */
+
 static void go_on(struct metaserver *m)
 {
     struct deleg_claim *claim;
     uint64_t session, inode;
-    while (deleg_table_has_news(m->deleg_table)) {
-        while ((claim = deleg_table_next_answer(m->deleg_table)))
+    while (deleg_table_has_news(m->sessions->deleg_table)) {
+        while ((claim = deleg_table_next_answer(m->sessions->deleg_table)))
             answer(m, CONTAINER_OF(claim, struct waiting_claim, claim));
-        while (deleg_table_next_recall(m->deleg_table, &session, &inode))
+        while (deleg_table_next_recall(m->sessions->deleg_table, &session, &inode))
             if (session == 0)
-                tickets_wanted(m, inode);
+                delegs_recall_pin(m, inode);
             else
-                leases_recall_contents(m->leases, session, inode);
+                leases_recall_contents(m->sessions->leases, session, inode);
     }
 }
 
 static void on_sure(void *arg, int status)
 {
     struct metaserver *m = arg;
-    m->awaits_sure = false;
-    if (status != 0 || !m->deleg_table || meta_commit(m) != 0)
+    if (!m->sessions)
+        return;
+    m->sessions->awaits_sure = false;
+    if (status != 0 || meta_commit(m) != 0)
         return; /* the next tick asks again */
     go_on(m);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 /* Replies leave before recalls, so that no recall overtakes the grant that it concerns. */
 void delegs_go_on(struct metaserver *m)
 {
-    if (!m->deleg_table || m->awaits_sure || !deleg_table_has_news(m->deleg_table))
+    if (m->sessions->awaits_sure || !deleg_table_has_news(m->sessions->deleg_table))
         return;
     if (meta_commit(m) == 0 && raft_driver_may_read(m->driver)) {
         go_on(m);
         return;
     }
-    m->awaits_sure = true;
+    m->sessions->awaits_sure = true;
     raft_driver_read(m->driver, on_sure, m);
 }
 
-void delegs_start(struct metaserver *m)
+void delegs_stop(struct metaserver *m, struct sessions *ended)
 {
-    m->deleg_table = deleg_table_create(m->leader_term);
-}
-
-void delegs_stop(struct metaserver *m)
-{
-    LIST_EACH(node, &m->expired) {
+    LIST_EACH(node, &ended->expired) {
         list_remove(node);
         free(CONTAINER_OF(node, struct expired, node));
     }
-    while (!list_empty(&m->waiting_claims)) {
-        struct waiting_claim *w = CONTAINER_OF(m->waiting_claims.next, struct waiting_claim, node);
+    while (!list_empty(&ended->waiting_claims)) {
+        struct waiting_claim *w =
+            CONTAINER_OF(ended->waiting_claims.next, struct waiting_claim, node);
         list_remove(&w->node);
-        if (m->driver)
-            meta_refuse(m, w->request);
-        else
-            rpc_request_drop(w->request);
+
+        meta_refuse(m, w->request);
         free(w);
     }
-    deleg_table_destroy(m->deleg_table);
-    m->deleg_table = NULL;
+    deleg_table_destroy(ended->deleg_table);
+    map_release_and_free(&ended->pins);
 }

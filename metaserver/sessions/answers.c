@@ -1,9 +1,11 @@
 /* Runs queries on the loop, and checks all replies to queries before they leave (answers.h). */
-#include "metaserver/node/answers.h"
+#include "metaserver/sessions/answers.h"
 
-#include "metaserver/node/delegs.h"
-#include "metaserver/node/leasing.h"
-#include "metaserver/node/private_inodes.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/leasing.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
@@ -93,7 +95,7 @@ void answers_on_query(struct metaserver *m, struct rpc_request *take_request)
  * lists the holders, and would free an open file. Nor may it overtake a change of its replicas. */
 static int check_open(struct metaserver *m, const struct msg_meta_open *ask, struct err_text *why)
 {
-    if (meta_removes(m, ask->inode) || tickets_is_changing(m, ask->inode))
+    if (changes_may_remove(m, ask->inode) || delegs_is_pin_in_use(m, ask->inode))
         return -ERR_BUSY;
     if (!sessions_exists(m, ask->caller.session))
         return -ERR_NO_SESSION;
@@ -107,7 +109,7 @@ static bool awaits_hold(struct metaserver *m, const struct msg_meta_open *ask)
     if (!(ask->flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask->caller.session, ask->inode))
         return false;
     /* Else the next tick would release the hold. */
-    deleg_table_opened(m->deleg_table, ask->caller.session, ask->inode, false);
+    deleg_table_opened(m->sessions->deleg_table, ask->caller.session, ask->inode, false);
     return true;
 }
 
@@ -152,7 +154,7 @@ void answers_on_open(struct metaserver *m, struct rpc_request *take_request)
 
 bool answers_begin(struct metaserver *m, struct rpc_request *request, uint64_t *ret_moment)
 {
-    *ret_moment = m->private_ends;
+    *ret_moment = m->sessions->private_ends;
     return begin(m, request, query_when_sure);
 }
 
@@ -168,7 +170,7 @@ void answers_send(struct metaserver *m, const struct query_answer *answers, unsi
             meta_refuse(m, a->request);
         else if (!may_answer)
             meta_await_sure(m, a->request, query_when_sure);
-        else if (a->moment != m->private_ends)  /* it may lack changes of private inodes */
+        else if (a->moment != m->sessions->private_ends) /* it may lack changes of private inodes */
             answer_query(m, a->request, false); /* on the loop, or it might never catch up */
         else if (lease(m, a, again))
             reply(a);

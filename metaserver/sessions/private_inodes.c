@@ -1,11 +1,13 @@
 /* The private inodes of each session, and the requests that wait for their recall. */
-#include "metaserver/node/private_inodes.h"
+#include "metaserver/sessions/private_inodes.h"
 
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/node/delegs.h"
-#include "metaserver/node/leasing.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/leasing.h"
+#include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
@@ -15,7 +17,7 @@ enum {
 };
 
 struct waiter {
-    struct list node;            /* m->private_waiters */
+    struct list node;            /* m->sessions->private_waiters */
     uint64_t inode, until_ms;    /* waits until the inode is not private, or until then */
     struct rpc_request *request; /* a query, or NULL */
     meta_request_fn *ask;
@@ -24,7 +26,7 @@ struct waiter {
 
 uint64_t private_session(const struct metaserver *m, uint64_t inode)
 {
-    return (uintptr_t)map_get(&m->privates, block_of_inode(inode));
+    return (uintptr_t)map_get(&m->sessions->privates, block_of_inode(inode));
 }
 
 bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
@@ -36,8 +38,8 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 
 static void go_on(struct metaserver *m)
 {
-    m->private_ends++;
-    leasing_go_on(m);
+    m->sessions->private_ends++;
+    sessions_go_on(m);
 }
 
 uint64_t private_from(const struct metaserver *m, uint64_t session)
@@ -54,14 +56,14 @@ void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint6
     private_ended(m, p);
     p->block = block;
     p->from = from;
-    (void)map_put(&m->privates, block, (void *)(uintptr_t)session);
+    (void)map_put(&m->sessions->privates, block, (void *)(uintptr_t)session);
 }
 
 void private_ended(struct metaserver *m, const struct private_block *p)
 {
     if (p->block == 0)
         return;
-    (void)map_remove(&m->privates, p->block);
+    (void)map_remove(&m->sessions->privates, p->block);
     go_on(m);
 }
 
@@ -70,7 +72,7 @@ void private_ended(struct metaserver *m, const struct private_block *p)
 bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
 {
     struct private_block *p = sessions_private(m, session);
-    if (from > p->from && block_of_inode(from - 1) == p->block && !meta_is_told(m, session)) {
+    if (from > p->from && block_of_inode(from - 1) == p->block && !changes_has_batch(m, session)) {
         p->from = from;
         p->is_asked = false;
         go_on(m);
@@ -90,9 +92,9 @@ void private_recall(struct metaserver *m, uint64_t session)
         p->since_ms = now_ms;
     p->asked_ms = now_ms;
     p->is_asked = true;
-    leases_recall_contents(m->leases, session, 0);
+    leases_recall_contents(m->sessions->leases, session, 0);
     sessions_want(m, session, p->since_ms);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 uint64_t private_wanted_since(const struct metaserver *m, uint64_t session)
@@ -113,7 +115,7 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
                  struct waiter as)
 {
     as.inode = 0;
-    for (unsigned i = 0; m->privates.count != 0 && i < count; i++) {
+    for (unsigned i = 0; m->sessions->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
         private_recall(m, private_session(m, inodes[i]));
@@ -124,7 +126,7 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     struct waiter *w = xmalloc(sizeof *w);
     *w = as;
     w->until_ms = loop_now_ms() + ASK_AGAIN_MS;
-    list_append(&m->private_waiters, &w->node);
+    list_append(&m->sessions->private_waiters, &w->node);
     return true;
 }
 
@@ -161,7 +163,7 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
 
 void private_go_on(struct metaserver *m)
 {
-    LIST_EACH_OF(struct waiter, w, &m->private_waiters, node) {
+    LIST_EACH_OF(struct waiter, w, &m->sessions->private_waiters, node) {
         if (loop_now_ms() < w->until_ms && private_is_of(m, private_session(m, w->inode), w->inode))
             continue;
         list_remove(&w->node);
@@ -169,20 +171,6 @@ void private_go_on(struct metaserver *m)
             w->ask(m, w->request);
         else
             leasing_take_turn(m, w->change);
-        free(w);
-    }
-}
-
-void private_stop(struct metaserver *m)
-{
-    map_release(&m->privates);
-    while (!list_empty(&m->private_waiters)) {
-        struct waiter *w = CONTAINER_OF(m->private_waiters.next, struct waiter, node);
-        list_remove(&w->node);
-        if (w->request && m->driver)
-            meta_refuse(m, w->request);
-        else if (w->request)
-            rpc_request_drop(w->request);
         free(w);
     }
 }
@@ -204,7 +192,7 @@ static void on_batch_applied(struct metaserver *m, struct rpc_request *request, 
         if (t.entries[0].kind == ENTRY_OPENED)
             delegs_on_made(m, request, t.made);
         if (private_is_of(m, session, t.closed))
-            deleg_table_forget(m->deleg_table, t.closed);
+            deleg_table_forget(m->sessions->deleg_table, t.closed);
     }
 }
 
@@ -218,5 +206,17 @@ static int check_batch(struct metaserver *m, const struct rpc_request *request,
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {check_batch, on_batch_applied, .is_batch = true};
-    meta_propose_with(m, take_request, &steps);
+    changes_submit(m, take_request, &steps);
+}
+
+void private_stop(struct metaserver *m, struct sessions *ended)
+{
+    map_release(&ended->privates);
+    while (!list_empty(&ended->private_waiters)) {
+        struct waiter *w = CONTAINER_OF(ended->private_waiters.next, struct waiter, node);
+        list_remove(&w->node);
+        if (w->request)
+            meta_refuse(m, w->request);
+        free(w);
+    }
 }

@@ -1,7 +1,8 @@
 /* The leader's part of the count after an upgrade from level 1: it proposes one step at a time, so
  * the changes of clients go in between. The cursor is in the state, and a new leader continues. */
 #include "common/base/log.h"
-#include "metaserver/node/metaserver.h"
+#include "metaserver/daemon.h"
+#include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
 
@@ -22,8 +23,8 @@ void sums_tick(struct metaserver *m)
         log_info(is_complete ? "sums.complete" : "sums.counting", "applied=%llu",
                  (unsigned long long)meta_applied(m));
     m->was_counting = !is_complete;
-    if (is_complete || space_refusal(m, 0, MSG_sums_count) != 0)
+    if (is_complete || space_refusal(m, false, MSG_sums_count) != 0)
         return;
     m->is_counting = true;
-    meta_propose_command(m, MESSAGE(sums_count), on_counted, NULL);
+    changes_propose(m, MESSAGE(sums_count), on_counted, NULL);
 }

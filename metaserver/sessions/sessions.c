@@ -7,19 +7,20 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
-#include "metaserver/node/leasing.h"
-#include "metaserver/node/metaserver.h"
-#include "metaserver/node/private_inodes.h"
-#include "metaserver/node/quotas.h"
-#include "metaserver/node/delegs.h"
-#include "metaserver/node/session_state.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/locks.h"
+#include "metaserver/sessions/pausing.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/state.h"
 
 enum {
     ALIVE_HELD_MS = 1000,  /* well within the 4 s that a client trusts its cache */
     COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
 };
 
-static struct session_state *add(struct metaserver *m, const struct fs_session *row, bool reclaimed)
+void session_add(struct metaserver *m, const struct fs_session *row, bool reclaimed)
 {
     struct session_state *s = xcalloc(1, sizeof *s);
     s->id = row->id;
@@ -30,16 +31,17 @@ static struct session_state *add(struct metaserver *m, const struct fs_session *
     s->reclaimed = reclaimed;
     s->keeps = row->keeps;
     session_figures_init(&s->figures, row, reclaimed);
-    (void)map_put(&m->sessions, row->id, s);
+    (void)map_put(&m->sessions->by_id, row->id, s);
     s->may_hold = row->keeps && !reclaimed;
     if (s->may_hold)
-        deleg_table_add_unknown(m->deleg_table, s->id, export_of(s->root),
+        deleg_table_add_unknown(m->sessions->deleg_table, s->id, export_of(s->root),
                                 (s->rights & CLIENT_READ_ONLY) != 0);
     if (row->keeps)
-        leases_session_began(m->leases, row->id, reclaimed, s->heard_ms);
+        leases_session_began(m->sessions->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
-    quotas_session_began(m, row);
-    return s;
+    m->sessions->newest = s->id > m->sessions->newest ? s->id : m->sessions->newest;
+    if (!(s->rights & CLIENT_READ_ONLY))
+        pause_join(&m->sessions->pausing.pause, s->id);
 }
 
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info)
@@ -55,16 +57,16 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
 
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status)
 {
-    MAP_EACH(e, &m->sessions) {
+    MAP_EACH(e, &m->sessions->by_id) {
         const struct session_state *s = e->value;
         const struct session_figures *f = &s->figures;
         if (llabs(f->skew_ms) > llabs(status->client_skew_ms)) {
             status->client_skew_ms = f->skew_ms;
             status->skewed_client = slice_str(f->row.name);
         }
-        uint64_t since_ms = deleg_table_awaits_unknown(m->deleg_table, s->id)
+        uint64_t since_ms = deleg_table_awaits_unknown(m->sessions->deleg_table, s->id)
                                 ? m->leader_ready_ms
-                                : deleg_table_wanted_since(m->deleg_table, s->id);
+                                : deleg_table_wanted_since(m->sessions->deleg_table, s->id);
         if (since_ms == 0)
             since_ms = private_wanted_since(m, s->id);
         if (since_ms != 0 && loop_now_ms() - since_ms > status->awaited_ms) {
@@ -75,37 +77,14 @@ void sessions_report_worst(const struct metaserver *m, struct msg_status_r *stat
     }
 }
 
-void sessions_start(struct metaserver *m)
+size_t sessions_count(const struct metaserver *m)
 {
-    struct fs_session known = {.id = 0};
-    m->client_load = (struct wire_load){0};
-    leasing_start(m);
-    quotas_start(m);
-    while (fs_next_session(meta_view(m), known.id, &known) == 0)
-        (void)add(m, &known, false);
-    delegs_began(m);
+    return m->sessions->by_id.count;
 }
 
-/* Refuses the held keep-alive. Without a reply, the client would look for another leader only after
- * some seconds. */
-static void destroy(struct metaserver *m, struct session_state *s)
+struct wire_load sessions_load(const struct metaserver *m)
 {
-    if (s->alive && m->driver)
-        meta_refuse(m, s->alive);
-    else if (s->alive)
-        rpc_request_drop(s->alive);
-    free(s);
-}
-
-void sessions_stop(struct metaserver *m)
-{
-    leasing_stop(m);
-    quotas_stop(m);
-    locks_stop(m);
-    tickets_stop(m);
-    MAP_EACH(e, &m->sessions)
-        destroy(m, e->value);
-    map_release(&m->sessions);
+    return m->sessions->client_load;
 }
 
 /* A session that was opened in this term holds nothing yet. */
@@ -116,7 +95,7 @@ static void on_opened(struct metaserver *m, struct rpc_request *request, struct 
     (void)request;
     if (decode_session_open_r(reply, &begun) == 0 && !session_find(m, begun.session) &&
         fs_next_session(meta_view(m), begun.session - 1, &row) == 0 && row.id == begun.session)
-        (void)add(m, &row, true);
+        session_add(m, &row, true);
 }
 
 /* S9: the owner decides the session's rights, so it must be the sender. */
@@ -128,12 +107,12 @@ void sessions_on_open(struct metaserver *m, struct rpc_request *take_request)
         memcmp(&ask.owner, &take_request->remote->identity.client, sizeof ask.owner) != 0)
         rpc_reply_error(take_request, -ERR_NO_SESSION, NULL, NULL);
     else
-        meta_propose_with(m, take_request, &steps);
+        changes_submit(m, take_request, &steps);
 }
 
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
 {
-    struct session_state *s = map_remove(&m->sessions, session);
+    struct session_state *s = map_remove(&m->sessions->by_id, session);
     if (!s)
         return;
     if (s->alive)
@@ -141,11 +120,11 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     s->alive = NULL;
     session_figures_end(&s->figures, is_lost);
     private_ended(m, &s->privates);
-    destroy(m, s);
-    leases_session_ended(m->leases, session);
+    free(s);
+    leases_session_ended(m->sessions->leases, session);
     locks_session_ended(m, session);
-    quotas_session_ended(m, session);
-    leasing_go_on(m);
+    pause_leave(&m->sessions->pausing.pause, session);
+    sessions_go_on(m);
     if (is_lost)
         delegs_expired(m, session);
     else
@@ -158,24 +137,25 @@ void sessions_client_ended(struct metaserver *m, const struct uuid *client)
     unsigned count = 0;
     size_t cursor = 0;
     struct map_entry *e;
-    while (count < FS_CLIENT_SESSIONS_MAX && (e = map_next(&m->sessions, &cursor)))
+    while (count < FS_CLIENT_SESSIONS_MAX && (e = map_next(&m->sessions->by_id, &cursor)))
         if (memcmp(&((struct session_state *)e->value)->owner, client, sizeof *client) == 0)
             ended[count++] = e->key;
     while (count > 0)
         sessions_ended(m, ended[--count], true);
 }
 
-void sessions_heard(struct metaserver *m, uint64_t session)
+static void note_alive(struct metaserver *m, uint64_t session)
 {
     struct session_state *s = session_find(m, session);
-
     if (s)
         s->heard_ms = loop_now_ms();
 }
 
 void sessions_disconnected(struct metaserver *m, uint64_t connection)
 {
-    MAP_EACH(e, &m->sessions) {
+    if (!m->sessions)
+        return;
+    MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         if (s->connection == connection)
             s->closed_ms = loop_now_ms();
@@ -231,8 +211,7 @@ void session_expire(struct metaserver *m, struct session_state *s)
     s->expiring = true;
     log_info("session.expired", "session=%llu silent_ms=%llu", (unsigned long long)s->id,
              (unsigned long long)(loop_now_ms() - s->heard_ms));
-    meta_propose_command(m, MESSAGE_OF(session_expire, &command), on_expired,
-                         session_as_arg(s->id));
+    changes_propose(m, MESSAGE_OF(session_expire, &command), on_expired, session_as_arg(s->id));
 }
 
 /* True during a key change if this client lacks its new key. A client with a server's key does not
@@ -246,7 +225,7 @@ static bool is_behind(const struct metaserver *m, const struct session_state *s)
 unsigned sessions_behind(const struct metaserver *m)
 {
     unsigned count = 0;
-    MAP_EACH(e, &m->sessions)
+    MAP_EACH(e, &m->sessions->by_id)
         count += is_behind(m, e->value);
     return count;
 }
@@ -271,20 +250,21 @@ void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 static bool is_behind_with_set(const struct metaserver *m, const struct session_state *s,
                                uint64_t connection)
 {
-    return !s->reclaimed || s->may_hold || s->said != leases_said(m->leases, s->id, connection);
+    return !s->reclaimed || s->may_hold ||
+           s->said != leases_said(m->sessions->leases, s->id, connection);
 }
 
 static void answer_alive(struct metaserver *m, struct session_state *s)
 {
     struct rpc_request *request = s->alive;
     uint64_t index = meta_applied(m);
-    struct msg_session_alive_r r = {.term = raft_driver_term_at(m->driver, index),
-                                    .index = index,
-                                    .want_reclaim =
-                                        is_behind_with_set(m, s, request->remote->connection),
-                                    .time_ns = meta_time_ns(m),
-                                    .is_ample = m->is_data_ample && space_is_for_all(m),
-                                    .level = fs_level(m->fs)};
+    struct msg_session_alive_r r = {
+        .term = raft_driver_term_at(m->driver, index),
+        .index = index,
+        .want_reclaim = is_behind_with_set(m, s, request->remote->connection),
+        .time_ns = meta_time_ns(m),
+        .is_ample = m->is_data_ample && space_is_for_all(m, sessions_count(m)),
+        .level = fs_level(m->fs)};
     char text[KEYS_TEXT_SIZE] = "";
     s->alive = NULL;
     if (is_behind(m, s) && request->remote->gets_new_key) {
@@ -292,8 +272,13 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
         keys_format(&own, text);
     }
     r.keys = slice_str(text);
-    leases_answer(m->leases, s->id, &r);
-    quotas_answer_alive(m, s->id, &r);
+    leases_answer(m->sessions->leases, s->id, &r);
+    struct pause_word word = pause_tell(&m->sessions->pausing.pause, s->id);
+    r.pause = word.id;
+    r.phase = word.phase;
+    r.quota_epoch = m->sessions->quota_epoch;
+    r.recalls_credit = s->is_credit_wanted;
+    s->is_credit_wanted = false;
     rpc_answer(request, MESSAGE_OF(session_alive_r, &r));
 }
 
@@ -307,7 +292,7 @@ void sessions_answer(struct metaserver *m, uint64_t session)
 void sessions_excuse(struct metaserver *m, uint64_t ms)
 {
     uint64_t now = loop_now_ms();
-    MAP_EACH(e, &m->sessions) {
+    MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         s->heard_ms = s->heard_ms + ms < now ? s->heard_ms + ms : now;
     }
@@ -316,7 +301,7 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)
 {
     const struct session_state *s = session_find(m, session);
-    return s && s->said != 0 && s->said == leases_said(m->leases, session, connection);
+    return s && s->said != 0 && s->said == leases_said(m->sessions->leases, session, connection);
 }
 
 bool sessions_is_asleep(const struct metaserver *m, uint64_t session)
@@ -345,8 +330,8 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
     uint64_t now = loop_now_ms();
     bool is_silent = now >= s->heard_ms + HOLDER_SILENT_MS;
     bool is_slow = deleg_table_is_stuck(m->leader_ready_ms, progress_of(s), now);
-    return deleg_table_must_end(m->deleg_table, s->id, progress_of(s), now) ||
-           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->deleg_table, s->id));
+    return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
+           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
 }
 
 /* True if a silent session must end although it blocks no client. A mount may be asleep, with
@@ -364,9 +349,9 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms();
-    MAP_EACH(e, &m->sessions) {
+    MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
-        if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->id, MSG_meta_commit) != 0)
+        if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)
             s->blocked_ms = now;
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
@@ -375,9 +360,9 @@ void sessions_tick(struct metaserver *m)
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);
     }
-    leases_tick(m->leases, now);
+    leases_tick(m->sessions->leases, now);
     delegs_tick(m);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 /* ---- requests ---- */
@@ -389,16 +374,16 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
 {
     struct msg_session_alive ask;
     int status = decode_session_alive(take_request->body, &ask);
+    struct session_state *s = status == 0 ? session_find(m, ask.session) : NULL;
     if (status == 0 && !meta_has_been_at(m, ask.term_seen, ask.index_seen))
         status = -ERR_OTHER_HISTORY;
-    else if (status == 0 && !sessions_exists(m, ask.session))
+    else if (status == 0 && !s)
         status = -ERR_NO_SESSION;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    struct session_state *s = session_find(m, ask.session);
-    session_figures_take(&s->figures, &ask, &m->client_load);
+    session_figures_take(&s->figures, &ask, &m->sessions->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
     (void)snprintf(s->address, sizeof s->address, "%s", take_request->remote->address);
@@ -412,24 +397,24 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     if (connection != s->connection)
         s->closed_ms = 0;
     s->connection = connection;
-    bool is_due = leases_on_alive(m->leases, &ask, connection, loop_now_ms());
-    uint64_t said = leases_said(m->leases, s->id, connection);
+    bool is_due = leases_on_alive(m->sessions->leases, &ask, connection, loop_now_ms());
+    uint64_t said = leases_said(m->sessions->leases, s->id, connection);
     if (ask.reclaim && (said != 0 || ask.leased == 0))
         session_take_set(m, s, &ask, said);
     /* A mount may give up private inodes while it still writes out its delegated files. A client
      * that lists these files does not wait for that (L18). Nor does one that must change one of
      * them to return a delegation (L24). */
     is_due = private_said(m, s->id, ask.private_from) || is_due;
-    is_due = quotas_on_alive(m, &ask) || is_due;
+    is_due = pausing_on_alive(m, &ask) || s->is_credit_wanted || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);
-    leasing_go_on(m);
+    sessions_go_on(m);
 }
 
 void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)
 {
     if (take_request->body.size >= sizeof(uint64_t)) /* also when there is no majority */
-        sessions_heard(m, load_u64(take_request->body.data));
+        note_alive(m, load_u64(take_request->body.data));
     if (raft_driver_may_read(m->driver))
         on_alive_sure(m, take_request);
     else
@@ -442,6 +427,6 @@ void sessions_on_close(struct metaserver *m, struct rpc_request *take_request)
     struct session_state *s =
         decode_session_close(take_request->body, &ask) == 0 ? session_find(m, ask.session) : NULL;
     if (s)
-        session_figures_take_load(&s->figures, &ask.load, &m->client_load);
-    meta_propose_request(m, take_request);
+        session_figures_take_load(&s->figures, &ask.load, &m->sessions->client_load);
+    changes_on_request(m, take_request);
 }

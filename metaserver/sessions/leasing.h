@@ -1,8 +1,8 @@
 /* Metadata leases at the leader: grants them with replies, and recalls them before changes
  * (docs/internals/coherence.md). metaserver/leases decides. This module tells it which inodes a
  * request or reply concerns. Runs on the loop. */
-#ifndef CAIRN_METASERVER_NODE_LEASING_H
-#define CAIRN_METASERVER_NODE_LEASING_H
+#ifndef CAIRN_METASERVER_SESSIONS_LEASING_H
+#define CAIRN_METASERVER_SESSIONS_LEASING_H
 
 #include "common/base/bytes.h"
 #include "common/net/rpc_server.h"
@@ -45,11 +45,7 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
 void leasing_changed(struct metaserver *m, struct rpc_request *request,
                      const struct leasing_change *c, uint16_t code, struct slice body);
 
-/* Resumes waiting work at the end of this loop iteration. Call it when a client has completed a
- * recall or its session has ended. */
-void leasing_go_on(struct metaserver *m);
-void leasing_init(struct metaserver *m);
-void leasing_start(struct metaserver *m); /* a new term as leader */
-void leasing_stop(struct metaserver *m);
+/* Lets the changes go on whose turn has come, or whose recalls are complete. */
+void leasing_resume(struct metaserver *m);
 
 #endif

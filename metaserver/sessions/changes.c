@@ -1,0 +1,303 @@
+/* Turns requests and the leader's own commands into log entries, and their results into replies. */
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/leasing.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/state.h"
+
+/* R29: an older metaserver stops at an entry of a later level. */
+static bool is_within_level(const struct metaserver *m, int level)
+{
+    return level > 0 && level <= (fs_level(m->fs) ? fs_level(m->fs) : this_program.level_max);
+}
+
+/* ---- requests of clients and chunkservers ---- */
+
+struct pending {
+    struct list node; /* of sessions.proposals */
+    struct metaserver *m;
+    struct rpc_request *request;
+    struct leasing_change change;
+    const struct change_steps *steps;
+    bool is_proposed; /* false: it waits for recalls */
+    uint64_t term;    /* in which it came */
+    uint64_t removes; /* inode that may lose its last name */
+    uint64_t pinned;  /* inode that its check has pinned; 0 = none */
+};
+
+bool changes_may_remove(const struct metaserver *m, uint64_t inode)
+{
+    LIST_EACH(node, &m->sessions->proposals)
+        if (CONTAINER_OF(node, struct pending, node)->removes == inode)
+            return true;
+    return false;
+}
+
+bool changes_is_pending(const struct metaserver *m, uint16_t code)
+{
+    LIST_EACH(node, &m->sessions->proposals)
+        if (CONTAINER_OF(node, struct pending, node)->request->code == code)
+            return true;
+    return false;
+}
+
+bool changes_has_batch(const struct metaserver *m, uint64_t session)
+{
+    LIST_EACH_OF(const struct pending, p, &m->sessions->proposals, node) {
+        if (p->is_proposed && p->steps->is_batch && p->change.change.session == session)
+            return true;
+    }
+    return false;
+}
+
+static void answer(struct rpc_request *take_request, int status, uint16_t code, struct slice body)
+{
+    if (status == 0)
+        rpc_reply(take_request, code, body, NULL, 0);
+    else
+        rpc_reply_error(take_request, status, NULL, NULL);
+}
+
+static void on_applied(void *arg, int status, uint64_t index)
+{
+    struct pending *p = arg;
+    struct metaserver *m = p->m;
+    struct slice body = {NULL, 0};
+    uint16_t code = 0;
+    bool is_same_term = m->sessions && m->leader_term == p->term;
+    /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
+    if (status == 0 && is_same_term && p->steps->is_batch &&
+        meta_find_result(m, index, &code, &body) == -ERR_BUSY) {
+        p->change.propose(&p->change);
+        return;
+    }
+    list_remove(&p->node);
+    leasing_end(m, &p->change);
+    if (status == 0) {
+        status = meta_find_result(m, index, &code, &body);
+        if (status == 0 && is_same_term && !meta_is_repeated(m, index))
+            leasing_changed(m, p->request, &p->change, code, body);
+    } else if (status == -ERR_CLOSED)
+        status = -ERR_NOT_LEADER; /* outcome unknown: the client resends it to the next leader */
+    else if (status == -ERR_NO_SPACE)
+        status = -ERR_BUSY; /* it may be a repeat: changes_refuse judges the retry */
+    if (is_same_term && p->pinned && status == 0)
+        delegs_drop_pin(m, p->pinned); /* a job's copy of the file is out of date now */
+    if (is_same_term && p->pinned)
+        delegs_unpin(m, p->pinned);
+    if (status == 0 && is_same_term && p->steps->applied)
+        p->steps->applied(m, p->request, body);
+    if (status == 0 && is_same_term && p->removes)
+        deleg_table_ask_all(m->sessions->deleg_table, p->removes, load_u64(p->request->body.data),
+                            loop_now_ms());
+    if (status == 0 && meta_is_repeated(m, index))
+        p->request->hold = DELEG_MODE_NONE; /* others may have written to the file since */
+    if (status == -ERR_NOT_LEADER)
+        meta_refuse(m, p->request);
+    else
+        answer(p->request, status, code, body);
+    free(p);
+}
+
+/* The inode whose last name the request may take; 0 for requests that take none. */
+static uint64_t victim_of(const struct pending *p)
+{
+    for (unsigned i = 0; i < TOUCHED_ENTRIES; i++)
+        if (p->change.touches.entries[i].kind == ENTRY_VICTIM)
+            return p->change.found[i];
+    return 0;
+}
+
+/* ---- no free space ---- */
+
+static bool read_caller(const struct rpc_request *r, struct wire_caller *ret_caller)
+{
+    struct wire_in in = wire_in_of(r->body);
+    return fs_has_caller(r->code) && get_caller(&in, ret_caller);
+}
+
+/* True if the request is a repeat, and the original is still pending. */
+static bool is_under_way(struct metaserver *m, const struct rpc_request *request)
+{
+    struct wire_caller asked, other;
+    if (!read_caller(request, &asked))
+        return false;
+    LIST_EACH_OF(const struct pending, p, &m->sessions->proposals, node) {
+        if (read_caller(p->request, &other) && other.session == asked.session &&
+            other.sequence == asked.sequence)
+            return true;
+    }
+    return false;
+}
+
+/* A repeat of a change that took effect must not be told that it failed (R22, R23). The entries of
+ * earlier terms are applied, and those of this term are pending or answered. So the leader finds
+ * the first reply in the state, except in three cases, which get -ERR_BUSY. The original is
+ * pending. Or an answered entry is rolled back for lack of space. Or the leader has no lease, so a
+ * successor may have made the change (R15). */
+void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int status,
+                    const char *detail)
+{
+    struct fs_result result;
+    if (meta_commit(m) != 0 || raft_driver_is_behind_answers(m->driver) ||
+        is_under_way(m, take_request) || !raft_driver_leads(m->driver))
+        rpc_reply_error(take_request, -ERR_BUSY,
+                        status == -ERR_NO_SPACE ? "waits for free disk space" : "", NULL);
+    else if (fs_has_caller(take_request->code) &&
+             fs_check_request(m->fs, meta_view(m), take_request->code, take_request->body, &result))
+        answer(take_request, result.status, result.code, result.body);
+    else
+        rpc_reply_error(take_request, status, detail, NULL);
+}
+
+/* The last checks before proposing. They come after the wait for recalls, because their results may
+ * change during it. */
+static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *why)
+{
+    int refusal =
+        space_refusal(m, sessions_is_unknown(m, p->change.change.session), p->request->code);
+    if (refusal == -ERR_NO_SPACE)
+        (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
+    return refusal || !p->steps->check ? refusal : p->steps->check(m, p->request, &p->pinned, why);
+}
+
+/* Frees a pending change, and returns its request. Call it before changes_refuse, which would
+ * else take the request for a repeat of itself. */
+static struct rpc_request *give_up(struct pending *take_p)
+{
+    struct rpc_request *request = take_p->request;
+    list_remove(&take_p->node);
+    leasing_end(take_p->m, &take_p->change);
+    free(take_p);
+    return request;
+}
+
+static void propose_request(struct leasing_change *c)
+{
+    struct pending *p = CONTAINER_OF(c, struct pending, change);
+    struct metaserver *m = p->m;
+    const struct rpc_request *request = p->request;
+    struct bytes holders = {0};
+    struct err_text why = {""};
+    int refusal = refusal_of(m, p, &why);
+    if (refusal != 0) {
+        changes_refuse(m, give_up(p), refusal, why.text);
+        return;
+    }
+    p->is_proposed = true;
+    uint64_t victim = victim_of(p);
+    if (victim != 0 && victim != FS_VICTIM_NONE) {
+        p->removes = victim;
+        /* A sender that has closed the file needs no orphan, even if it still has a delegation. */
+        sessions_holders(m, victim, c->touches.closed == victim ? c->change.session : 0, &holders);
+    }
+    struct fs_command command = {.code = request->code,
+                                 .victim = victim,
+                                 .private_from = private_from(m, p->change.change.session),
+                                 .holders = bytes_slice(&holders),
+                                 .body = request->body};
+    meta_propose(m, command, on_applied, p);
+    bytes_release(&holders);
+}
+
+void changes_on_request(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps none;
+    changes_submit(m, take_request, &none);
+}
+
+void changes_submit(struct metaserver *m, struct rpc_request *take_request,
+                    const struct change_steps *steps)
+{
+    int level = fs_command_level(take_request->code, take_request->body);
+    if (level < 0) { /* it would stop all metaservers (R29) */
+        rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
+        return;
+    }
+    if (!is_within_level(m, level)) {
+        rpc_reply_error(take_request, -ERR_VERSION,
+                        "this request needs a higher level; see: cairn upgrade", NULL);
+        return;
+    }
+    struct pending *p = xcalloc(1, sizeof *p);
+    p->m = m;
+    p->request = take_request;
+    p->steps = steps;
+    p->term = m->leader_term;
+    p->change.propose = propose_request;
+    list_append(&m->sessions->proposals, &p->node);
+    leasing_begin(m, &p->change, take_request, take_request->code, take_request->body);
+}
+
+/* ---- the leader's own commands ---- */
+
+struct command {
+    struct list node; /* of sessions.commands while it waits */
+    struct metaserver *m;
+    struct leasing_change change;
+    uint16_t code;
+    struct bytes body;
+    meta_command_fn *done;
+    void *arg;
+};
+
+static void end_command(struct command *take_c, int status)
+{
+    struct metaserver *m = take_c->m;
+    list_remove(&take_c->node);
+    leasing_end(m, &take_c->change);
+    if (take_c->done)
+        take_c->done(m, take_c->arg, status);
+    bytes_release(&take_c->body);
+    free(take_c);
+}
+
+static void on_command(void *arg, int status, uint64_t index)
+{
+    struct command *c = arg;
+    struct slice body;
+    uint16_t code;
+    if (status == 0)
+        status = meta_find_result(c->m, index, &code, &body);
+    end_command(c, status);
+}
+
+static void propose_command(struct leasing_change *change)
+{
+    struct command *c = CONTAINER_OF(change, struct command, change);
+    list_remove(&c->node);
+    meta_propose(c->m, (struct fs_command){.code = c->code, .body = bytes_slice(&c->body)},
+                 on_command, c);
+}
+
+void changes_propose(struct metaserver *m, struct wire_message message, meta_command_fn *done,
+                     void *arg)
+{
+    struct command *c = xcalloc(1, sizeof *c);
+    *c = (struct command){.m = m, .code = message.code, .done = done, .arg = arg};
+    message_encode(&c->body, message);
+    CHECK(is_within_level(m, fs_command_level(c->code, bytes_slice(&c->body))));
+    c->change.propose = propose_command;
+    list_init(&c->node);
+    if (m->sessions)
+        list_append(&m->sessions->commands, &c->node);
+    leasing_begin(m, &c->change, NULL, c->code, bytes_slice(&c->body));
+}
+
+/* ---- the end of a term ---- */
+
+void changes_stop(struct metaserver *m, struct sessions *ended)
+{
+    LIST_EACH_OF(struct pending, p, &ended->proposals, node) {
+        if (p->is_proposed)
+            list_remove(&p->node); /* Raft ends it, after the list is freed */
+        else
+            meta_refuse(m, give_up(p));
+    }
+    while (!list_empty(&ended->commands))
+        end_command(CONTAINER_OF(ended->commands.next, struct command, node), -ERR_NOT_LEADER);
+}

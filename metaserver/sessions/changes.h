@@ -1,0 +1,40 @@
+/* The way of each change through the leader: it waits for its turn and for the recall of leases, is
+ * checked once more, goes into the log, and gets its reply. Runs on the loop. Only changes_propose
+ * may be called while this node is no ready leader. */
+#ifndef CAIRN_METASERVER_SESSIONS_CHANGES_H
+#define CAIRN_METASERVER_SESSIONS_CHANGES_H
+
+#include "metaserver/node/metaserver.h"
+
+/* Recalls conflicting leases, proposes the request, and replies when its entry is applied. If space
+ * is lacking (space_refusal), refuses it as changes_refuse does. */
+void changes_on_request(struct metaserver *m, struct rpc_request *take_request);
+/* The same, with the steps of one kind of request. Each may be NULL; the struct must stay valid. */
+struct change_steps {
+    /* The last check, after the recalls. If it pins a file, it sets *ret_pinned to that inode,
+     * which is unpinned when the request ends. */
+    int (*check)(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
+                 struct err_text *why);
+    /* The change has succeeded in the term in which it came, and `reply` is about to leave. */
+    void (*applied)(struct metaserver *m, struct rpc_request *request, struct slice reply);
+    bool is_batch; /* of write-behind: it may take several log entries */
+};
+void changes_submit(struct metaserver *m, struct rpc_request *take_request,
+                    const struct change_steps *steps);
+/* Refuses a change with `status`. But a resent change that has already taken effect gets its first
+ * reply (R22), and -ERR_BUSY while the leader cannot tell. */
+void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int status,
+                    const char *detail);
+/* Proposes a command of the leader itself. `done` gets its result, and may be NULL. -ERR_CLOSED:
+ * the term has ended, and the next leader may still commit the command. */
+typedef void meta_command_fn(struct metaserver *m, void *arg, int status);
+void changes_propose(struct metaserver *m, struct wire_message message, meta_command_fn *done,
+                     void *arg);
+/* True if a proposed unlink or rename may remove the inode's last name. */
+bool changes_may_remove(const struct metaserver *m, uint64_t inode);
+/* True if a request with this code waits for recalls, or for its entry to be applied. */
+bool changes_is_pending(const struct metaserver *m, uint16_t code);
+/* True if a write-behind batch (meta_many) of the session is proposed, and not applied yet. */
+bool changes_has_batch(const struct metaserver *m, uint64_t session);
+
+#endif

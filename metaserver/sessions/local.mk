@@ -1,0 +1,26 @@
+# metaserver/sessions: the leader's side of its clients.
+noinst_LIBRARIES += %D%/libsessions.a
+%C%_libsessions_a_SOURCES = \
+    %D%/answers.c \
+    %D%/answers.h \
+    %D%/changes.c \
+    %D%/changes.h \
+    %D%/delegs.c \
+    %D%/delegs.h \
+    %D%/leasing.c \
+    %D%/leasing.h \
+    %D%/locks.c \
+    %D%/locks.h \
+    %D%/pausing.c \
+    %D%/pausing.h \
+    %D%/private_inodes.c \
+    %D%/private_inodes.h \
+    %D%/quotas.c \
+    %D%/quotas.h \
+    %D%/session_figures.c \
+    %D%/session_figures.h \
+    %D%/session_files.c \
+    %D%/sessions.c \
+    %D%/sessions.h \
+    %D%/state.h \
+    %D%/term.c

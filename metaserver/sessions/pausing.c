@@ -1,0 +1,224 @@
+/* Drives a pause (pausing.h): announces its phases, passes over sleeping mounts, and names the
+ * clients that are in the way. */
+#include "metaserver/sessions/pausing.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/escape.h"
+#include "common/base/log.h"
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/state.h"
+
+#include "common/base/banned.h"
+
+enum {
+    NAMED_MAX = 3, /* clients in one error text */
+    NAME_SIZE = 120,
+    STAKE_READS_MAX = 1000000, /* rows for one pause: a third of a second. Then it is aborted */
+};
+
+/* Level 0: it has not sent a keep-alive yet. */
+static bool is_too_old(const struct metaserver *m, uint64_t session)
+{
+    struct rec_session_info info = {.session = session};
+    sessions_describe(m, &info);
+    return info.level_max != 0 && info.level_max < m->sessions->pausing.command->level;
+}
+
+bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask)
+{
+    struct pause *p = &m->sessions->pausing.pause;
+    if (p->phase != PAUSE_NONE && is_too_old(m, ask->session))
+        return false;
+    return pause_hear(p, ask->session, (struct pause_word){ask->pause, ask->vote});
+}
+
+static void announce(struct metaserver *m)
+{
+    size_t cursor = 0;
+    for (uint64_t session; (session = pause_each(&m->sessions->pausing.pause, &cursor)) != 0;)
+        sessions_answer(m, session);
+}
+
+static void append_name(struct metaserver *m, uint64_t session, struct bytes *names)
+{
+    struct fs_session row = {.name = ""};
+    char name[NAME_SIZE], safe[NAME_SIZE];
+    (void)fs_next_session(meta_view(m), session - 1, &row);
+    (void)snprintf(name, sizeof name, "%s%.40s%s%.40s", names->size ? ", " : "", row.name,
+                   row.mount[0] ? ":" : "", row.mount);
+    (void)escape_text(slice_str(name), safe, sizeof safe); /* any client chooses its name */
+    bytes_append(names, safe, strlen(safe));
+}
+
+/* Names the participants that are too old to vote, or else those that have not voted. Returns 0 if
+ * there is none. */
+static int name_obstacles(struct metaserver *m, bool of_old, struct err_text *why)
+{
+    const struct pause *p = &m->sessions->pausing.pause;
+    struct bytes names = {0};
+    char more[32] = "";
+    unsigned count = 0;
+    size_t cursor = 0;
+    int status = 0;
+    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;)
+        if ((of_old ? is_too_old(m, s) : !pause_has_voted(p, s)) && count++ < NAMED_MAX)
+            append_name(m, s, &names);
+    if (count > NAMED_MAX)
+        (void)snprintf(more, sizeof more, " and %u more", count - NAMED_MAX);
+    if (count > 0)
+        status = err_set(of_old ? ERR_REFUSED : ERR_LOCKED, why, "%s%s: %.*s%s",
+                         of_old ? "upgrade or unmount the clients that are too old for "
+                         : p->phase == PAUSE_PREPARE ? "not written out in time"
+                                                     : "no answer from",
+                         of_old ? m->sessions->pausing.command->subject : "", (int)names.size,
+                         (const char *)names.data, more);
+    bytes_release(&names);
+    return status;
+}
+
+static void reply(struct rpc_request *take_request, int status, const char *why)
+{
+    if (status == 0)
+        rpc_answer(take_request, MESSAGE(done_r));
+    else
+        rpc_reply_error(take_request, status, why, NULL);
+}
+
+static void end(struct metaserver *m, int status, const char *why)
+{
+    struct pausing *p = &m->sessions->pausing;
+    bool was_paused = p->pause.phase != PAUSE_NONE;
+    reply(p->request, status, why);
+    p->request = NULL;
+    pause_end(&p->pause);
+    if (!was_paused)
+        return;
+    if (status != 0)
+        log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
+    announce(m);
+}
+
+/* Q1: with -ERR_CLOSED the next leader may still commit the entry. This term is ending, and the
+ * participants stay blocked until that leader replies. */
+static void on_applied(struct metaserver *m, void *term, int status)
+{
+    bool is_open = status == -ERR_CLOSED || status == -ERR_CANCELLED;
+    if (m->sessions && m->leader_term == (uintptr_t)term && !is_open)
+        end(m, status, "");
+}
+
+void pausing_commit(struct metaserver *m, struct wire_message entry)
+{
+    changes_propose(m, entry, on_applied, (void *)(uintptr_t)m->leader_term);
+}
+
+/* ---- sleeping mounts (Q11) ---- */
+
+struct stake_search {
+    struct metaserver *m;
+    uint64_t dir, reads;
+};
+
+static bool is_at_stake(void *arg, uint64_t inode)
+{
+    struct stake_search *s = arg;
+    return s->reads >= STAKE_READS_MAX ||
+           fs_counts_below(meta_view(s->m), inode, s->dir, &s->reads);
+}
+
+/* A queued change needs a private directory or file that the leader has. The session's numbers may
+ * be in use in each export. */
+static bool has_private_stake(struct stake_search *s, uint64_t session)
+{
+    const struct private_block *p = sessions_private(s->m, session);
+    uint64_t first = p->from != 0 ? p->from : p->block << NUMBERS_SHIFT;
+    for (uint64_t at = first; p->block != 0 && (at = fs_next_inode(meta_view(s->m), at)) != 0;) {
+        uint64_t export_id = export_of(at);
+        if (number_of_inode(at) < first)
+            at = export_id << EXPORT_SHIFT | first;
+        else if (block_of_inode(at) != p->block)
+            at = export_id == UINT16_MAX ? UINT64_MAX : (export_id + 1) << EXPORT_SHIFT;
+        else if (is_at_stake(s, at++))
+            return true;
+    }
+    return false;
+}
+
+/* Whether the mount may have acknowledged growth that the pause must count: below the directory, or
+ * from credit, which the pause makes void. */
+static bool has_stake(struct stake_search *s, uint64_t session)
+{
+    return fs_has_credit(meta_view(s->m), session) || has_private_stake(s, session) ||
+           deleg_table_any_written(s->m->sessions->deleg_table, session, is_at_stake, s);
+}
+
+/* With a new lease number, a mount gets no delegation before a keep-alive has told it of the pause
+ * or of its epoch. True if no vote is missing now. */
+static bool excuse_sleepers(struct metaserver *m)
+{
+    struct pause *p = &m->sessions->pausing.pause;
+    size_t cursor = 0;
+    struct stake_search search = {.m = m, .dir = m->sessions->pausing.dir};
+    for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
+        if (pause_has_voted(p, s) || is_too_old(m, s) || !sessions_is_asleep(m, s) ||
+            has_stake(&search, s))
+            continue;
+        leases_renumber(m->sessions->leases, s);
+        pause_excuse(p, s);
+    }
+    return p->missing == 0;
+}
+
+/* ---- the driver ---- */
+
+void pausing_go_on(struct metaserver *m)
+{
+    struct err_text why = {""};
+    struct pausing *p = &m->sessions->pausing;
+    for (enum pause_duty duty; (duty = pause_next(&p->pause, loop_now_ms())) != PAUSE_WAIT;) {
+        if (duty == PAUSE_ANNOUNCE) {
+            announce(m);
+        } else if (duty == PAUSE_COMMIT) {
+            p->command->propose(m, p->request, true);
+        } else if (!excuse_sleepers(m)) {
+            int status = name_obstacles(m, true, &why);
+            end(m, status ? status : name_obstacles(m, false, &why), why.text);
+        }
+    }
+}
+
+void pausing_run(struct metaserver *m, struct rpc_request *take_request,
+                 const struct paused_command *command)
+{
+    struct pausing *p = &m->sessions->pausing;
+    struct err_text why = {""};
+    if (p->request) {
+        int busy =
+            err_set(ERR_BUSY, &why, "another change of %s is under way", p->command->subject);
+        reply(take_request, busy, why.text);
+        return;
+    }
+    p->request = take_request;
+    p->command = command;
+    int status = command->check(m, take_request, &p->dir, &why);
+    int refusal = status == -ERR_BUSY ? name_obstacles(m, true, &why) : status;
+    if (refusal != 0) {
+        end(m, refusal, why.text);
+    } else if (status == 0) {
+        command->propose(m, take_request, false);
+    } else {
+        pause_begin(&p->pause, loop_now_ms());
+        announce(m);
+        sessions_go_on(m);
+    }
+}
+
+void pausing_stop(struct metaserver *m, struct sessions *ended)
+{
+    if (ended->pausing.request)
+        meta_refuse(m, ended->pausing.request);
+    pause_release(&ended->pausing.pause);
+}

@@ -1,0 +1,133 @@
+/* Quotas at the leader (quotas.h). The state machine counts and refuses; this file does what needs
+ * the clients. */
+#include "metaserver/sessions/quotas.h"
+
+#include <sys/stat.h>
+
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/pausing.h"
+#include "metaserver/sessions/state.h"
+
+#include "common/base/banned.h"
+
+/* ---- credit ---- */
+
+void quotas_applied(struct metaserver *m, const struct fs_result *result)
+{
+    if (result->quota_epoch != 0)
+        m->sessions->quota_epoch = result->quota_epoch;
+    if (result->held_quota != 0) {
+        (void)map_put(&m->sessions->held_quotas, result->held_quota, m);
+        sessions_go_on(m);
+    }
+}
+
+/* A recall may be lost. The call that lacks the credit is repeated, and recalls it again. */
+void quotas_go_on(struct metaserver *m)
+{
+    MAP_EACH(e, &m->sessions->held_quotas) {
+        for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), e->key, s)) != 0;) {
+            struct session_state *holder = session_find(m, s);
+            if (holder)
+                holder->is_credit_wanted = true;
+            sessions_answer(m, s);
+        }
+        (void)map_remove(&m->sessions->held_quotas, e->key);
+    }
+}
+
+/* ---- quota set ---- */
+
+static struct msg_quota_change change_of(const struct metaserver *m,
+                                         const struct rpc_request *request, bool is_paused)
+{
+    struct msg_quota_set ask = {.dir = 0};
+    (void)decode_quota_set(request->body, &ask);
+    return (struct msg_quota_change){.dir = ask.dir,
+                                     .bytes = ask.bytes,
+                                     .files = ask.files,
+                                     .path = ask.path,
+                                     .is_paused = is_paused,
+                                     .session_last = m->sessions->newest};
+}
+
+static void propose(struct metaserver *m, const struct rpc_request *request, bool is_paused)
+{
+    struct msg_quota_change change = change_of(m, request, is_paused);
+    pausing_commit(m, MESSAGE_OF(quota_change, &change));
+}
+
+/* -ERR_BUSY: the change needs a pause. */
+static int check(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_dir,
+                 struct err_text *why)
+{
+    struct msg_quota_set ask;
+    struct fs_result result;
+    struct bytes body = {0};
+    int status = decode_quota_set(request->body, &ask);
+    if (status != 0)
+        return status;
+    if (!fs_has_sums(meta_view(m)))
+        return err_set(ERR_REFUSED, why,
+                       "the cluster has no sums yet; it counts its files in the background after: "
+                       "cairn upgrade finish");
+    struct msg_quota_change change = change_of(m, request, false);
+    encode_quota_change(&body, &change);
+    (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);
+    bytes_release(&body);
+    if (result.status == -ERR_RANGE)
+        return err_set(ERR_REFUSED, why, "a cluster has at most %d quotas", FS_QUOTAS_MAX);
+    *ret_dir = ask.dir;
+    return result.status;
+}
+
+void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct paused_command command = {"quotas", LEVEL_SUMS, check, propose};
+    pausing_run(m, take_request, &command);
+}
+
+/* ---- restores ---- */
+
+/* Q7: a file without a name grows without credit. So its writer must commit before the restore is
+ * checked, and learns of the quota with its next delegation. */
+static int pin_for_restore(struct metaserver *m, const struct rpc_request *request,
+                           uint64_t *ret_pinned, struct err_text *why)
+{
+    (void)why;
+    struct msg_trash_restore ask;
+    struct wire_attr attr;
+    if (decode_trash_restore(request->body, &ask) != 0 ||
+        fs_quota_of(meta_view(m), ask.parent) == 0 ||
+        fs_get_attr(meta_view(m), ask.inode, &attr) != 0 || !S_ISREG(attr.mode) || attr.nlink != 0)
+        return 0;
+    int status = delegs_pin(m, ask.inode);
+    *ret_pinned = status == 0 ? ask.inode : 0;
+    return status != 0 && deleg_table_has_writer(m->sessions->deleg_table, ask.inode)
+               ? -ERR_QUOTA_HELD
+               : status;
+}
+
+void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = pin_for_restore};
+    changes_submit(m, take_request, &steps);
+}
+
+/* ---- clients of level 1 (Q8) ---- */
+
+static bool has_no_quota(void *m, uint64_t *inode)
+{
+    return fs_quota_of(meta_view(m), *inode) == 0;
+}
+
+/* No quota appears while such a client has a session, so no admitted request meets one later. */
+int quotas_check_old_client(struct metaserver *m, const struct rpc_request *request,
+                            struct err_text *why)
+{
+    if (m->sessions->quota_epoch == 0 ||
+        msg_each_inode(request->code, request->body, has_no_quota, m, NULL) != -ERR_REFUSED)
+        return 0;
+    return err_set(ERR_READ_ONLY, why, "this client is too old to write below a quota; upgrade it");
+}

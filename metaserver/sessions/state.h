@@ -1,0 +1,150 @@
+/* The leader's state of one term, and what the files of this room share. No other room includes
+ * this. Loop thread. */
+#ifndef CAIRN_METASERVER_SESSIONS_STATE_H
+#define CAIRN_METASERVER_SESSIONS_STATE_H
+
+#include "metaserver/leases/deleg_table.h"
+#include "metaserver/leases/leases.h"
+#include "metaserver/sessions/pausing.h"
+#include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/session_figures.h"
+#include "metaserver/sessions/sessions.h"
+
+struct session_state {
+    uint64_t id;
+    struct uuid owner;
+    uint8_t rights;
+    uint64_t root, heard_ms;
+    uint64_t bytes_written, moved_ms; /* as last reported, and when that number changed */
+    uint64_t blocked_ms;              /* when the leader last had no room for its commits */
+    uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
+    uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
+    bool keeps;                       /* a mount: it gets metadata leases and delegations */
+    bool reclaimed;                   /* it has listed its open files to this leader */
+    bool reconcile;                   /* orphans that it does not have open are to be released */
+    bool expiring;
+    bool is_credit_wanted;        /* its next keep-alive reply recalls its credit */
+    bool may_hold;                /* it may still hold delegations of the last leader */
+    uint64_t said;                /* the lease number of its delegations */
+    struct uuid key;              /* mark of the client's newest key */
+    struct rpc_request *alive;    /* its keep-alive, to be answered with the next recall; or NULL */
+    struct program_info program;  /* of its last keep-alive */
+    char address[SOCK_TEXT_SIZE]; /* the same */
+    uint32_t files_allowed;       /* below this count, skip the check of the client's limit */
+    struct private_block privates;
+    struct session_figures figures;
+};
+
+/* Exists while this node is a ready leader. sessions_check verifies these invariants:
+ *   - `privates` has exactly the blocks of the live sessions. A session's `from` is 0 or in its
+ * block.
+ *   - The participants of the pause are exactly the live sessions that may write.
+ *   - A pause runs only for a request.
+ *   - Only a mount that has not listed its open files may hold delegations of the last leader.
+ *   - Those of the table of delegations (deleg_table_check). */
+struct sessions {
+    struct map by_id; /* -> struct session_state */
+    uint64_t newest;  /* the highest id that it has had */
+    struct wire_load client_load;
+    struct loop_defer resume; /* see sessions_go_on */
+
+    /* changes.c, leasing.c */
+    struct list proposals; /* requests that wait for recalls, or for their entry */
+    struct list commands;  /* the leader's commands that wait for recalls */
+    struct leases *leases;
+
+    /* delegs.c */
+    struct deleg_table *deleg_table;
+    struct list waiting_claims, expired;
+    struct map pins;  /* inode -> struct pin */
+    bool awaits_sure; /* grants wait for a Raft read */
+
+    /* private_inodes.c */
+    struct map privates; /* block of inode numbers -> session, as a pointer */
+    struct list private_waiters;
+    uint64_t private_ends; /* counts releases of private inodes, and ends of their blocks */
+
+    struct list lock_waits; /* locks.c */
+    struct pausing pausing;
+
+    /* quotas.c */
+    uint64_t quota_epoch;   /* of the last applied entry, also if its batch is taken back */
+    struct map held_quotas; /* those whose credit is to be recalled */
+};
+
+/* Resumes waiting work at the end of this loop iteration. Call it after any event that may end a
+ * wait. Does nothing after the term. */
+void sessions_go_on(struct metaserver *m);
+/* The parts of sessions_stop. m->sessions is NULL already, so the callbacks that they run find no
+ * half-freed state. */
+void private_stop(struct metaserver *m, struct sessions *ended);
+void delegs_stop(struct metaserver *m, struct sessions *ended);
+void pausing_stop(struct metaserver *m, struct sessions *ended);
+void locks_stop(struct metaserver *m, struct sessions *ended);
+void changes_stop(struct metaserver *m, struct sessions *ended);
+
+/* NULL: there is none, or the term has ended. */
+static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)
+{
+    return m->sessions ? map_get(&m->sessions->by_id, id) : NULL;
+}
+
+/* For the callback of a command, which may outlive the session. */
+static inline void *session_as_arg(uint64_t session)
+{
+    return (void *)(uintptr_t)session;
+}
+
+/* ---- sessions.c, session_files.c ---- */
+
+/* Adds a session. `reclaimed`: it has begun in this term, and so holds nothing. */
+void session_add(struct metaserver *m, const struct fs_session *row, bool reclaimed);
+/* Removes a session. `is_lost`: its client has not closed it, and may have writes in flight. */
+void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost);
+/* Replies now to the session's held keep-alive, if there is one. */
+void sessions_answer(struct metaserver *m, uint64_t session);
+/* The session has closed a file. The next tick releases the orphans that it no longer has open. */
+void sessions_closed(struct metaserver *m, uint64_t session);
+/* Appends the sessions other than `except` that may have the inode open: u64 each, at most
+ * FS_HOLDERS_MAX. */
+void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out);
+/* An inode has become an orphan. The next tick releases the holds of sessions that turn out not to
+ * have it open. */
+void sessions_orphaned(struct metaserver *m);
+/* Call it when the session has the file open. Proposes a hold, and returns true, if the file needs
+ * one (fs_lacks_hold). Without it, a purge of the trash would free the open file (T7). */
+bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode);
+bool sessions_exists(const struct metaserver *m, uint64_t session);
+/* False if the inode is outside the session's export. */
+bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t inode);
+/* The session's private inodes; NULL if there is no such session. */
+struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
+/* Another client waits for a lock or for private inodes of this session. Expires the session if it
+ * is silent, or stuck (deleg_table_is_stuck) since the recall at `since_ms`. With `since_ms` 0,
+ * only silence counts. */
+void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
+/* True until a mount has returned the delegations of the last leader. */
+bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
+/* True of a mount that has been silent for longer than its leases last, and whose delegations this
+ * leader knows. */
+bool sessions_is_asleep(const struct metaserver *m, uint64_t session);
+/* The operator has removed a client. Ends all its sessions as lost. */
+void sessions_client_ended(struct metaserver *m, const struct uuid *client);
+/* True if the session has echoed its lease number on this connection, and holds no delegation under
+ * an older one. */
+bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection);
+/* -ERR_BUSY if the file is new to the session, and sessions_may_open_more is false. */
+int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
+                        struct err_text *why);
+/* True if the session takes no delegations. */
+bool sessions_is_tool(const struct metaserver *m, uint64_t session);
+/* Proposes its end. */
+void session_expire(struct metaserver *m, struct session_state *s);
+
+/* Takes the open files that a keep-alive lists. `said`: its lease number. */
+void session_take_set(struct metaserver *m, struct session_state *s,
+                      const struct msg_session_alive *ask, uint64_t said);
+/* Proposes to release the orphans that it holds and does not have open. */
+void session_release_unheld(struct metaserver *m, struct session_state *s);
+
+#endif
