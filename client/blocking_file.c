@@ -16,11 +16,10 @@ struct file_args {
     const struct client_caller *who;
     uint64_t inode, offset;
     struct slice name;
-    uint32_t mode, flags;
+    uint32_t flags;
     uint16_t code;
     struct client_handle *handle;
-    struct buf *block;
-    size_t at, size;
+    size_t size;
     uint8_t *data;
     struct bytes *out;
     struct err_text *why;
@@ -30,12 +29,6 @@ struct file_args {
     unsigned count;
     bool end;
 };
-
-static void on_done(void *arg, int status)
-{
-    struct file_args *a = arg;
-    blocking_done(a->call, status);
-}
 
 /* ---- links, directories ---- */
 
@@ -132,24 +125,6 @@ int blocking_open(struct blocking_client *b, const struct client_caller *who, ui
     return status;
 }
 
-static void start_create(struct blocking_call *call, struct client *c, void *arg)
-{
-    struct file_args *a = arg;
-    a->call = call;
-    client_create_file(c, a->who, a->inode, a->name, a->mode, a->flags, on_opened, a);
-}
-
-int blocking_create_file(struct blocking_client *b, const struct client_caller *who,
-                         uint64_t parent, struct slice name, uint32_t mode, uint32_t flags,
-                         struct client_opened *ret_opened)
-{
-    struct file_args a = {.who = who, .inode = parent, .name = name, .mode = mode, .flags = flags};
-    int status = blocking_run(b, start_create, &a);
-    if (status == 0)
-        *ret_opened = a.opened;
-    return status;
-}
-
 static void start_release(struct blocking_call *call, struct client *c, void *arg)
 {
     (void)c;
@@ -193,22 +168,6 @@ int blocking_read(struct blocking_client *b, struct client_handle *h, uint64_t o
     if (status == 0)
         *ret_size = a.size;
     return status;
-}
-
-static void start_write(struct blocking_call *call, struct client *c, void *arg)
-{
-    (void)c;
-    struct file_args *a = arg;
-    a->call = call;
-    client_write(a->handle, a->offset, a->block, a->at, a->size, on_done, a);
-}
-
-int blocking_write(struct blocking_client *b, struct client_handle *h, uint64_t offset,
-                   struct buf *take_block, size_t at, size_t size)
-{
-    struct file_args a = {
-        .handle = h, .offset = offset, .block = take_block, .at = at, .size = size};
-    return blocking_run(b, start_write, &a);
 }
 
 /* ---- copies ---- */

@@ -11,12 +11,7 @@ enum attr_kind {
     KIND_LOOKUP,
     KIND_GETATTR,
     KIND_SETATTR,
-    KIND_MKNOD,
     KIND_MKDIR,
-    KIND_SYMLINK,
-    KIND_LINK,
-    KIND_UNLINK,
-    KIND_RMDIR,
     KIND_RENAME,
 };
 
@@ -25,8 +20,8 @@ struct attr_args {
     enum attr_kind kind;
     const struct client_caller *who;
     uint64_t inode, parent, new_parent;
-    struct slice name, new_name; /* new_name: also the target of a symbolic link */
-    uint32_t mode, rdev, flags;
+    struct slice name, new_name;
+    uint32_t mode, flags;
     struct client_handle *handle;
     const struct client_setattr *set;
     struct wire_attr *ret_attr;
@@ -55,23 +50,8 @@ static void start_attr(struct blocking_call *call, struct client *c, void *arg)
     case KIND_SETATTR:
         client_setattr(c, a->who, a->inode, a->handle, a->set, on_attr, a);
         return;
-    case KIND_MKNOD:
-        client_mknod(c, a->who, a->parent, a->name, a->mode, a->rdev, on_attr, a);
-        return;
     case KIND_MKDIR:
         client_mkdir(c, a->who, a->parent, a->name, a->mode, on_attr, a);
-        return;
-    case KIND_SYMLINK:
-        client_symlink(c, a->who, a->parent, a->name, a->new_name, on_attr, a);
-        return;
-    case KIND_LINK:
-        client_link(c, a->who, a->inode, a->parent, a->name, on_attr, a);
-        return;
-    case KIND_UNLINK:
-        client_unlink(c, a->who, a->parent, a->name, on_attr, a);
-        return;
-    case KIND_RMDIR:
-        client_rmdir(c, a->who, a->parent, a->name, on_attr, a);
         return;
     case KIND_RENAME:
         client_rename(c, a->who, a->parent, a->name, a->new_parent, a->new_name, a->flags, on_attr,
@@ -132,18 +112,6 @@ int blocking_setattr(struct blocking_client *b, const struct client_caller *who,
                                           .ret_attr = ret_attr});
 }
 
-int blocking_mknod(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                   struct slice name, uint32_t mode, uint32_t rdev, struct wire_attr *ret_attr)
-{
-    return run_attr(b, (struct attr_args){.kind = KIND_MKNOD,
-                                          .who = who,
-                                          .parent = parent,
-                                          .name = name,
-                                          .mode = mode,
-                                          .rdev = rdev,
-                                          .ret_attr = ret_attr});
-}
-
 int blocking_mkdir(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                    struct slice name, uint32_t mode, struct wire_attr *ret_attr)
 {
@@ -153,46 +121,6 @@ int blocking_mkdir(struct blocking_client *b, const struct client_caller *who, u
                                           .name = name,
                                           .mode = mode,
                                           .ret_attr = ret_attr});
-}
-
-int blocking_symlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                     struct slice name, struct slice link_target, struct wire_attr *ret_attr)
-{
-    return run_attr(b, (struct attr_args){.kind = KIND_SYMLINK,
-                                          .who = who,
-                                          .parent = parent,
-                                          .name = name,
-                                          .new_name = link_target,
-                                          .ret_attr = ret_attr});
-}
-
-int blocking_link(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                  uint64_t parent, struct slice name, struct wire_attr *ret_attr)
-{
-    return run_attr(b, (struct attr_args){.kind = KIND_LINK,
-                                          .who = who,
-                                          .inode = inode,
-                                          .parent = parent,
-                                          .name = name,
-                                          .ret_attr = ret_attr});
-}
-
-int blocking_unlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                    struct slice name, struct wire_attr *ret_attr)
-{
-    return run_attr(
-        b,
-        (struct attr_args){
-            .kind = KIND_UNLINK, .who = who, .parent = parent, .name = name, .ret_attr = ret_attr});
-}
-
-int blocking_rmdir(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                   struct slice name, struct wire_attr *ret_attr)
-{
-    return run_attr(
-        b,
-        (struct attr_args){
-            .kind = KIND_RMDIR, .who = who, .parent = parent, .name = name, .ret_attr = ret_attr});
 }
 
 int blocking_rename(struct blocking_client *b, const struct client_caller *who, uint64_t parent,

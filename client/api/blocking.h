@@ -39,18 +39,8 @@ int blocking_getattr(struct blocking_client *b, const struct client_caller *who,
 int blocking_setattr(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
                      struct client_handle *handle, const struct client_setattr *set,
                      struct wire_attr *ret_attr);
-int blocking_mknod(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                   struct slice name, uint32_t mode, uint32_t rdev, struct wire_attr *ret_attr);
 int blocking_mkdir(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                    struct slice name, uint32_t mode, struct wire_attr *ret_attr);
-int blocking_symlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                     struct slice name, struct slice link_target, struct wire_attr *ret_attr);
-int blocking_link(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
-                  uint64_t parent, struct slice name, struct wire_attr *ret_attr);
-int blocking_unlink(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                    struct slice name, struct wire_attr *ret_attr);
-int blocking_rmdir(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
-                   struct slice name, struct wire_attr *ret_attr);
 int blocking_rename(struct blocking_client *b, const struct client_caller *who, uint64_t parent,
                     struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
                     struct wire_attr *ret_attr);
@@ -66,20 +56,14 @@ int blocking_readdir(struct blocking_client *b, const struct client_caller *who,
                      uint64_t *cursor, blocking_dirent_fn *each, void *arg, bool *ret_end);
 
 /* ---- files ---- */
-/* The caller owns `ret_opened->handle` until blocking_release, also after blocking_create_file. */
+/* The caller owns `ret_opened->handle` until blocking_release. */
 int blocking_open(struct blocking_client *b, const struct client_caller *who, uint64_t inode,
                   uint32_t flags, struct client_opened *ret_opened);
-int blocking_create_file(struct blocking_client *b, const struct client_caller *who,
-                         uint64_t parent, struct slice name, uint32_t mode, uint32_t flags,
-                         struct client_opened *ret_opened);
 int blocking_release(struct blocking_client *b, struct client_handle *h);
 /* Reads up to CLIENT_IO_MAX bytes into `data`. `*ret_size` is less than `size` only at the end of
  * the file. */
 int blocking_read(struct blocking_client *b, struct client_handle *h, uint64_t offset, void *data,
                   size_t size, size_t *ret_size);
-/* Like client_write. Takes the caller's reference of the block. */
-int blocking_write(struct blocking_client *b, struct client_handle *h, uint64_t offset,
-                   struct buf *take_block, size_t at, size_t size);
 
 /* Like client_set_copies. */
 int blocking_set_copies(struct blocking_client *b, const struct client_caller *who, uint64_t inode,

@@ -10,7 +10,7 @@ check_LIBRARIES += %D%/libhistory.a
 HISTORY_LIBS = %D%/libhistory.a $(JANSSON_LIBS)
 
 check_PROGRAMS += %D%/history-run %D%/history-check
-%C%_history_run_SOURCES = %D%/run.c
+%C%_history_run_SOURCES = %D%/run.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h
 %C%_history_run_LDADD = $(HISTORY_LIBS) $(CLIENT_LIBS)
 %C%_history_check_SOURCES = %D%/check.c
 %C%_history_check_LDADD = $(HISTORY_LIBS) $(BASE_LIBS)

@@ -23,6 +23,7 @@
 #include "common/base/prng.h"
 #include "client/api/blocking.h"
 #include "tests/history/history.h"
+#include "tests/lib/blocking_calls.h"
 
 enum { CLIENTS_MAX = 64 };
 

@@ -7,13 +7,13 @@ check_PROGRAMS += %D%/meta/kill-at.so %D%/meta/names-client %D%/meta/small-log
 %C%_meta_kill_at_so_CFLAGS = $(CAIRN_CFLAGS) -fPIC
 %C%_meta_kill_at_so_LDFLAGS = -shared
 %C%_meta_kill_at_so_LDADD = -ldl
-%C%_meta_names_client_SOURCES = %D%/meta/names_client.c
+%C%_meta_names_client_SOURCES = %D%/meta/names_client.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h
 %C%_meta_names_client_LDADD = $(CLIENT_LIBS)
 %C%_meta_small_log_SOURCES = %D%/meta/small_log.c
 %C%_meta_small_log_LDADD = common/net/libnet.a $(METASTORE_LIBS)
 # Of t0019: a client that checks each reply.
 check_PROGRAMS += %D%/meta/names-check
-%C%_meta_names_check_SOURCES = %D%/meta/names_check.c
+%C%_meta_names_check_SOURCES = %D%/meta/names_check.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h
 %C%_meta_names_check_LDADD = $(CLIENT_LIBS)
 # Of t0045: each kind of message with each kind of key.
 check_PROGRAMS += %D%/security/who-may

@@ -18,6 +18,7 @@
 #include "common/base/check.h"
 #include "common/base/prng.h"
 #include "client/api/blocking.h"
+#include "tests/lib/blocking_calls.h"
 
 enum { NAMES_MAX = 1 << 16, LINE_SIZE = 256, REPORT_MS = 100, PAUSE_NS = 2000000 };
 

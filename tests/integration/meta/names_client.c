@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "client/api/blocking.h"
 #include "common/wire/codec.h"
+#include "tests/lib/blocking_calls.h"
 
 enum { PATH_SIZE = 4096, LINE_SIZE = 16384, LISTED_MAX = 10000 };
 

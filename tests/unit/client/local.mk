@@ -10,7 +10,7 @@ check_PROGRAMS += %D%/test-client
     %D%/test_meta.c \
     %D%/test_op.c \
     %D%/test_write_behind.c \
-    %D%/test_session.c \
+    %D%/test_session.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h \
     %D%/test_deleg.c
 %C%_test_client_LDADD = $(TEST_LIBS) $(CLIENT_LIBS)
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/api/blocking.h"
+#include "tests/lib/blocking_calls.h"
 #include "tests/unit/client/fixture.h"
 #include "client/core/clock.h"
 #include "client/core/table.h"
