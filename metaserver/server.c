@@ -1,5 +1,7 @@
 /* Begins and ends a term as leader, founds a new cluster, and logs events of connections. */
 #include "common/base/log.h"
+
+#include <stdio.h>
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
 #include "metaserver/chunkservers/targets.h"
@@ -42,6 +44,27 @@ static void initialize(struct metaserver *m)
     changes_propose(m, MESSAGE_OF(cluster_init, &init), on_init, NULL);
 }
 
+/* The option gives the policy its first value. From then on all leaders use the same one. */
+static void initialize_down_out(struct metaserver *m)
+{
+    char text[32];
+    uint64_t seconds =
+        (m->options.down_out < DOWN_OUT_MAX_MS ? m->options.down_out : DOWN_OUT_MAX_MS) / 1000;
+    bool is_round = seconds % 60 == 0;
+    (void)snprintf(text, sizeof text, "%u%c", (unsigned)(is_round ? seconds / 60 : seconds),
+                   is_round ? 'm' : 's');
+    m->is_init_under_way = true;
+    changes_propose(m, MESSAGE(config_set, .name = slice_str("down_out"), .value = slice_str(text)),
+                    on_init, NULL);
+}
+
+/* Not while an operator's value may be on its way, which the first value would overwrite. */
+static bool lacks_down_out(const struct metaserver *m)
+{
+    return fs_config(m->fs, CONFIG_down_out) == 0 && !changes_is_pending(m, MSG_config_set) &&
+           space_of_cluster(m) != SPACE_NONE;
+}
+
 /* Raft confirms a read only after this term's no-op is applied, and with it all entries of earlier
  * terms (R15). A read of an earlier term has failed when that term ended. */
 static void on_leader_ready(void *arg, int status)
@@ -76,6 +99,8 @@ void meta_leader_tick(struct metaserver *m)
     fs_get_status(m->fs, &counts);
     if (!counts.formed)
         initialize(m);
+    else if (lacks_down_out(m))
+        initialize_down_out(m);
 }
 
 void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t term)

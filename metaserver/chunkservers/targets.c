@@ -282,10 +282,8 @@ static struct plan_options plan_options_of(const struct metaserver *m)
     o.lease_ms = (uint32_t)m->options.lease;
     o.margin_ms = LEASE_MARGIN_MS;
     o.suspect_ms = SUSPECT_MS;
-    uint64_t down_out = fs_config(m->fs, CONFIG_down_out);
-    if (down_out == 0)
-        down_out = m->options.down_out;
-    o.down_out_ms = down_out > UINT32_MAX ? UINT32_MAX : (uint32_t)down_out;
+    if (fs_config(m->fs, CONFIG_down_out) != 0) /* else it is about to get its first value */
+        o.down_out_ms = (uint32_t)fs_config(m->fs, CONFIG_down_out);
     o.receptions_max = (uint32_t)fs_config(m->fs, CONFIG_receptions_max);
     o.sends_max = (uint32_t)fs_config(m->fs, CONFIG_sends_max);
     o.initial_targets = counts.initial_targets;

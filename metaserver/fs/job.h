@@ -80,6 +80,8 @@ const struct job *fs_job_at_odds(const struct fs *fs, struct fs_view *view,
  * can hold. */
 uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total);
 
+enum { DOWN_OUT_MAX_MS = 7 * 86400 * 1000 };
+
 enum config_key {
 #define X(name, kind, since, fallback, min, max, help) CONFIG_##name,
 #include "metaserver/fs/config.tbl"

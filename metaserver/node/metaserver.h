@@ -87,7 +87,7 @@ struct metaserver {
     bool is_leader;
     bool is_stopping;       /* asked to end; hands leadership over first */
     bool is_ready_asked;    /* the read that makes this leader ready is under way */
-    bool is_init_under_way; /* cluster_init is proposed, and not applied yet */
+    bool is_init_under_way; /* a first command is proposed, and not applied yet */
     struct loop_timer stop_timer;
     uint64_t leader_term;
     uint64_t leader_ready_ms; /* when all entries of earlier terms were applied; 0 = not yet */

@@ -37,7 +37,7 @@
     X(cluster, lease, TIME, "3s", 500, 60000,                                                      \
       "how long a chunkserver may serve after its last heartbeat")                                 \
     X(cluster, down_out, TIME, "10m", 1000, UINT64_MAX,                                            \
-      "how long a target may be down before its copies are rebuilt")                               \
+      "first value of the policy down_out; change it with cairn config set")                       \
     X(raft, heartbeat, TIME, "100ms", 10, 10000, "interval of the leader's Raft heartbeats")       \
     X(raft, election, TIME, "500ms", 50, 60000,                                                    \
       "Raft election timeout; randomized up to twice this value")                                  \
