@@ -176,7 +176,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
                                             .seen_ns = c->seen_ns};
     }
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         bool is_up = t->targets[i].state == TARGET_UP;
         r.targets += is_up;
         r.targets_told += is_up && h && h->index_seen >= m->allowlist_index;

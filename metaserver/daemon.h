@@ -33,7 +33,7 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why);
  * refuses. */
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
 /* Prints the clients that the state knows. */
-void meta_tell_clients(struct metaserver *m);
+void meta_print_clients(struct metaserver *m);
 
 /* ---- restore.c, restore_survey.c, restore_chunks.c ---- */
 /* Builds the data directory from the backup that the option `restore` names, and prints a report.

@@ -27,7 +27,7 @@
 static const struct conf_option option_table[] = {METASERVER_OPTIONS(ROW)};
 enum { OPTION_COUNT = sizeof option_table / sizeof option_table[0] };
 enum {
-    STALL_TOLD_MS = 1000,
+    STALL_LOGGED_MS = 1000,
     DESCRIPTORS_KEPT = 256,
     UNHELLOED_MAX = 4096, /* such connections need no key, and each holds TLS buffers */
 };
@@ -108,7 +108,7 @@ static void excuse_silence(struct metaserver *m)
     if (since == 0 || now - since <= META_TICK_COUNTS_MS || !meta_is_ready(m))
         return;
     uint64_t lost_ms = now - since - META_TICK_COUNTS_MS;
-    if (lost_ms >= STALL_TOLD_MS)
+    if (lost_ms >= STALL_LOGGED_MS)
         log_warn("leader.stalled", "for_ms=%llu: no messages were received meanwhile",
                  (unsigned long long)lost_ms);
     sessions_excuse(m, lost_ms);
@@ -437,7 +437,7 @@ int main(int argc, char **argv)
         return code;
     }
     (void)signal(SIGPIPE, SIG_IGN);
-    map_init(&m.heard, random_u64());
+    map_init(&m.target_reports, random_u64());
     m.loop = loop_create();
     tls_keep_in(m.tls, m.loop, m.options.key_file);
     loop_watch_signals(m.loop, on_signal, &m);

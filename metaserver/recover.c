@@ -67,7 +67,7 @@ static struct survey look(const struct metaserver *m)
     return s;
 }
 
-static void tell(const struct metaserver *m, const struct survey *s)
+static void print_report(const struct metaserver *m, const struct survey *s)
 {
     char cluster[UUID_TEXT_SIZE];
     uuid_format(&m->cluster, cluster);
@@ -119,7 +119,7 @@ static int append_config(struct metaserver *m, const struct survey *s, uint64_t 
 }
 
 /* A client that was removed after this state is valid again, so the operator must check (S13). */
-void meta_tell_clients(struct metaserver *m)
+void meta_print_clients(struct metaserver *m)
 {
     struct fs_client c;
     bool is_first = true;
@@ -139,7 +139,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
         return err_set(ERR_REFUSED, why, "%.180s holds no cluster", m->options.data);
     struct survey survey = look(m);
     if (!m->options.yes_i_may_lose_data) {
-        tell(m, &survey);
+        print_report(m, &survey);
         return err_set(
             ERR_REFUSED, why,
             "force_new_cluster makes a cluster of this directory alone. Changes that only the "
@@ -162,6 +162,6 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
         "m%llu is a cluster of its own from entry %llu on. Start it; then add others, with "
         "new numbers and empty directories: cairn meta add\n",
         (unsigned long long)m->options.id, (unsigned long long)index);
-    meta_tell_clients(m);
+    meta_print_clients(m);
     return 0;
 }

@@ -202,7 +202,7 @@ static int begin_log(struct restore *r, struct err_text *why)
     return status == 0 ? 0 : failed(status, "write in", r->staging, why);
 }
 
-static void tell_newer(const struct restore *r)
+static void print_newer(const struct restore *r)
 {
     int64_t before_ns = r->now_ns - 1;
     if (r->restored.written_count + r->restored.moved_count == 0)
@@ -214,7 +214,7 @@ static void tell_newer(const struct restore *r)
                  (long long)(before_ns % 1000000000));
 }
 
-static void tell(const struct restore *r)
+static void print_report(const struct restore *r)
 {
     struct fs_status counts;
     struct tm broken;
@@ -226,8 +226,8 @@ static void tell(const struct restore *r)
     (void)printf("names from the backup: files %llu, directories %llu, last changed at %s\n",
                  (unsigned long long)counts.file_count, (unsigned long long)counts.directory_count,
                  date);
-    tell_newer(r);
-    meta_tell_clients(r->m);
+    print_newer(r);
+    meta_print_clients(r->m);
 }
 
 static int build(struct restore *r, struct err_text *why)
@@ -244,7 +244,7 @@ static int build(struct restore *r, struct err_text *why)
     if (status == 0)
         status = begin_log(r, why);
     if (status == 0)
-        tell(r);
+        print_report(r);
     meta_close(m, status == 0);
     m->options.data = data;
     if (status == 0 && (rename(r->staging, r->data) != 0 || fsync(r->parent_fd) != 0))

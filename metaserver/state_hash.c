@@ -12,27 +12,27 @@
 
 enum { REPEAT_MS = 1000, FRESH_MS = 3000 };
 
-static void tell(struct metaserver *m)
+static void send_report(struct metaserver *m)
 {
-    struct msg_meta_hash said = {.node = (uint32_t)m->options.id};
-    if (!fs_last_hash(m->fs, &said.index, &said.hash) ||
-        (said.index == m->hash_said && loop_now_ms() < m->hash_said_ms + REPEAT_MS))
+    struct msg_meta_hash report = {.node = (uint32_t)m->options.id};
+    if (!fs_last_hash(m->fs, &report.index, &report.hash) ||
+        (report.index == m->hash_sent && loop_now_ms() < m->hash_sent_ms + REPEAT_MS))
         return;
-    m->hash_said = said.index;
-    m->hash_said_ms = loop_now_ms();
-    raft_driver_tell_peers(m->driver, MESSAGE_OF(meta_hash, &said));
+    m->hash_sent = report.index;
+    m->hash_sent_ms = loop_now_ms();
+    raft_driver_broadcast(m->driver, MESSAGE_OF(meta_hash, &report));
 }
 
 void hashes_on_report(struct metaserver *m, struct rpc_request *take_request)
 {
-    struct msg_meta_hash said;
-    struct hash_heard *place = &m->hashes[0];
-    if (decode_meta_hash(take_request->body, &said) == 0 &&
-        said.node == take_request->remote->identity.node) {
-        for (unsigned i = 0; i < RAFT_MEMBERS_MAX && place->node != said.node; i++)
-            if (m->hashes[i].node == said.node || m->hashes[i].heard_ms < place->heard_ms)
+    struct msg_meta_hash report;
+    struct peer_hash *place = &m->hashes[0];
+    if (decode_meta_hash(take_request->body, &report) == 0 &&
+        report.node == take_request->remote->identity.node) {
+        for (unsigned i = 0; i < RAFT_MEMBERS_MAX && place->node != report.node; i++)
+            if (m->hashes[i].node == report.node || m->hashes[i].heard_ms < place->heard_ms)
                 place = &m->hashes[i];
-        *place = (struct hash_heard){said.node, said.index, said.hash, loop_now_ms()};
+        *place = (struct peer_hash){report.node, report.index, report.hash, loop_now_ms()};
     }
     rpc_request_drop(take_request);
 }
@@ -48,7 +48,7 @@ static struct verdict judge(const struct metaserver *m, uint64_t index)
     struct verdict v = {0, 0};
     uint64_t own;
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        const struct hash_heard *h = &m->hashes[i];
+        const struct peer_hash *h = &m->hashes[i];
         const struct raft_server *server =
             h->node ? raft_config_find(raft_driver_config(m->driver), h->node) : NULL;
         if (!server || !server->voter || h->node == m->options.id || h->index < index ||
@@ -77,27 +77,27 @@ static uint64_t find_confirmed(const struct metaserver *m, unsigned majority)
 
 static void propose(struct metaserver *m, uint64_t index)
 {
-    struct msg_state_hash told = {.index = index};
+    struct msg_state_hash command = {.index = index};
     /* One that does not get into the log is followed by the next one. */
-    if (index <= m->hash_told || !fs_hash_at(m->fs, index, &told.hash))
+    if (index <= m->hash_proposed || !fs_hash_at(m->fs, index, &command.hash))
         return;
-    m->hash_told = index;
-    changes_propose(m, MESSAGE_OF(state_hash, &told), NULL, NULL);
+    m->hash_proposed = index;
+    changes_propose(m, MESSAGE_OF(state_hash, &command), NULL, NULL);
 }
 
 void hashes_tick(struct metaserver *m)
 {
     unsigned majority = raft_config_voters(raft_driver_config(m->driver)) / 2 + 1;
-    tell(m);
+    send_report(m);
     if (!meta_is_ready(m))
         return;
     struct verdict v = judge(m, 0);
     if (v.differing >= majority)
-        meta_end_diverged(m, m->hash_said);
-    if (v.differing > 0 && !m->is_difference_told)
+        meta_end_diverged(m, m->hash_sent);
+    if (v.differing > 0 && !m->is_difference_logged)
         log_error("meta.differs",
                   "members=%u: their state is not this leader's; what most voters say decides",
                   v.differing);
-    m->is_difference_told = v.differing > 0;
+    m->is_difference_logged = v.differing > 0;
     propose(m, find_confirmed(m, majority));
 }

@@ -45,7 +45,7 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
 static void fill_target(struct metaserver *m, const struct target *t,
                         const struct slot_counts *counts, struct rec_target_status *ret)
 {
-    const struct target_heard *h = targets_heard(m, t->id);
+    const struct target_report *h = targets_report(m, t->id);
     *ret = (struct rec_target_status){.target = t->id,
                                       .name = slice_str(t->name),
                                       .address = slice_str(t->address),
@@ -216,7 +216,7 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     uint64_t inodes = 0;
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (!h || t->targets[i].state != TARGET_UP)
             continue;
         uint64_t taken = h->figures.bytes_used + h->figures.bytes_reserve;

@@ -37,7 +37,7 @@ static int check(struct metaserver *m, struct slice body, struct err_text *why)
     }
     for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
-        const struct target_heard *h = targets_heard(m, t->id);
+        const struct target_report *h = targets_report(m, t->id);
         bool is_heard =
             h && h->is_told && h->incarnation == t->incarnation && targets_is_heard(m, t);
         status = judge(t->name, is_heard, slice_str(h ? h->program.release : ""),

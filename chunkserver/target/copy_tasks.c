@@ -22,7 +22,7 @@ enum {
     RETRY_MS = 200,
     PATIENCE_MS = 30000,     /* a dead head is replaced within a lease or two */
     READ_PATIENCE_MS = 5000, /* then the leader asks another member */
-    TELL_EVERY_MS = 50,
+    REPORT_EVERY_MS = 50,
 };
 
 /* READ and WRITE alternate until all is copied. LENGTH extends a chunk that ends in a hole. */
@@ -432,9 +432,9 @@ void copier_tick(struct chunkserver *cs)
         if (!c->is_busy && now >= c->due_ms)
             go_on(c);
     }
-    if (all->has_news && (all->running == 0 || now >= all->told_ms + TELL_EVERY_MS)) {
+    if (all->has_news && (all->running == 0 || now >= all->reported_ms + REPORT_EVERY_MS)) {
         all->has_news = false;
-        all->told_ms = now;
+        all->reported_ms = now;
         heartbeat_now(cs);
     }
 }
@@ -472,7 +472,7 @@ void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
     struct target_copy_tasks *all = &cs->copy_tasks;
     struct rec_copy_task ask;
     struct slice at = m->copies.raw;
-    if (m->copies.count > COPY_TASKS_TOLD_MAX)
+    if (m->copies.count > COPY_TASKS_LISTED_MAX)
         return;
     if (m->copy_rate != all->bucket.rate) {
         all->bucket.burst = PIECE_SIZE;
@@ -495,11 +495,11 @@ void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m)
         loop_timer_start_ms(&cs->tick, 1);
 }
 
-uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX])
+uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_LISTED_MAX])
 {
     uint32_t count = 0;
     LIST_EACH_OF(const struct taken_task, c, &cs->copy_tasks.tasks, node) {
-        if (c->step == COPY_ENDED && count < COPY_TASKS_TOLD_MAX)
+        if (c->step == COPY_ENDED && count < COPY_TASKS_LISTED_MAX)
             list[count++] = (struct rec_copy_result){
                 .task = c->ask.task, .error = (uint32_t)-c->status, .bytes = c->bytes};
     }

@@ -307,7 +307,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
     struct store_counters store = store_counters(cs->store);
     struct held held = stray_held(cs);
     struct chain_counters chain = chain_counters(cs->driver.chain);
-    struct rec_copy_result copied[COPY_TASKS_TOLD_MAX];
+    struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
     rpc_server_relays(cs->server, relays, sizeof relays);
     struct msg_heartbeat m = {.target = cs->target,

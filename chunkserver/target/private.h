@@ -159,7 +159,7 @@ struct target_copy_tasks {
     uint64_t next_op;
     unsigned running;
     bool has_news; /* a task has ended, so an early heartbeat is due */
-    uint64_t told_ms;
+    uint64_t reported_ms;
     struct bucket bucket;
 };
 
@@ -460,11 +460,11 @@ void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 
 /* ---- copy_tasks.c ---- */
 
-enum { COPY_TASKS_TOLD_MAX = 256 }; /* tasks that are taken from one answer */
+enum { COPY_TASKS_LISTED_MAX = 256 }; /* tasks that are taken from one answer */
 /* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
 void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 /* Lists the results of ended tasks for a heartbeat. Returns their number. */
-uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_TOLD_MAX]);
+uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
 void copier_tick(struct chunkserver *cs);
 void copier_release(struct chunkserver *cs);
 

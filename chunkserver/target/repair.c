@@ -44,7 +44,7 @@ struct repair {
     struct chunk_version peer_version;
     bool is_stray; /* the peer is no member */
     uint32_t repaired, accepted, lost;
-    bool unheard;       /* a peer that may have the block gave no usable reply */
+    bool lacks_reply;   /* a peer that may have the block gave no usable reply */
     bool has_witnesses; /* witnesses are present: a silent peer must be waited for */
     bool known;         /* `block` was lost before */
     bool is_new;        /* this repair has recorded a new loss */
@@ -137,7 +137,7 @@ static int finish_resolve(struct repair *r)
 static int bad_block(struct repair *r, uint32_t block)
 {
     int status = store_lost_block(r->cs->store, &r->id, block, &r->known);
-    bool may_ask = r->target_count > 0 || (r->unheard && r->kind != REPAIR_RESOLVE);
+    bool may_ask = r->target_count > 0 || (r->lacks_reply && r->kind != REPAIR_RESOLVE);
     if (status == 0 && r->known && !may_ask) {
         r->lost++;
         r->at = (block + 1) * BLOCK_SIZE;
@@ -263,14 +263,14 @@ static int nobody_has_it(struct repair *r)
 {
     uint32_t new_count = 0;
     int status = -ERR_REFUSED;
-    if (r->unheard && r->has_witnesses && !r->known)
+    if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
         status = store_accept_block(r->cs->store, &r->id, r->block);
     r->accepted += status == 0;
     if (status != -ERR_REFUSED)
         return status;
-    if (r->unheard && r->kind != REPAIR_RESOLVE)
+    if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
         return -ERR_UNREACHABLE;
     status = store_lose_blocks(r->cs->store, &r->id, r->block, 1, NULL, &new_count);
     r->lost += status == 0;
@@ -355,13 +355,13 @@ static void put_done(struct work *work)
 }
 
 /* Handles a peer's error. Only a peer with -ERR_CORRUPT is asked for further blocks. A peer that is
- * silent, or whose disk is (-ERR_IO), may still have the block: it counts as unheard. */
+ * silent, or whose disk is (-ERR_IO), may still have the block: its reply counts as missing. */
 static void pass_by(struct repair *r, const struct rpc_reply *reply)
 {
     bool answered =
         reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
     bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
-    r->unheard = r->unheard || (!answered && !refuses);
+    r->lacks_reply = r->lacks_reply || (!answered && !refuses);
     if (!answered || reply->status == -ERR_LOST_CHUNK)
         drop_target(r);
 }

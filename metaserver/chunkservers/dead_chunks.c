@@ -52,7 +52,7 @@ static uint64_t round_ms(const struct metaserver *m)
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t chunks = 0;
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         chunks += h && t->targets[i].state == TARGET_UP ? h->figures.chunks : 0;
     }
     return chunks / CHUNKS_PER_MS;

@@ -85,7 +85,7 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
                             .meta_bytes = counts->store_bytes};
     bytes_clear(&m->expiry->disks);
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (!h || !h->is_told || t->targets[i].state != TARGET_UP)
             continue;
         struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};

@@ -147,7 +147,7 @@ static bool is_window_done(const struct metaserver *m, const struct garbage *c)
     MAP_EACH(e, &c->parts) {
         const struct part *p = e->value;
         const struct target *target = shard_table_target(fs_shard_table(m->fs), p->target);
-        const struct target_heard *heard = targets_heard(m, p->target);
+        const struct target_report *heard = targets_report(m, p->target);
         if (target && target->state == TARGET_UP && (!heard || heard->deleted_batch != c->batch))
             return false;
     }
@@ -179,7 +179,8 @@ void garbage_tick(struct metaserver *m)
                     on_done, NULL);
 }
 
-void garbage_fill(struct metaserver *m, const struct target_heard *heard, struct msg_heartbeat_r *r)
+void garbage_fill(struct metaserver *m, const struct target_report *heard,
+                  struct msg_heartbeat_r *r)
 {
     const struct garbage *c = m->garbage;
     const struct part *p = c->row_count ? map_get(&c->parts, heard->target) : NULL;

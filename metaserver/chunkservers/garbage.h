@@ -11,7 +11,7 @@ struct garbage *garbage_create(void);
 void garbage_destroy(struct garbage *c); /* NULL is allowed */
 void garbage_tick(struct metaserver *m);
 /* Puts the target's pending batch of deletes into its heartbeat reply. */
-void garbage_fill(struct metaserver *m, const struct target_heard *heard,
+void garbage_fill(struct metaserver *m, const struct target_report *heard,
                   struct msg_heartbeat_r *r);
 
 /* ---- dead_chunks.c ---- */

@@ -84,14 +84,14 @@ static bool all_know(struct metaserver *m, const struct job *empty)
         j->empty_version = t->version;
     }
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP && (!h || h->table_version < j->empty_version))
             return false;
     }
     for (unsigned i = 0; i < empty->target_count && targets_have_losses(m); i++) {
         const struct target *drained = shard_table_target(t, empty->targets[i]);
         if (drained && drained->state == TARGET_UP &&
-            targets_heard(m, drained->id)->stray_worth == STRAYS_UNASKED)
+            targets_report(m, drained->id)->stray_worth == STRAYS_UNASKED)
             return false;
     }
     return true;
@@ -261,7 +261,7 @@ static int may_reckon(const struct metaserver *m, struct err_text *why)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP && (!h || !h->is_told))
             return err_set(ERR_BUSY, why, "a new leader has not heard of %s yet",
                            t->targets[i].name);

@@ -19,7 +19,7 @@ enum {
 static void hear_rot(struct metaserver *m, uint32_t target)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
-    struct target_heard *h = map_get(&m->heard, target);
+    struct target_report *h = map_get(&m->target_reports, target);
     if (!t || !h || h->rotted || (t->faults & DISK_ROTTED))
         return;
     log_warn("target.rotted", "target=%u name=%s: data went bad on its disk", t->id, t->name);
@@ -27,7 +27,7 @@ static void hear_rot(struct metaserver *m, uint32_t target)
     m->returns.news_at_ms = m->returns.look_at_ms = 0;
 }
 
-void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask)
+void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
 {
     struct slice cursor = ask->lacking.raw;
     struct rec_chunk_lacking row;
@@ -37,7 +37,7 @@ void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask)
         return; /* after a restore the files name chunks that the disks were told to delete */
     while (rec_chunk_lacking_next(&cursor, &row)) {
         const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
-        struct target_heard *h = map_get(&m->heard, row.target);
+        struct target_report *h = map_get(&m->target_reports, row.target);
         char chunk[CHUNK_ID_TEXT_SIZE];
         uint64_t index;
         if (!t || !h || h->lacked || (t->faults & DISK_LACKED) ||
@@ -58,7 +58,7 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
     const struct shard_table *table = fs_shard_table(m->fs);
     (void)arg;
     for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
-        struct target_heard *h = map_get(&m->heard, table->targets[i].id);
+        struct target_report *h = map_get(&m->target_reports, table->targets[i].id);
         if (h && (table->targets[i].faults & DISK_LACKED))
             h->lacked = false; /* the table has it now */
         if (h && (table->targets[i].faults & DISK_ROTTED))
@@ -82,7 +82,7 @@ static void log_news(struct metaserver *m)
     CHECK(news != NULL);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
-        struct target_heard *h = map_get(&m->heard, t->id);
+        struct target_report *h = map_get(&m->target_reports, t->id);
         if (!h || t->state != TARGET_UP || h->incarnation != t->incarnation)
             continue;
         if (h->lacked || h->rotted || h->flushed_index > t->flushed_index)
@@ -100,7 +100,7 @@ static void log_news(struct metaserver *m)
 }
 
 /* A new leader does not know when a target came back, and lets it wait from the beginning. */
-static bool has_waited(const struct metaserver *m, const struct target_heard *h)
+static bool has_waited(const struct metaserver *m, const struct target_report *h)
 {
     uint64_t since_ms = h->up_since_ms ? h->up_since_ms : m->leader_ready_ms;
     return loop_now_ms() - since_ms >= fs_config(m->fs, CONFIG_return_wait);
@@ -115,7 +115,7 @@ static void end_waits(struct metaserver *m)
     CHECK(lives != NULL);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
-        struct target_heard *h = map_get(&m->heard, t->id);
+        struct target_report *h = map_get(&m->target_reports, t->id);
         if (!h || h->has_waited || t->state != TARGET_UP || !has_waited(m, h))
             continue;
         counts = counts ? counts : cluster_count_slots(table, 0);

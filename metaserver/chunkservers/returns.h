@@ -7,7 +7,7 @@
 
 /* Notes the disk faults that a heartbeat shows: rot, or a missing chunk that belongs to a file and
  * that its target had flushed. */
-void returns_heard(struct metaserver *m, const struct msg_heartbeat *ask);
+void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);
 /* Proposes what is due. What does not reach the log is proposed again. */
 void returns_tick(struct metaserver *m);
 

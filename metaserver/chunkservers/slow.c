@@ -97,7 +97,7 @@ static void start_leg(struct tried *tried, const struct target *target, const ch
 /* ---- verdicts ---- */
 
 /* Marks a target as slow. Each relapse doubles the time until its next probe. */
-static void note_slow(struct metaserver *m, struct target_heard *h, const struct target *t,
+static void note_slow(struct metaserver *m, struct target_report *h, const struct target *t,
                       uint64_t first_pause_ms)
 {
     uint64_t now_ms = loop_now_ms();
@@ -126,7 +126,7 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
     if (tried && tried->incarnation != trial->tried[i].incarnation)
         return; /* it has restarted meanwhile, and that is why it did not answer */
     for (unsigned k = 0; tried && k < t->target_count; k++) {
-        struct target_heard *h = map_get(&m->heard, t->targets[k].id);
+        struct target_report *h = map_get(&m->target_reports, t->targets[k].id);
         if (!h || !target_is_same_place(tried, &t->targets[k]))
             continue;
         if (!is_slow)
@@ -209,7 +209,7 @@ static void on_timer(void *arg)
 
 static void add(struct trial *trial, const struct target *t)
 {
-    const struct target_heard *h = t ? targets_heard(trial->m, t->id) : NULL;
+    const struct target_report *h = t ? targets_report(trial->m, t->id) : NULL;
     if (!h || trial->count == TRIED_MAX || !targets_is_heard(trial->m, t))
         return;
     for (unsigned i = 0; i < trial->count; i++)
@@ -257,7 +257,7 @@ void slow_on_late(struct metaserver *m, struct rpc_request *take_request)
 
 static bool is_quick(const struct metaserver *m, uint32_t target)
 {
-    const struct target_heard *h = targets_heard(m, target);
+    const struct target_report *h = targets_report(m, target);
     return h && h->quick_ms && loop_now_ms() < h->quick_ms + FRESH_MS;
 }
 
@@ -279,7 +279,7 @@ static uint32_t typical_disk_ms(const struct metaserver *m)
     unsigned count = 0;
     CHECK(took != NULL);
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (h && h->disk_ms && !t->targets[i].aside)
             took[count++] = h->disk_ms;
     }
@@ -291,7 +291,7 @@ static uint32_t typical_disk_ms(const struct metaserver *m)
 
 /* Marks a target as slow if its disk is. One that is aside only tests its disk, and has no work to
  * compare, so DISK_MS alone judges it. */
-static void judge_disk(struct metaserver *m, struct target_heard *h, const struct target *t,
+static void judge_disk(struct metaserver *m, struct target_report *h, const struct target *t,
                        uint32_t typical_ms)
 {
     uint64_t now_ms = loop_now_ms();
@@ -312,7 +312,7 @@ static bool do_several_stall(const struct metaserver *m)
     const struct shard_table *t = fs_shard_table(m->fs);
     const char *host = NULL;
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (!h || h->silent_ms < STALL_MS || t->targets[i].state != TARGET_UP)
             continue;
         if (host && strcmp(host, t->targets[i].host) != 0)
@@ -323,7 +323,7 @@ static bool do_several_stall(const struct metaserver *m)
 }
 
 /* D22: a disk that hangs is slow, and is not tried again before it has worked for a while. */
-static void judge_silence(struct metaserver *m, struct target_heard *h, const struct target *t,
+static void judge_silence(struct metaserver *m, struct target_report *h, const struct target *t,
                           bool is_alone)
 {
     uint64_t now_ms = loop_now_ms();
@@ -346,7 +346,7 @@ void slow_tick(struct metaserver *m)
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t now_ms = loop_now_ms();
     for (unsigned i = 0; i < t->target_count; i++) {
-        struct target_heard *h = map_get(&m->heard, t->targets[i].id);
+        struct target_report *h = map_get(&m->target_reports, t->targets[i].id);
         if (!h)
             continue;
         bool is_aside = t->targets[i].aside;

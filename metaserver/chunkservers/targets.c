@@ -31,16 +31,16 @@ enum {
     MOVING_MS = 2000            /* heartbeats stay fast this long after slots have moved */
 };
 
-const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target)
+const struct target_report *targets_report(const struct metaserver *m, uint32_t target)
 {
-    return map_get(&m->heard, target);
+    return map_get(&m->target_reports, target);
 }
 
 bool targets_have_losses(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     for (unsigned i = 0; i < table->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, table->targets[i].id);
+        const struct target_report *h = targets_report(m, table->targets[i].id);
         if (table->targets[i].state == TARGET_UP && h && h->figures.lost_chunks > 0)
             return true;
     }
@@ -49,18 +49,18 @@ bool targets_have_losses(const struct metaserver *m)
 
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
 {
-    const struct target_heard *h = targets_heard(m, t->id);
+    const struct target_report *h = targets_report(m, t->id);
     return !h || !h->is_told || h->stray_worth != STRAYS_SPARE ||
            (t->state != TARGET_UP && h->figures.chunks > 0);
 }
 
-static struct target_heard *heard_of(struct metaserver *m, uint32_t target)
+static struct target_report *report_of(struct metaserver *m, uint32_t target)
 {
-    struct target_heard *h = map_get(&m->heard, target);
+    struct target_report *h = map_get(&m->target_reports, target);
     if (!h) {
         h = xcalloc(1, sizeof *h);
         h->target = target;
-        (void)map_put(&m->heard, target, h);
+        (void)map_put(&m->target_reports, target, h);
     }
     return h;
 }
@@ -75,7 +75,7 @@ void targets_stop(struct metaserver *m)
 {
     slow_stop(m);
     allowlist_stop(m);
-    map_release_and_free(&m->heard);
+    map_release_and_free(&m->target_reports);
 }
 
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)
@@ -83,7 +83,7 @@ static bool all_others_are_known(const struct metaserver *m, uint32_t target)
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].id != target && t->targets[i].state == TARGET_UP &&
-            !targets_heard(m, t->targets[i].id))
+            !targets_report(m, t->targets[i].id))
             return false;
     return true;
 }
@@ -96,7 +96,7 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
 {
     if (!known || known->state != TARGET_UP || slice_equal(slice_str(known->address), ask->address))
         return false;
-    const struct target_heard *h = targets_heard(m, known->id);
+    const struct target_report *h = targets_report(m, known->id);
     uint64_t since_ms = h && h->heard_ms ? h->heard_ms : m->leader_ready_ms;
     return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
 }
@@ -132,7 +132,7 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
      * If it cannot, this time limit does. */
     bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
                                            REGISTER_PATIENCE_MS;
-    bool offline_pending = known && known->state == TARGET_UP && !targets_heard(m, known->id);
+    bool offline_pending = known && known->state == TARGET_UP && !targets_report(m, known->id);
     if (is_new_process && offline_pending && !is_overdue && !all_others_are_known(m, known->id)) {
         rpc_reply_error(request, -ERR_BUSY,
                         "a new leader waits one lease before it takes back a target", NULL);
@@ -148,7 +148,7 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     if (decode_target_register_r(reply, &done) != 0 ||
         decode_target_register(request->body, &ask) != 0)
         return;
-    struct target_heard *h = heard_of(m, done.target);
+    struct target_report *h = report_of(m, done.target);
     h->is_told = h->is_told && h->incarnation == ask.incarnation;
     h->incarnation = ask.incarnation;
     h->heard_ms = h->up_since_ms = loop_now_ms();
@@ -176,10 +176,10 @@ void targets_on_register(struct metaserver *m, struct rpc_request *take_request)
 static uint32_t next_beat(const struct metaserver *m)
 {
     bool soon = copies_are_running(m) || loop_now_ms() < m->moving_until_ms;
-    return soon ? BEAT_SOON_MS + (uint32_t)m->heard.count : 0;
+    return soon ? BEAT_SOON_MS + (uint32_t)m->target_reports.count : 0;
 }
 
-static void take_figures(struct metaserver *m, struct target_heard *h,
+static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
     if (h->is_told && h->incarnation == ask->incarnation &&
@@ -247,7 +247,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
     r.level = fs_level(m->fs);
     r.holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes);
     if (target && target->incarnation == ask.incarnation) {
-        struct target_heard *h = heard_of(m, ask.target);
+        struct target_report *h = report_of(m, ask.target);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no
          * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !is_going_offline(m, ask.target) &&
@@ -255,7 +255,7 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
             r.lease_ms = (uint32_t)m->options.lease;
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
-            returns_heard(m, &ask);
+            returns_on_heartbeat(m, &ask);
             copies_on_heartbeat(m, &ask);
             garbage_fill(m, h, &r);
             copies_fill(m, &ask, &r, tasks);
@@ -404,7 +404,7 @@ static int compare_views(const void *a, const void *b)
     return x->target < y->target ? -1 : x->target > y->target;
 }
 
-static struct target_view view_of(const struct target_heard *h)
+static struct target_view view_of(const struct target_report *h)
 {
     return (struct target_view){
         .target = h->target,
@@ -437,10 +437,10 @@ static void look_at_drains(const struct metaserver *m, struct leader_view *look)
 
 void targets_look(const struct metaserver *m, struct leader_view *ret_look)
 {
-    struct target_view *views = calloc(m->heard.count + 1, sizeof *views);
+    struct target_view *views = calloc(m->target_reports.count + 1, sizeof *views);
     unsigned count = 0;
     CHECK(views != NULL);
-    MAP_EACH(e, &m->heard)
+    MAP_EACH(e, &m->target_reports)
         views[count++] = view_of(e->value);
     qsort(views, count, sizeof *views, compare_views);
     *ret_look = (struct leader_view){.targets = views,
@@ -462,7 +462,7 @@ void targets_look_end(struct leader_view *look)
 
 bool targets_is_heard(const struct metaserver *m, const struct target *t)
 {
-    const struct target_heard *h = targets_heard(m, t->id);
+    const struct target_report *h = targets_report(m, t->id);
     uint64_t since_ms = h && h->heard_ms ? h->heard_ms : m->leader_ready_ms;
     return t->state == TARGET_UP && loop_now_ms() < since_ms + SILENT_MS;
 }
@@ -473,8 +473,8 @@ void targets_excuse(struct metaserver *m, uint64_t ms)
 {
     uint64_t now = loop_now_ms();
     m->leader_ready_ms = m->leader_ready_ms + ms < now ? m->leader_ready_ms + ms : now;
-    MAP_EACH(e, &m->heard) {
-        struct target_heard *h = e->value;
+    MAP_EACH(e, &m->target_reports) {
+        struct target_report *h = e->value;
         if (h->heard_ms != 0)
             h->heard_ms = h->heard_ms + ms < now ? h->heard_ms + ms : now;
     }
@@ -487,7 +487,7 @@ static bool have_ample_room(const struct metaserver *m)
     const struct shard_table *t = fs_shard_table(m->fs);
     uint64_t wanted = AMPLE_BYTES + sessions_count(m) * BEHIND_BYTES;
     for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_heard *h = targets_heard(m, t->targets[i].id);
+        const struct target_report *h = targets_report(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP &&
             (!h || !h->is_told || t->targets[i].full ||
              figures_inodes_free(&h->figures) < wanted / BYTES_PER_INODE ||

@@ -16,8 +16,8 @@ void targets_on_heartbeat(struct metaserver *m, struct rpc_request *take_request
 void targets_on_register(struct metaserver *m, struct rpc_request *take_request);
 /* Handles shard_reports (shard_reports.c). */
 void targets_on_reports(struct metaserver *m, struct rpc_request *take_request);
-/* What a target has reported in this term. targets_heard returns NULL if nothing. */
-struct target_heard {
+/* What a target has reported in this term. targets_report returns NULL if nothing. */
+struct target_report {
     uint32_t target;
     uint64_t incarnation, heard_ms, up_since_ms;
     uint64_t deleted_batch;
@@ -47,7 +47,7 @@ struct target_heard {
     bool failed;
     enum stray_worth stray_worth; /* of the last heartbeat */
 };
-const struct target_heard *targets_heard(const struct metaserver *m, uint32_t target);
+const struct target_report *targets_report(const struct metaserver *m, uint32_t target);
 /* For the log; "?" if there is no such target. Valid until the table changes. */
 const char *targets_name(const struct metaserver *m, uint32_t target);
 /* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead

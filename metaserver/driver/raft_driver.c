@@ -542,7 +542,7 @@ int raft_driver_transfer_to(struct raft_driver *d, uint32_t id)
     return raft_driver_step(d, &event);
 }
 
-void raft_driver_tell_peers(struct raft_driver *d, struct wire_message message)
+void raft_driver_broadcast(struct raft_driver *d, struct wire_message message)
 {
     struct bytes body = {0};
     message_encode(&body, message);

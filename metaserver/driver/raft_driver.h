@@ -137,7 +137,7 @@ void raft_driver_transfer(struct raft_driver *d);
  * -ERR_INVALID for a stranger or this node; -ERR_BUSY while a transfer is under way. */
 int raft_driver_transfer_to(struct raft_driver *d, uint32_t id);
 /* Sends a one-way frame to every other metaserver that is connected. */
-void raft_driver_tell_peers(struct raft_driver *d, struct wire_message message);
+void raft_driver_broadcast(struct raft_driver *d, struct wire_message message);
 
 /* The two requests that other metaservers send. Both take the request. */
 void raft_driver_on_message(struct raft_driver *d, struct rpc_request *take_request);

@@ -13,7 +13,7 @@
 enum {
     LEASES_MAGIC = 0x6c656173,
     SPOT_BITS = 16,
-    RECALLS_TOLD_MAX = 65536, /* recalls in one reply; the rest follow in the next */
+    RECALLS_SENT_MAX = 65536, /* recalls in one reply; the rest follow in the next */
     RECALLS_KEPT = 1024,      /* capacity that an empty list of recalls keeps */
     IDLE_MAX = 250,           /* keep-alives without progress; a good client sends about 20 */
     OBEY_MS = 10000,          /* time to complete the recalls that were sent (S30) */
@@ -31,13 +31,13 @@ struct recalls {
 struct holder {
     uint64_t session;
     uint64_t connection, number; /* `number` belongs to this connection; 0 = none yet */
-    bool is_said;                /* the client has echoed `number`, and caches nothing older */
+    bool is_echoed;              /* the client has echoed `number`, and caches nothing older */
     bool is_unknown;             /* it may have leases of an earlier leader */
     uint64_t heard_ms;           /* its last valid keep-alive */
     uint32_t keeper;             /* its number in `keepers`; 0 = none */
     uint64_t count;
     struct recalls recalls;
-    uint32_t recalls_done, recalls_told; /* counts of recalls: completed; sent */
+    uint32_t recalls_done, recalls_sent; /* counts of recalls: completed; sent */
     unsigned idle;                       /* keep-alives in a row that completed no recall */
     uint32_t recalls_due;                /* recalls_done must reach this */
     uint64_t due_ms;                     /* by this time; 0 = none is due */
@@ -133,7 +133,7 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
         change->waits++;
         change->was_recalled = true;
     }
-    if (h->is_said && list_empty(&h->asked))
+    if (h->is_echoed && list_empty(&h->asked))
         list_append(&l->asked, &h->asked);
 }
 
@@ -198,7 +198,7 @@ static void start_anew(struct leases *l, struct holder *h)
     h->keeper = 0;
     h->count = 0;
     carried_out(l, h, h->recalls.count);
-    h->recalls_done = h->recalls_told = 0;
+    h->recalls_done = h->recalls_sent = 0;
     h->due_ms = 0;
     list_remove(&h->asked);
     told(l, h);
@@ -229,11 +229,11 @@ void leases_session_ended(struct leases *l, uint64_t session)
 /* Offers a new lease number. The old leases count until the client echoes it. */
 static void offer(struct leases *l, struct holder *h, uint64_t connection)
 {
-    if (h->number != 0 && !h->is_said && h->connection == connection)
+    if (h->number != 0 && !h->is_echoed && h->connection == connection)
         return;
     h->number = ++l->number;
     h->connection = connection;
-    h->is_said = false;
+    h->is_echoed = false;
 }
 
 /* True if the client has not completed its recalls within OBEY_MS. Else it could block others for
@@ -242,8 +242,8 @@ static bool is_overdue(struct holder *h, uint32_t done, uint64_t now_ms)
 {
     if (h->due_ms != 0 && done < h->recalls_due - h->recalls_done)
         return now_ms >= h->due_ms;
-    h->recalls_due = h->recalls_told;
-    h->due_ms = h->recalls_done + done == h->recalls_told ? 0 : now_ms + OBEY_MS;
+    h->recalls_due = h->recalls_sent;
+    h->due_ms = h->recalls_done + done == h->recalls_sent ? 0 : now_ms + OBEY_MS;
     return false;
 }
 
@@ -257,13 +257,13 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
         alive->leased != 0 && alive->leased == h->number && connection == h->connection;
     if (alive->leased == 0)
         start_anew(l, h);
-    if (is_offered && !h->is_said) {
+    if (is_offered && !h->is_echoed) {
         start_anew(l, h);
-        h->is_said = true;
+        h->is_echoed = true;
         h->keeper = (uint32_t)h->number;
         keepers_add(&l->keepers, h->keeper, h);
     }
-    uint32_t told = h->recalls_told - h->recalls_done;
+    uint32_t told = h->recalls_sent - h->recalls_done;
     uint32_t done = alive->recalls_done - h->recalls_done;
     h->idle = told > 0 && done == 0 ? h->idle + 1 : 0;
     /* Offers a new lease number if the keep-alive has a wrong one, its count of completed recalls
@@ -284,25 +284,25 @@ void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_
         return;
     list_remove(&h->asked);
     ret->leased = h->number;
-    if (!h->is_said)
+    if (!h->is_echoed)
         return;
-    unsigned count = h->recalls.count < RECALLS_TOLD_MAX ? h->recalls.count : RECALLS_TOLD_MAX;
-    h->recalls_told = h->recalls_done + count;
-    ret->recall_count = h->recalls_told;
+    unsigned count = h->recalls.count < RECALLS_SENT_MAX ? h->recalls.count : RECALLS_SENT_MAX;
+    h->recalls_sent = h->recalls_done + count;
+    ret->recall_count = h->recalls_sent;
     ret->recalls.count = count;
     ret->recalls.items = h->recalls.inodes;
 }
 
-uint64_t leases_said(const struct leases *l, uint64_t session, uint64_t connection)
+uint64_t leases_echoed(const struct leases *l, uint64_t session, uint64_t connection)
 {
     const struct holder *h = find(l, session);
-    return h && h->is_said && h->connection == connection ? h->number : 0;
+    return h && h->is_echoed && h->connection == connection ? h->number : 0;
 }
 
 void leases_renumber(struct leases *l, uint64_t session)
 {
     struct holder *h = find(l, session);
-    if (!h || !h->is_said)
+    if (!h || !h->is_echoed)
         return;
     offer(l, h, h->connection);
     if (list_empty(&h->asked))
@@ -334,7 +334,7 @@ void leases_tick(struct leases *l, uint64_t now_ms)
             continue;
         start_anew(l, h);
         h->number = 0;
-        h->is_said = false;
+        h->is_echoed = false;
     }
     keepers_clean(&l->keepers, CLEAN_TICK);
 }
@@ -444,7 +444,7 @@ struct leases_change *leases_next_ready(struct leases *l)
 static struct holder *find_keeper(const struct leases *l, uint64_t session, uint64_t connection)
 {
     struct holder *h = find(l, session);
-    return h && h->is_said && h->connection == connection ? h : NULL;
+    return h && h->is_echoed && h->connection == connection ? h : NULL;
 }
 
 uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connection)
@@ -470,12 +470,12 @@ static void make_room(struct leases *l)
 {
     const struct holder *asked = find(l, l->largest);
     keepers_clean(&l->keepers, CLEAN_LEASE);
-    if (l->keepers.dead > 0 || (asked && !asked->is_said))
+    if (l->keepers.dead > 0 || (asked && !asked->is_echoed))
         return;
     struct holder *largest = NULL;
     MAP_EACH(e, &l->holders) {
         struct holder *h = e->value;
-        if (h->is_said && (!largest || h->count > largest->count))
+        if (h->is_echoed && (!largest || h->count > largest->count))
             largest = h;
     }
     if (!largest)
@@ -511,7 +511,7 @@ uint64_t leases_session_at(const struct leases *l, uint64_t connection)
 {
     MAP_EACH(e, &l->holders) {
         const struct holder *h = e->value;
-        if (h->is_said && h->connection == connection)
+        if (h->is_echoed && h->connection == connection)
             return h->session;
     }
     return 0;

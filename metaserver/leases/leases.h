@@ -45,7 +45,7 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
  * next call. */
 void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_r *ret);
 /* The lease number that the client has echoed on this connection; 0 = none. */
-uint64_t leases_said(const struct leases *l, uint64_t session, uint64_t connection);
+uint64_t leases_echoed(const struct leases *l, uint64_t session, uint64_t connection);
 /* Queues a recall of the session's delegation on `inode`; with inode 0, of its private inodes. */
 void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode);
 /* Offers the session a new lease number, so that it gives up all that it caches. */

@@ -41,7 +41,7 @@ struct trial;
 struct sessions;
 struct allowed_list;
 struct meta_results;
-struct target_heard;
+struct target_report;
 struct garbage;
 struct expiry;
 struct checkpointer;
@@ -95,9 +95,9 @@ struct metaserver {
 
     /* state_hash.c: the index of the last hash that was proposed, that of the last hash that was
      * sent to the peers, and when it was sent; 0 = none. */
-    uint64_t hash_told, hash_said, hash_said_ms;
-    bool is_difference_told;
-    struct hash_heard {
+    uint64_t hash_proposed, hash_sent, hash_sent_ms;
+    bool is_difference_logged;
+    struct peer_hash {
         uint32_t node; /* 0 = free */
         uint64_t index, hash, heard_ms;
     } hashes[RAFT_MEMBERS_MAX];
@@ -114,8 +114,8 @@ struct metaserver {
     bool is_data_ample;             /* leader: the chunkservers have ample space */
     /* sums.c: a step is proposed; the sums were incomplete at the last check. */
     bool is_counting, was_counting;
-    bool is_sweeping; /* sweep.c: a step is proposed */
-    struct map heard; /* leader: target -> struct target_heard */
+    bool is_sweeping;          /* sweep.c: a step is proposed */
+    struct map target_reports; /* leader: target -> struct target_report */
     struct planner *planner;
     struct plan *plan;
     struct trial *trial; /* slow.c: the running probe, or NULL; and when the last one began */
@@ -266,7 +266,7 @@ bool space_is_for_all(const struct metaserver *m, size_t session_count);
 /* True if `more_bytes` would bring the leader, or half of the voters, near SPACE_LOW. */
 bool space_is_tight(const struct metaserver *m, uint64_t more_bytes);
 /* The latest time that the wall clocks of this node and of a majority have reached; 0 = too few
- * have told theirs. */
+ * have reported theirs. */
 int64_t space_agreed_time_ns(struct metaserver *m);
 
 #endif

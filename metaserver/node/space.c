@@ -133,14 +133,14 @@ static void note_room(struct space *s)
                                                       : s->m->options.data;
 }
 
-static void tell(struct space *s)
+static void send_report(struct space *s)
 {
-    struct msg_meta_space said = {.node = (uint32_t)s->m->options.id,
-                                  .level = (uint8_t)s->level,
-                                  .bytes_free = s->left,
-                                  .place = slice_str(s->place),
-                                  .wall_ns = wall_now_ns()};
-    raft_driver_tell_peers(s->m->driver, MESSAGE_OF(meta_space, &said));
+    struct msg_meta_space report = {.node = (uint32_t)s->m->options.id,
+                                    .level = (uint8_t)s->level,
+                                    .bytes_free = s->left,
+                                    .place = slice_str(s->place),
+                                    .wall_ns = wall_now_ns()};
+    raft_driver_broadcast(s->m->driver, MESSAGE_OF(meta_space, &report));
 }
 
 static void change(struct space *s, enum space_level level)
@@ -214,7 +214,7 @@ static void done(struct work *work)
     enum space_level level = judge(s);
     if (level != s->level)
         change(s, level);
-    tell(s);
+    send_report(s);
     if (s->level != SPACE_OK && is_leader)
         hand_over(s);
 }
@@ -245,19 +245,19 @@ static struct space_peer *place_of(struct space *s, uint32_t id)
 
 void space_on_report(struct metaserver *m, struct rpc_request *take_request)
 {
-    struct msg_meta_space said;
-    if (decode_meta_space(take_request->body, &said) == 0 &&
-        said.node == take_request->remote->identity.node && said.level < SPACE_UNHEARD) {
-        struct space_peer *peer = place_of(m->space, said.node);
-        *peer = (struct space_peer){.id = said.node,
-                                    .level = (enum space_level)said.level,
-                                    .bytes_free = said.bytes_free,
+    struct msg_meta_space report;
+    if (decode_meta_space(take_request->body, &report) == 0 &&
+        report.node == take_request->remote->identity.node && report.level < SPACE_UNHEARD) {
+        struct space_peer *peer = place_of(m->space, report.node);
+        *peer = (struct space_peer){.id = report.node,
+                                    .level = (enum space_level)report.level,
+                                    .bytes_free = report.bytes_free,
                                     .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms(),
-                                    .skew_ms = wall_skew_ms(said.wall_ns),
-                                    .wall_ns = said.wall_ns};
-        size_t size = said.place.size < PLACE_SIZE ? said.place.size : PLACE_SIZE - 1;
-        memcpy(peer->place, said.place.data, size);
+                                    .skew_ms = wall_skew_ms(report.wall_ns),
+                                    .wall_ns = report.wall_ns};
+        size_t size = report.place.size < PLACE_SIZE ? report.place.size : PLACE_SIZE - 1;
+        memcpy(peer->place, report.place.data, size);
     }
     rpc_request_drop(take_request);
 }

@@ -69,7 +69,7 @@ void private_ended(struct metaserver *m, const struct private_block *p)
 
 /* Changes in flight may touch any inode that was private when they arrived. So `from` does not
  * advance yet. The next keep-alive repeats it. */
-bool private_said(struct metaserver *m, uint64_t session, uint64_t from)
+bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from)
 {
     struct private_block *p = sessions_private(m, session);
     if (from > p->from && block_of_inode(from - 1) == p->block && !changes_has_batch(m, session)) {

@@ -24,7 +24,7 @@ void private_given(struct metaserver *m, uint64_t session, uint64_t block, uint6
 void private_ended(struct metaserver *m, const struct private_block *block);
 /* Handles a keep-alive, which says that numbers below `from` are no longer private. True: a request
  * waits for the remaining ones, so the next keep-alive should come soon. */
-bool private_said(struct metaserver *m, uint64_t session, uint64_t from);
+bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from);
 /* Asks a live session to give up its private inodes. */
 void private_recall(struct metaserver *m, uint64_t session);
 /* Since when others wait for the session's private inodes; 0 = none does. */

@@ -39,7 +39,7 @@ bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t i
 
 /* True if the session has not listed its open files to this leader, and can reach the inode. So a
  * session that never lists them holds up only its own export (S31). */
-static bool may_have_untold(const struct session_state *s, uint64_t inode)
+static bool may_have_unlisted(const struct session_state *s, uint64_t inode)
 {
     return !s->reclaimed && can_reach(s, inode);
 }
@@ -51,7 +51,7 @@ void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, str
     while (out->size / sizeof(uint64_t) < FS_HOLDERS_MAX &&
            (e = map_next(&m->sessions->by_id, &cursor))) {
         const struct session_state *s = e->value;
-        bool may_have = may_have_untold(s, inode) ||
+        bool may_have = may_have_unlisted(s, inode) ||
                         deleg_table_may_have_open(m->sessions->deleg_table, s->id, inode);
         if (s->id != except && may_have)
             bytes_append(out, &s->id, sizeof s->id);
@@ -62,7 +62,7 @@ bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 {
     MAP_EACH(e, &m->sessions->by_id) {
         const struct session_state *s = e->value;
-        if (may_have_untold(s, inode) && !(s->rights & CLIENT_READ_ONLY))
+        if (may_have_unlisted(s, inode) && !(s->rights & CLIENT_READ_ONLY))
             return true;
     }
     return false;
@@ -163,14 +163,14 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
  * the leader therefore drops all that it knew. Else the set only adds, because the client may have
  * opened more files since it made the set. */
 void session_take_set(struct metaserver *m, struct session_state *s,
-                      const struct msg_session_alive *ask, uint64_t said)
+                      const struct msg_session_alive *ask, uint64_t lease_number)
 {
     struct slice cursor = ask->open.raw;
     struct rec_inode_ref ref;
     unsigned proposed = 0;
-    if (s->may_hold || said != s->said) {
+    if (s->may_hold || lease_number != s->lease_number) {
         s->may_hold = false;
-        s->said = said;
+        s->lease_number = lease_number;
         s->files_allowed = 0;
         delegs_dropped(m, s->id);
     }

@@ -251,7 +251,7 @@ static bool is_behind_with_set(const struct metaserver *m, const struct session_
                                uint64_t connection)
 {
     return !s->reclaimed || s->may_hold ||
-           s->said != leases_said(m->sessions->leases, s->id, connection);
+           s->lease_number != leases_echoed(m->sessions->leases, s->id, connection);
 }
 
 static void answer_alive(struct metaserver *m, struct session_state *s)
@@ -301,7 +301,8 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)
 {
     const struct session_state *s = session_find(m, session);
-    return s && s->said != 0 && s->said == leases_said(m->sessions->leases, session, connection);
+    return s && s->lease_number != 0 &&
+           s->lease_number == leases_echoed(m->sessions->leases, session, connection);
 }
 
 bool sessions_is_asleep(const struct metaserver *m, uint64_t session)
@@ -398,13 +399,13 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         s->closed_ms = 0;
     s->connection = connection;
     bool is_due = leases_on_alive(m->sessions->leases, &ask, connection, loop_now_ms());
-    uint64_t said = leases_said(m->sessions->leases, s->id, connection);
-    if (ask.reclaim && (said != 0 || ask.leased == 0))
-        session_take_set(m, s, &ask, said);
+    uint64_t lease_number = leases_echoed(m->sessions->leases, s->id, connection);
+    if (ask.reclaim && (lease_number != 0 || ask.leased == 0))
+        session_take_set(m, s, &ask, lease_number);
     /* A mount may give up private inodes while it still writes out its delegated files. A client
      * that lists these files does not wait for that (L18). Nor does one that must change one of
      * them to return a delegation (L24). */
-    is_due = private_said(m, s->id, ask.private_from) || is_due;
+    is_due = private_on_alive(m, s->id, ask.private_from) || is_due;
     is_due = pausing_on_alive(m, &ask) || s->is_credit_wanted || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);

@@ -25,7 +25,7 @@ struct session_state {
     bool expiring;
     bool is_credit_wanted;        /* its next keep-alive reply recalls its credit */
     bool may_hold;                /* it may still hold delegations of the last leader */
-    uint64_t said;                /* the lease number of its delegations */
+    uint64_t lease_number;        /* the lease number of its delegations */
     struct uuid key;              /* mark of the client's newest key */
     struct rpc_request *alive;    /* its keep-alive, to be answered with the next recall; or NULL */
     struct program_info program;  /* of its last keep-alive */
@@ -141,9 +141,9 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 /* Proposes its end. */
 void session_expire(struct metaserver *m, struct session_state *s);
 
-/* Takes the open files that a keep-alive lists. `said`: its lease number. */
+/* Takes the open files that a keep-alive lists. `lease_number`: its lease number. */
 void session_take_set(struct metaserver *m, struct session_state *s,
-                      const struct msg_session_alive *ask, uint64_t said);
+                      const struct msg_session_alive *ask, uint64_t lease_number);
 /* Proposes to release the orphans that it holds and does not have open. */
 void session_release_unheld(struct metaserver *m, struct session_state *s);
 
