@@ -406,6 +406,7 @@ static void job_over_leader_change(void)
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(name, sizeof name, "o%u", i);
         files[i] = make_file(name);
+        beat(); /* on a slow disk the loop outlasts the targets' leases */
     }
     /* It is left for the next leader, however far this one gets. tell_sets closes it. */
     CU_ASSERT_EQUAL(open_as(&one, files[0], OPEN_WRITE), 0);
