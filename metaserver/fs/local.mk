@@ -14,6 +14,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/fs_check.c %D%/fs_check.h %D%/fs_check_private.h %D%/fs_check_rows.c %D%/fs_check_tree.c \
     %D%/fs_check_sums.c \
     %D%/inode.c \
+    %D%/inode_row.c \
     %D%/job.c %D%/job.h \
     %D%/kv.h %D%/kv_lmdb.c \
     %D%/kv_lmdb_pair.c \

@@ -38,7 +38,7 @@
  *   f directory            struct sums
  *   g directory            struct quota_row
  *   h directory            struct quota_row of a directory in the trash; not in force
- *   i inode                struct inode
+ *   i inode                struct inode (inode_row.c)
  *
  * Inodes are the last table, so new ones are appended to the tree and fill its pages. That saves 94
  * bytes per file. If several clients have blocks of inode numbers, it works only for the newest
@@ -201,7 +201,7 @@ int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in 
 int state_unpack(struct slice value, struct fs_state *ret); /* without copies_used */
 void state_write(struct fs *fs);
 
-/* ---- inodes (inode.c) ---- */
+/* ---- inodes (inode.c, inode_row.c) ---- */
 
 /* What the trash knows of an inode. All zero below level 2. */
 struct inode_trash {

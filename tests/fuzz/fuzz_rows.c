@@ -1,21 +1,24 @@
 /* Whatever rows a checkpoint or the database holds: the state is refused, or it can be checked,
- * dumped and asked without a crash. Input: changes to the rows of a small state with all tables. */
+ * dumped and asked without a crash. Input: changes to the rows of a small state with all tables,
+ * and with inodes in both forms. */
 #include "common/base/level.h"
 #include "metaserver/fs/dump.h"
 #include "metaserver/fs/fs_check.h"
-#include "metaserver/fs/job.h"
+#include "metaserver/fs/state.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum {
-    ROWS_MAX = 64,
+    ROWS_MAX = 80,
     CHANGES_MAX = 8,
     DIRECTORY = ROOT_INODE + 1,
     REGULAR,
     LINK,
     DELETED,
     ORPHAN,
-    TRASHED
+    TRASHED,
+    UNTAGGED,
+    TAGGED,
 };
 enum change { CHANGE_VALUE, CHANGE_VALUE_SIZE, CHANGE_KEY, CHANGE_KEY_SIZE, REMOVE, GROW, KINDS };
 
@@ -48,6 +51,21 @@ static void make_cluster(struct machine *m)
     MUST(client_add, .client = {{[6] = 0x80}}, .name = S("client"));
 }
 
+/* A file whose row has every optional part, in the form of `level`. */
+static void make_all_parts(struct machine *m, uint64_t inode, const char *name, uint16_t level)
+{
+    struct inode i;
+    MUST(meta_mknod, ROOT, DIRECTORY, S(name), S_IFREG | 0644);
+    MUST(meta_setattr, ROOT, inode, .valid = SETATTR_SIZE, .size = 10);
+    CHECK(inode_get(m->view, inode, &i) == 0 && i.counted_in != 0);
+    i.moved_generation = i.trash.restores = 1;
+    CHECK(fs_begin_batch(m->fs) == 0);
+    m->fs->state.level = level;
+    inode_put(m->fs, &i);
+    m->fs->state.level = this_program.level_max;
+    CHECK(fs_commit_batch(m->fs) == 0);
+}
+
 static void make_files(struct machine *m)
 {
     struct rec_chunk_slot chunks[] = {{0, 1, 1, 10}, {1, 1, 1, 10}};
@@ -57,6 +75,8 @@ static void make_files(struct machine *m)
     MUST(meta_mknod, ROOT, DIRECTORY, S("deleted"), S_IFREG | 0644);
     MUST(meta_mknod, ROOT, DIRECTORY, S("orphan"), S_IFREG | 0644);
     MUST(meta_mkdir, ROOT, DIRECTORY, S("trashed"), 0755);
+    make_all_parts(m, UNTAGGED, "untagged", LEVEL_INODE_TAGS - 1);
+    make_all_parts(m, TAGGED, "tagged", LEVEL_INODE_TAGS);
     MUST(meta_commit, ROOT, REGULAR, CHUNK_SIZE + 10, 0, {.count = 2, .items = chunks});
     MUST(meta_commit, ROOT, DELETED, 10, 0, {.count = 1, .items = chunks});
     MUST(meta_set_xattr, ROOT, REGULAR, S("user.a"), S("value"));

@@ -1,0 +1,188 @@
+/* The inode row: its exact bytes at each level, for each type and each choice of optional parts.
+ * Each form converts to the other without a loss, and a malformed row is refused. */
+#include "metaserver/fs/state.h"
+#include "tests/unit/metaserver/fs/fixture.h"
+
+enum { NUMBER = 99, FLAGS_AT = 63, FILE_SIZE = 76 };
+enum { MOVED = 1, SPARSE = 2, TRASH = 4, COUNTED = 8, ALL = 15 };
+
+#define BYTES(text) slice_of(text, sizeof(text) - 1)
+#define U32(byte)   byte "\0\0\0"
+#define U64(byte)   U32(byte) U32("\0")
+
+static struct machine m;
+static struct bytes row;
+
+static void begin(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL_FATAL(fs_begin_batch(m.fs), 0);
+}
+
+static void end(void)
+{
+    fs_abort_batch(m.fs);
+    machine_stop(&m);
+    bytes_release(&row);
+}
+
+static struct inode sample(uint32_t mode, unsigned parts)
+{
+    struct inode i = {.number = NUMBER,
+                      .mode = mode,
+                      .copies = 2,
+                      .nlink = 1,
+                      .uid = 2,
+                      .gid = 3,
+                      .size = 4,
+                      .atime_ns = 5,
+                      .mtime_ns = 6,
+                      .ctime_ns = 7,
+                      .version = 8,
+                      .data_version = 9,
+                      .extras = ATTR_HAS_XATTRS,
+                      .parent = 'p',
+                      .rdev = 'r',
+                      .chunk_generation = 'g',
+                      .chunk_total = 't'};
+    i.first_generation = 'f';
+    i.moved_generation = parts & MOVED ? 'm' : 0;
+    i.blocks = parts & SPARSE ? 'b' : 1;
+    i.first_blocks = parts & SPARSE ? 'c' : 1;
+    i.first_length = parts & SPARSE ? 'l' : 4;
+    i.counted_in = parts & COUNTED ? 'd' : 0;
+    if (parts & TRASH)
+        i.trash = (struct inode_trash){'N', 'R', 'B', 'E', 'V', 'S'};
+    return i;
+}
+
+static void append(struct slice bytes)
+{
+    bytes_append(&row, bytes.data, bytes.size);
+}
+
+/* Spells the row of that sample. Levels 1 and 2 are released: their bytes must never change. */
+static struct slice spell(uint32_t mode, unsigned parts, uint16_t level)
+{
+    const struct slice values[] = {
+        BYTES(U32("m")),
+        BYTES(U64("b") "c\0" U32("l")),
+        S_ISDIR(mode) ? BYTES(U32("N") U32("R") U64("E") U64("V") "S")
+                      : BYTES(U32("N") U32("R") U64("B")),
+        BYTES(U64("d")),
+    };
+    unsigned old_flags = (parts & TRASH ? 0x40 : 0) | (parts & COUNTED ? 0x80 : 0);
+    bytes_clear(&row);
+    put_u16(&row, (uint16_t)mode);
+    append(BYTES("\2" U32("\1") U32("\2") U32("\3")));
+    for (uint64_t field = 4; field <= 9; field++)
+        put_u64(&row, field);
+    put_u8(&row, (uint8_t)(1 | (level >= 3 && parts ? 0x20 : old_flags)));
+    if (S_ISREG(mode))
+        append(BYTES(U32("g") U32("t") U32("f")));
+    else if (!S_ISLNK(mode))
+        append(S_ISDIR(mode) ? BYTES(U64("p")) : BYTES(U32("r")));
+    for (unsigned n = 0; n < 4; n++) {
+        if (!(parts & 1u << n))
+            continue;
+        if (level >= 3) {
+            put_u8(&row, (uint8_t)(n + 1));
+            put_u8(&row, (uint8_t)values[n].size);
+        }
+        append(values[n]);
+    }
+    return bytes_slice(&row);
+}
+
+static struct slice stored(const struct inode *i, uint16_t level)
+{
+    struct slice value = {0};
+    m.fs->state.level = level;
+    inode_put(m.fs, i);
+    CU_ASSERT_EQUAL(row_get(&m.fs->writer, key_of_u64('i', NUMBER), &value), 0);
+    return value;
+}
+
+static bool is_refused(struct slice value)
+{
+    return inode_unpack(NUMBER, value, &(struct inode){0}) == -ERR_CORRUPT;
+}
+
+static void expect_type(uint32_t mode, unsigned possible)
+{
+    static const uint16_t levels[] = {1, 2, 3, 2};
+    for (unsigned parts = 0; parts <= ALL; parts++) {
+        struct inode i = sample(mode, parts);
+        for (unsigned n = 0; n < sizeof levels / sizeof *levels; n++) {
+            struct slice wanted = spell(mode, parts, levels[n]);
+            if (parts & ~possible) {
+                CU_ASSERT(is_refused(wanted));
+                continue;
+            }
+            CU_ASSERT(slice_equal(stored(&i, levels[n]), wanted));
+            CU_ASSERT_EQUAL(inode_unpack(NUMBER, wanted, &i), 0);
+            CU_ASSERT(is_refused(slice_of(wanted.data, wanted.size - 1)));
+        }
+    }
+}
+
+static void rows_have_the_form_of_their_level(void)
+{
+    begin();
+    expect_type(S_IFREG | 0644, ALL);
+    expect_type(S_IFDIR | 0755, TRASH);
+    expect_type(S_IFCHR | 0600, TRASH | COUNTED);
+    expect_type(S_IFLNK | 0777, TRASH | COUNTED);
+    end();
+}
+
+static bool refuses_parts(uint8_t flags, struct slice parts)
+{
+    (void)spell(S_IFREG, 0, 3);
+    row.data[FLAGS_AT] = flags;
+    append(parts);
+    return is_refused(bytes_slice(&row));
+}
+
+static void malformed_parts_are_refused(void)
+{
+    CU_ASSERT_FALSE(refuses_parts(0x20, BYTES("\1\4mmmm\4\10dddddddd")));
+    CU_ASSERT(refuses_parts(0x20, BYTES("\4\10dddddddd\1\4mmmm"))); /* out of order */
+    CU_ASSERT(refuses_parts(0x20, BYTES("\1\4mmmm\1\4mmmm")));      /* twice */
+    CU_ASSERT(refuses_parts(0x20, BYTES("\1\5mmmm")));              /* another length */
+    CU_ASSERT(refuses_parts(0x20, BYTES("\1\4mmmm\4")));            /* half a head */
+    CU_ASSERT(refuses_parts(0x20, BYTES("\77\0")));                 /* an unknown tag */
+    CU_ASSERT(refuses_parts(0xa0, BYTES("\4\10dddddddd")));         /* flags of both forms */
+    bytes_release(&row);
+}
+
+static size_t size_of_row(uint64_t inode)
+{
+    struct slice value = {0};
+    CU_ASSERT_EQUAL(row_get(m.view, key_of_u64('i', inode), &value), 0);
+    return value.size;
+}
+
+static void a_small_file_grows_by_two_bytes(void)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = 2, .length = 5000};
+    machine_start(&m, kv_mem_create());
+    machine_init_at_level(&m, LEVEL_INODE_TAGS - 1);
+    uint64_t f = machine_make(&m, caller_of(&m, 0, 0), ROOT_INODE, "f", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_commit, caller_of(&m, 0, 0), f, 5000, 0, {.count = 1, .items = &slot}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, level_raise, .level = LEVEL_INODE_TAGS), 0);
+    CU_ASSERT_EQUAL(size_of_row(f), FILE_SIZE + 8);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, caller_of(&m, 0, 0), f, .valid = SETATTR_MODE), 0);
+    CU_ASSERT_EQUAL(size_of_row(f), FILE_SIZE + 8 + 2);
+    machine_check(&m);
+    machine_stop(&m);
+}
+
+CU_TestInfo inode_row_tests[] = {
+    {"rows_have_the_form_of_their_level", rows_have_the_form_of_their_level},
+    {"malformed_parts_are_refused", malformed_parts_are_refused},
+    {"a_small_file_grows_by_two_bytes", a_small_file_grows_by_two_bytes},
+    CU_TEST_INFO_NULL};
