@@ -1,4 +1,7 @@
-/* The chunks a file has: slots (index -> generation), and the garbage table of dropped ones. */
+/* The chunks a file has: slots (index -> generation), and the garbage table of dropped ones.
+ *
+ * The slot of chunk 0 is in the inode, so a small file needs no row K. chunk_get, chunk_put and
+ * slot_walk_next hide that from the operations. */
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
@@ -37,30 +40,38 @@ void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot)
     row_put(fs, key_of_chunk(inode, slot->index), slice_of(value, size));
 }
 
-int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret)
+/* Reads the file's first row K from this key on. With `has_cursor` that is the cursor's next row.
+ */
+static int slot_read(struct fs_view *v, struct row_key from, bool has_cursor,
+                     struct rec_chunk_slot *ret)
 {
     struct slice key, value;
-    int status = row_seek(v, key_of_chunk(inode, from), CHUNK_PREFIX, &key, &value);
+    int status = (has_cursor ? row_next : row_seek)(v, from, CHUNK_PREFIX, &key, &value);
     if (status == 0)
         status = slot_unpack(value, ret);
-    view_fail(v, status);
     if (status == 0)
         ret->index = (uint32_t)key_u64(key, 5);
     return status;
 }
 
+int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret)
+{
+    return view_fail(v, slot_read(v, key_of_chunk(inode, from), false, ret));
+}
+
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
 {
     struct slice value;
-    struct rec_chunk_slot slot = {.index = index,
-                                  .generation = i->first_generation,
-                                  .blocks = i->first_blocks,
-                                  .length = i->first_length};
-    int status = i->first_generation ? 0 : -ERR_NO_ENTRY;
-    if (index != 0)
+    struct rec_chunk_slot slot = {.index = index};
+    int status;
+    if (index == 0) {
+        slot = i->first;
+        status = slot.generation ? 0 : -ERR_NO_ENTRY;
+    } else {
         status = row_get(v, key_of_chunk(i->number, index), &value);
-    if (status == 0 && index != 0)
-        status = index < fence_index(v, i->number) ? slot_unpack(value, &slot) : -ERR_NO_ENTRY;
+        if (status == 0)
+            status = index < fence_index(v, i->number) ? slot_unpack(value, &slot) : -ERR_NO_ENTRY;
+    }
     if (status == 0)
         *ret = slot;
     return status;
@@ -68,13 +79,47 @@ int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct r
 
 static void chunk_put(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
 {
-    if (slot->index != 0) {
+    if (slot->index == 0)
+        i->first = *slot;
+    else
         slot_put(o->fs, i->number, slot);
-        return;
+}
+
+/* An iterator over a file's slots by rising index, also those behind its fence. It uses the view's
+ * cursor. */
+struct slot_walk {
+    struct fs_view *view;
+    const struct inode *inode;
+    uint64_t next;     /* the lowest index that may come */
+    bool changes_rows; /* the caller writes between steps, so each step must seek anew */
+    bool has_cursor;   /* it stands at the previous slot */
+};
+
+/* The counter saves a small file the search. */
+static bool has_slot_rows(const struct inode *i)
+{
+    return i->chunk_total > (i->first.generation ? 1u : 0u);
+}
+
+/* -ERR_NO_ENTRY after the last slot. */
+static int slot_walk_next(struct slot_walk *w, struct rec_chunk_slot *ret)
+{
+    if (w->next == 0) {
+        w->next = 1;
+        if (chunk_get(w->view, w->inode, 0, ret) == 0)
+            return 0;
     }
-    i->first_generation = slot->generation;
-    i->first_blocks = slot->blocks;
-    i->first_length = slot->length;
+    if (!has_slot_rows(w->inode) || w->next > UINT32_MAX)
+        return -ERR_NO_ENTRY;
+    int status =
+        slot_read(w->view, key_of_chunk(w->inode->number, (uint32_t)w->next), w->has_cursor, ret);
+    if (w->changes_rows) /* the batch must not commit half a change */
+        view_fail(w->view, status);
+    if (status != 0)
+        return status;
+    w->has_cursor = !w->changes_rows;
+    w->next = ret->index + UINT64_C(1);
+    return 0;
 }
 
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
@@ -123,11 +168,11 @@ void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_sl
 
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 {
-    bool drops_first = first == 0 && i->first_generation;
+    bool drops_first = first == 0 && i->first.generation;
     if (drops_first) {
-        garbage_add(o, i, i->copies, 0, i->first_generation);
-        i->blocks -= i->first_blocks;
-        i->first_generation = i->first_blocks = i->first_length = 0;
+        garbage_add(o, i, i->copies, 0, i->first.generation);
+        i->blocks -= i->first.blocks;
+        i->first = (struct rec_chunk_slot){0};
         i->chunk_total--;
     }
     return fence_drop(o, i, first) || drops_first;
@@ -135,28 +180,21 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
 {
-    uint32_t left = i->chunk_total;
-    if (i->first_generation) {
-        garbage_add(o, i, i->copies, 0, i->first_generation);
-        i->first_generation = generation;
-        left--;
-    }
+    struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
     struct rec_chunk_slot slot;
-    for (uint32_t next = 1; left > 0 && slot_seek(o->view, i->number, next, &slot) == 0; left--) {
+    while (slot_walk_next(&walk, &slot) == 0) {
         garbage_add(o, i, i->copies, slot.index, slot.generation);
         slot.generation = generation;
-        slot_put(o->fs, i->number, &slot);
-        next = slot.index + 1;
+        chunk_put(o, i, &slot);
     }
 }
 
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
                    uint32_t generation)
 {
-    struct rec_chunk_slot slot = {.index = 0};
-    if (i->first_generation && i->first_generation != generation && end > 0)
-        garbage_add(o, i, copies, 0, generation);
-    while (slot_seek(o->view, i->number, slot.index + 1, &slot) == 0 && slot.index < end &&
+    struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
+    struct rec_chunk_slot slot;
+    while (slot_walk_next(&walk, &slot) == 0 && slot.index < end &&
            leftover_spend(o, LEFTOVER_COMMIT_ROWS))
         if (slot.generation != generation)
             garbage_add(o, i, copies, slot.index, generation);
@@ -165,27 +203,14 @@ void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t co
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
                 struct bytes *list, uint32_t *ret_count, bool *ret_end)
 {
-    uint32_t count = 0;
+    struct slot_walk walk = {.view = v, .inode = i, .next = first};
+    struct rec_chunk_slot slot;
+    uint32_t count = 0, fence = has_slot_rows(i) ? fence_index(v, i->number) : UINT32_MAX;
+    int status;
     *ret_end = true;
-    if (first == 0 && i->first_generation && count_max > 0) {
-        put_rec_chunk_slot(list, &(struct rec_chunk_slot){.generation = i->first_generation,
-                                                          .blocks = i->first_blocks,
-                                                          .length = i->first_length});
-        count++;
-    }
-    struct slice key, value;
-    struct row_key from = key_of_chunk(i->number, first);
-    /* chunk_total saves the search for a file that has only chunk 0. */
-    int status = i->chunk_total > count && i->chunk_total > (i->first_generation ? 1u : 0u)
-                     ? row_seek(v, from, CHUNK_PREFIX, &key, &value)
-                     : -ERR_NO_ENTRY;
-    uint32_t fence = status == 0 ? fence_index(v, i->number) : 0;
-    for (; status == 0; status = row_next(v, from, CHUNK_PREFIX, &key, &value)) {
-        struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
+    while ((status = slot_walk_next(&walk, &slot)) == 0) {
         if (slot.index >= fence)
             break;
-        if (slot_unpack(value, &slot) != 0)
-            return -ERR_CORRUPT;
         if (count == count_max) {
             *ret_end = false;
             break;
@@ -209,20 +234,16 @@ int fs_get_extent(struct fs_view *view, uint64_t inode, struct fs_extent *ret)
 int fs_next_chunk(struct fs_view *view, uint64_t inode, uint32_t from, struct chunk_id *ret)
 {
     struct inode i;
-    struct bytes list = {0};
+    struct slot_walk walk = {.view = view, .inode = &i, .next = from};
     struct rec_chunk_slot slot;
-    uint32_t count = 0;
-    bool end;
     int status = inode_get(view, inode, &i);
     if (status == 0)
-        status = chunks_list(view, &i, from, 1, &list, &count, &end);
-    struct slice cursor = bytes_slice(&list);
-    if (status == 0 && (count == 0 || !rec_chunk_slot_next(&cursor, &slot)))
+        status = slot_walk_next(&walk, &slot);
+    if (status == 0 && slot.index >= fence_index(view, inode))
         status = -ERR_NO_ENTRY;
     if (status == 0)
         *ret =
             (struct chunk_id){.inode = inode, .index = slot.index, .generation = slot.generation};
-    bytes_release(&list);
     return status;
 }
 

@@ -139,10 +139,10 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .rdev = i.rdev,
                                .chunk_generation = i.chunk_generation,
                                .chunk_total = i.chunk_total,
-                               .first_generation = i.first_generation,
+                               .first_generation = i.first.generation,
                                .blocks = i.blocks,
-                               .first_blocks = i.first_blocks,
-                               .first_length = i.first_length};
+                               .first_blocks = i.first.blocks,
+                               .first_length = i.first.length};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;

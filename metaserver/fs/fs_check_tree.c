@@ -50,7 +50,7 @@ static void count_inode(struct walk *w, const struct inode *i)
         c->others++;
     if (S_ISREG(i->mode)) {
         c->file_bytes += trash_is_only_name(i) ? 0 : i->size;
-        c->chunks += i->first_generation ? 1 : 0;
+        c->chunks += i->first.generation ? 1 : 0;
     }
     if (inode_needs_table(i->mode) && i->copies <= COPIES_MAX)
         w->by_copies[i->copies]++;
@@ -75,16 +75,16 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
                        .nlink = i.nlink,
                        .chunk_total = i.chunk_total,
                        .chunk_generation = i.chunk_generation,
-                       .slots = i.first_generation ? 1 : 0,
+                       .slots = i.first.generation ? 1 : 0,
                        .blocks = i.blocks,
-                       .slot_blocks = i.first_blocks,
+                       .slot_blocks = i.first.blocks,
                        .trash_names = i.trash.names,
                        .trash_entries = i.trash.entries,
                        .is_trashed = trash_is_only_name(&i),
                        .extras = i.extras};
     if (number == 0 || !inode_was_given(&w->state, number))
         return WRONG(w, "inode %llu: number not given out", (unsigned long long)number);
-    if (S_ISREG(i.mode) && (i.chunk_generation == 0 || i.first_generation > i.chunk_generation))
+    if (S_ISREG(i.mode) && (i.chunk_generation == 0 || i.first.generation > i.chunk_generation))
         return WRONG(w, "inode %llu: generation", (unsigned long long)number);
     if (i.moved_generation > i.chunk_generation || (i.moving_copies && !S_ISREG(i.mode)))
         return WRONG(w, "inode %llu: move", (unsigned long long)number);

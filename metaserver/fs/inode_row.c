@@ -57,7 +57,7 @@ static void fields_pack(const struct inode *i, uint8_t *p)
     if (S_ISREG(i->mode)) {
         store_u32(p, i->chunk_generation);
         store_u32(p + 4, i->chunk_total);
-        store_u32(p + 8, i->first_generation);
+        store_u32(p + 8, i->first.generation);
     } else if (S_ISDIR(i->mode)) {
         store_u64(p, i->parent);
     } else if (S_ISCHR(i->mode) || S_ISBLK(i->mode)) {
@@ -70,11 +70,11 @@ static void fields_unpack(struct inode *i, const uint8_t *p)
     if (S_ISREG(i->mode)) {
         i->chunk_generation = load_u32(p);
         i->chunk_total = load_u32(p + 4);
-        i->first_generation = load_u32(p + 8);
+        i->first.generation = load_u32(p + 8);
         /* Most files have no holes, so their size implies these three. Others have PART_SPARSE. */
         i->blocks = blocks_of(i->size);
-        i->first_length = chunk_part(i, 0);
-        i->first_blocks = (uint32_t)blocks_of(i->first_length);
+        i->first.length = chunk_part(i, 0);
+        i->first.blocks = (uint32_t)blocks_of(i->first.length);
     } else if (S_ISDIR(i->mode)) {
         i->parent = load_u64(p);
     } else if (S_ISCHR(i->mode) || S_ISBLK(i->mode)) {
@@ -110,10 +110,10 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
         return i->moved_generation != 0;
     case PART_SPARSE:
         store_u64(p, i->blocks);
-        store_u16(p + 8, (uint16_t)i->first_blocks);
-        store_u32(p + 10, i->first_length);
-        return i->blocks != blocks_of(i->size) || i->first_length != chunk_part(i, 0) ||
-               i->first_blocks != blocks_of(i->first_length);
+        store_u16(p + 8, (uint16_t)i->first.blocks);
+        store_u32(p + 10, i->first.length);
+        return i->blocks != blocks_of(i->size) || i->first.length != chunk_part(i, 0) ||
+               i->first.blocks != blocks_of(i->first.length);
     case PART_TRASH:
         store_u32(p, t->names);
         store_u32(p + 4, t->restores);
@@ -145,8 +145,8 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         break;
     case PART_SPARSE:
         i->blocks = load_u64(p);
-        i->first_blocks = load_u16(p + 8);
-        i->first_length = load_u32(p + 10);
+        i->first.blocks = load_u16(p + 8);
+        i->first.length = load_u32(p + 10);
         break;
     case PART_TRASH:
         i->trash.names = load_u32(p);

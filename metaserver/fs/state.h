@@ -225,9 +225,7 @@ struct inode {
     uint64_t counted_in; /* all others: the directory whose sums have it (sums.h); 0 = none */
     uint32_t rdev;       /* devices */
     uint32_t chunk_generation, chunk_total; /* files */
-    uint32_t first_generation;              /* of chunk 0; 0 = a hole */
-    uint32_t first_blocks;                  /* blocks with data in chunk 0 */
-    uint32_t first_length;                  /* of chunk 0, as in rec_chunk_slot */
+    struct rec_chunk_slot first;            /* of chunk 0; generation 0 = a hole */
     uint64_t blocks;                        /* blocks with data in all chunks */
     uint32_t moved_generation; /* chunk_generation after the last change of replicas, or 0 */
     /* The number of replicas that a job is moving the file to (op_copies_job.c). 0 = no move, or a

@@ -46,11 +46,11 @@ static struct inode sample(uint32_t mode, unsigned parts)
                       .rdev = 'r',
                       .chunk_generation = 'g',
                       .chunk_total = 't'};
-    i.first_generation = 'f';
+    i.first.generation = 'f';
     i.moved_generation = parts & MOVED ? 'm' : 0;
     i.blocks = parts & SPARSE ? 'b' : 1;
-    i.first_blocks = parts & SPARSE ? 'c' : 1;
-    i.first_length = parts & SPARSE ? 'l' : 4;
+    i.first.blocks = parts & SPARSE ? 'c' : 1;
+    i.first.length = parts & SPARSE ? 'l' : 4;
     i.counted_in = parts & COUNTED ? 'd' : 0;
     if (parts & TRASH)
         i.trash = (struct inode_trash){'N', 'R', 'B', 'E', 'V', 'S'};
