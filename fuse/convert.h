@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "fuse/mount.h"
+#include "fuse/state.h"
 
 struct stat convert_stat(const struct wire_attr *attr);
 struct fuse_entry_param convert_entry(const struct wire_attr *attr, unsigned valid_ms);

@@ -48,6 +48,7 @@ struct inquiry {
 
 struct fence {
     struct mount *m;
+    fence_fn *process, *fail;
     struct map running;  /* the kernel's number of a request -> struct kept */
     struct list waiting; /* in order of arrival */
     struct kept *asked;  /* the request that the worker looks at; NULL if that took too long */
@@ -156,13 +157,13 @@ static void inquire(struct work *work)
 
 static void refuse(struct fence *f, struct kept *take_k)
 {
-    mount_refuse(f->m, take_k->block, take_k->request, take_k->size);
+    f->fail(f->m, take_k->block, take_k->request, take_k->size);
     kept_destroy(take_k);
 }
 
 static void pass(struct fence *f, struct kept *take_k)
 {
-    mount_process(f->m, take_k->block, take_k->request, take_k->size);
+    f->process(f->m, take_k->block, take_k->request, take_k->size);
     kept_destroy(take_k);
 }
 
@@ -312,10 +313,12 @@ bool fence_takes_reply(struct fence *f, const struct iovec *reply)
     return is_again;
 }
 
-struct fence *fence_create(struct mount *m)
+struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail)
 {
     struct fence *f = xcalloc(1, sizeof *f);
     f->m = m;
+    f->process = process;
+    f->fail = fail;
     map_init(&f->running, 0);
     list_init(&f->waiting);
     loop_defer_init(&f->advance, m->loop, on_advance, f);

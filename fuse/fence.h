@@ -12,14 +12,19 @@
 
 #include <sys/uio.h>
 
-#include "fuse/mount.h"
+#include "fuse/state.h"
 
-struct fence *fence_create(struct mount *m);
+/* Gets a request that lies in `block`, never from inside another request. A WRITE may take a
+ * reference to the block. */
+typedef void fence_fn(struct mount *m, struct buf *block, const uint8_t *request, size_t size);
+
+/* `process` carries out a request that has waited. `fail` refuses one whose process has lost a
+ * lock. */
+struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail);
 /* Call it when the connection to the kernel has ended. Waits for the worker. */
 void fence_destroy(struct fence *f);
 
-/* False if the fence has taken a copy of the request. It then refuses it later, or calls
- * mount_process. */
+/* False if the fence has taken a copy of the request. It refuses or processes it later. */
 bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size);
 /* The write-back of a mapped page names no process, only a descriptor. True if the thread that
  * opened it has lost a lock, or is the main thread of a process that has. */

@@ -20,6 +20,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/removers.c %D%/removers.h \
     %D%/request.c %D%/request.h \
     %D%/size_watch.c %D%/size_watch.h \
+    %D%/state.h \
     %D%/timing.c %D%/timing.h \
     %D%/title.c %D%/title.h \
     %D%/unmount.c %D%/unmount.h \

@@ -28,6 +28,7 @@
 #include "client/api/page_cache.h"
 
 enum {
+    MOUNT_REQUESTS_PER_WAKE = 32, /* then the loop flushes what they asked for */
     BACKGROUND_MAX = 128, /* reads ahead and asynchronous writes under way; the kernel's 12 would
                              leave a chain of 1 MiB reads idle */
 };
@@ -53,7 +54,7 @@ static void on_init(void *arg, struct fuse_conn_info *conn)
                          FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
 }
 
-const struct fuse_lowlevel_ops mount_ops = {
+static const struct fuse_lowlevel_ops mount_ops = {
     .init = on_init,
     .lookup = ops_lookup,
     .forget = ops_forget,
@@ -125,7 +126,7 @@ void mount_stop(struct mount *m)
     m->on_end(m->arg);
 }
 
-void mount_process(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
+static void mount_process(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
 {
     struct fuse_buf buffer = {.mem = (void *)(uintptr_t)request, .size = size};
     m->request = request;
@@ -144,7 +145,7 @@ void mount_process(struct mount *m, struct buf *block, const uint8_t *request, s
 }
 
 /* The bytes of a WRITE may be in the kernel's pages already (refusal.h). */
-void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
+static void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
 {
     struct fuse_in_header in;
     memcpy(&in, request, sizeof in);
@@ -346,7 +347,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
     list_init(&m->drops);
-    m->fence = fence_create(m);
+    m->fence = fence_create(m, mount_process, mount_refuse);
     m->removers = removers_create();
     m->mount_point = options->mount_point;
     (void)device_at(m->mount_point, m->device);

@@ -15,6 +15,7 @@
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/xalloc.h"
+#include "common/net/loop.h"
 #include "fuse/raw.h"
 #include "fuse/title.h"
 

@@ -15,7 +15,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "fuse/mount.h"
+#include "common/wire/types.h"
 
 enum notice_kind {
     NOTICE_PAGES, /* attributes, and the pages of `offset` and `size`; offset -1: no page */

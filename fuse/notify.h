@@ -2,8 +2,11 @@
 #ifndef CAIRN_FUSE_NOTIFY_H
 #define CAIRN_FUSE_NOTIFY_H
 
-#include "fuse/mount.h"
 #include "client/api/range.h"
+#include "common/base/err.h"
+#include "common/net/loop.h"
+
+struct notify;
 
 struct notify_options {
     int device;              /* /dev/fuse; borrowed */

@@ -7,7 +7,18 @@
 #include <stdint.h>
 #include <sys/uio.h>
 
-#include "fuse/mount.h"
+#ifndef FUSE_USE_VERSION
+#define FUSE_USE_VERSION 312
+#endif
+#include <fuse3/fuse_lowlevel.h>
+
+enum {
+    MOUNT_WRITE_MAX = 1 << 20,
+    /* Requests are read so far behind the start of a block that the data of a WRITE, behind its 80
+     * bytes of headers, begins on a page. */
+    MOUNT_READ_AT = 4096 - 80,
+    MOUNT_BLOCK_SIZE = 4096 + MOUNT_WRITE_MAX + 4096,
+};
 
 /* Adds flags to the reply to INIT that libfuse 3.14 never sets, if the kernel has offered them:
  *   - parallel lookups and readdirs in one directory (7 times the lookups per second at 5 ms of

@@ -5,7 +5,7 @@
 #define CAIRN_FUSE_REFUSAL_H
 
 #include "client/api/range.h"
-#include "fuse/mount.h"
+#include "fuse/state.h"
 
 /* Replies to `req` with the error `status`. `req` is NULL if it was interrupted. */
 void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written,

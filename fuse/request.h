@@ -9,7 +9,7 @@
 #define CAIRN_FUSE_REQUEST_H
 
 #include "fuse/holder.h"
-#include "fuse/mount.h"
+#include "fuse/state.h"
 
 enum { REQUEST_INTERRUPT_MS = 2000 };
 

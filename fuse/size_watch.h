@@ -7,7 +7,7 @@
 #ifndef CAIRN_FUSE_SIZE_WATCH_H
 #define CAIRN_FUSE_SIZE_WATCH_H
 
-#include "fuse/mount.h"
+#include "fuse/state.h"
 
 enum { SIZE_WATCH_MS = 100 };
 
