@@ -1,30 +1,36 @@
 # fuse: the mount. A library of its own for the tests, and the program.
 noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
-    %D%/bdi.c %D%/bdi.h \
-    %D%/caller.c %D%/caller.h \
-    %D%/convert.c %D%/convert.h \
-    %D%/directory.c %D%/directory.h \
-    %D%/estale.c %D%/estale.h \
-    %D%/fence.c %D%/fence.h \
-    %D%/holder.c %D%/holder.h \
     %D%/mount.c %D%/mount.h \
-    %D%/moved.c %D%/moved.h \
-    %D%/notifier.c %D%/notifier.h \
-    %D%/notify.c %D%/notify.h \
-    %D%/ops.h %D%/ops_dir.c %D%/ops_file.c %D%/ops_lock.c %D%/ops_meta.c %D%/ops_trash.c %D%/ops_xattr.c \
-    %D%/options.c %D%/options.h \
-    %D%/raw.c %D%/raw.h \
-    %D%/refusal.c %D%/refusal.h \
-    %D%/remount.c %D%/remount.h \
-    %D%/removers.c %D%/removers.h \
-    %D%/request.c %D%/request.h \
-    %D%/size_watch.c %D%/size_watch.h \
-    %D%/state.h \
-    %D%/timing.c %D%/timing.h \
-    %D%/title.c %D%/title.h \
-    %D%/unmount.c %D%/unmount.h \
-    %D%/watcher.c %D%/watcher.h
+    %D%/kernel/estale.c %D%/kernel/estale.h \
+    %D%/kernel/invalidate.c %D%/kernel/invalidate.h \
+    %D%/kernel/moved.c %D%/kernel/moved.h \
+    %D%/kernel/notifier.c %D%/kernel/notifier.h \
+    %D%/kernel/protocol.c %D%/kernel/protocol.h \
+    %D%/kernel/timing.c %D%/kernel/timing.h \
+    %D%/ops/caller.c %D%/ops/caller.h \
+    %D%/ops/convert.c %D%/ops/convert.h \
+    %D%/ops/directory.c %D%/ops/directory.h \
+    %D%/ops/fence.c %D%/ops/fence.h \
+    %D%/ops/holder.c %D%/ops/holder.h \
+    %D%/ops/ops.h \
+    %D%/ops/ops_dir.c \
+    %D%/ops/ops_file.c \
+    %D%/ops/ops_lock.c \
+    %D%/ops/ops_meta.c \
+    %D%/ops/ops_trash.c \
+    %D%/ops/ops_xattr.c \
+    %D%/ops/refusal.c %D%/ops/refusal.h \
+    %D%/ops/removers.c %D%/ops/removers.h \
+    %D%/ops/request.c %D%/ops/request.h \
+    %D%/ops/size_watch.c %D%/ops/size_watch.h \
+    %D%/ops/state.h \
+    %D%/process/bdi.c %D%/process/bdi.h \
+    %D%/process/options.c %D%/process/options.h \
+    %D%/process/remount.c %D%/process/remount.h \
+    %D%/process/supervisor.c %D%/process/supervisor.h \
+    %D%/process/title.c %D%/process/title.h \
+    %D%/process/unmount.c %D%/process/unmount.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 
 dist_sbin_SCRIPTS = %D%/mount.cairn %D%/umount.fuse.cairn

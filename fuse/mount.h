@@ -5,7 +5,7 @@
 #ifndef CAIRN_FUSE_MOUNT_H
 #define CAIRN_FUSE_MOUNT_H
 
-#include "fuse/state.h"
+#include "fuse/ops/state.h"
 
 struct mount_options {
     const char *mount_point; /* must outlive the mount */

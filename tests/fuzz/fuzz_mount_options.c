@@ -1,6 +1,6 @@
 /* The arguments of cairn-mount are refused with a reason, or they become flags for libfuse that
  * keep the kernel's check of permissions. Input: the arguments; a zero byte ends each. */
-#include "fuse/options.h"
+#include "fuse/process/options.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { WORDS_MAX = 8 };

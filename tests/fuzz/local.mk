@@ -56,5 +56,5 @@ EXTRA_PROGRAMS += %D%/fuzz_conf
 %C%_fuzz_conf_LDADD = $(BASE_LIBS)
 
 EXTRA_PROGRAMS += %D%/fuzz_mount_options
-%C%_fuzz_mount_options_SOURCES = %D%/fuzz_mount_options.c $(FUZZ_SHARED) fuse/options.c fuse/unmount.c
+%C%_fuzz_mount_options_SOURCES = %D%/fuzz_mount_options.c $(FUZZ_SHARED) fuse/process/options.c fuse/process/unmount.c
 %C%_fuzz_mount_options_LDADD = $(BASE_LIBS)

@@ -232,7 +232,7 @@ def sent(file, at, count):
 
 
 def grown_under_a_lock(here, there):
-    """Fails, too, when a kernel does not take the size of a store whose copy fails (fuse/raw.c)."""
+    """Fails, too, when a kernel does not take the size of a store whose copy fails (fuse/kernel/protocol.c)."""
     writer = opened(here)
     reader = opened(there, os.O_RDONLY)
     for number, lock in enumerate([fcntl.flock, fcntl.lockf] * 5):

@@ -7,11 +7,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fuse/convert.h"
-#include "fuse/directory.h"
-#include "fuse/options.h"
-#include "fuse/raw.h"
-#include "fuse/estale.h"
+#include "fuse/ops/convert.h"
+#include "fuse/ops/directory.h"
+#include "fuse/process/options.h"
+#include "fuse/kernel/protocol.h"
+#include "fuse/kernel/estale.h"
 #include "tests/unit/fuse/test_fuse.h"
 
 /* Options of the command line and of fstab; wrong ones are named. */

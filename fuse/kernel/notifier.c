@@ -1,0 +1,324 @@
+/* The process that invalidates the kernel's caches. */
+#define _GNU_SOURCE /* close_range, closefrom */
+#include "fuse/kernel/notifier.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "common/base/list.h"
+#include "common/base/xalloc.h"
+#include "common/net/loop.h"
+#include "fuse/kernel/protocol.h"
+#include "fuse/process/title.h"
+
+#include "common/base/banned.h"
+
+#define NOTIFIER_NAME "cairn-notifier"
+
+enum {
+    SOCKET_FD = STDIN_FILENO,
+    DEVICE_FD = STDOUT_FILENO,
+    IDLE_MAX = 2,
+    STACK_BYTES = 256 << 10,
+    STUCK_MS = 2,
+    REFUSE_WAIT_MS = 10,
+};
+
+/* ---- the workers ---- */
+
+struct queued {
+    struct list node; /* notifier.queue */
+    struct notice notice;
+};
+
+/* One thread at a time sends the notices of an inode, in order. Notices of other inodes never wait
+ * for them. Otherwise two mounts could deadlock, each with a page of one file locked until the
+ * other has returned the delegation of another file. */
+struct worker {
+    struct list node; /* notifier.workers */
+    struct notifier *n;
+    uint64_t inode; /* of its notice; 0 = none */
+};
+
+struct notifier {
+    struct loop *loop;
+    struct loop_watch watch;
+    struct loop_timer look;
+    uint64_t seen;        /* `taken` at the last look */
+    pthread_mutex_t lock; /* of the fields below */
+    pthread_cond_t changed;
+    struct list queue, workers;
+    unsigned idle;
+    uint64_t taken; /* notices so far */
+    bool stop;
+};
+
+static bool is_in_work(const struct notifier *n, uint64_t inode)
+{
+    LIST_EACH(node, &n->workers)
+        if (CONTAINER_OF(node, struct worker, node)->inode == inode)
+            return true;
+    return false;
+}
+
+static struct queued *next(const struct notifier *n)
+{
+    LIST_EACH_OF(struct queued, q, &n->queue, node) {
+        if (!is_in_work(n, q->notice.inode))
+            return q;
+    }
+    return NULL;
+}
+
+static void *run(void *arg);
+
+/* Where the system has no thread left, on_look tries again. */
+static void start_worker(struct notifier *n)
+{
+    pthread_t thread;
+    pthread_attr_t small;
+    struct worker *w = xcalloc(1, sizeof *w);
+    w->n = n;
+    list_append(&n->workers, &w->node);
+    CHECK(pthread_attr_init(&small) == 0 && pthread_attr_setstacksize(&small, STACK_BYTES) == 0 &&
+          pthread_attr_setdetachstate(&small, PTHREAD_CREATE_DETACHED) == 0);
+    if (pthread_create(&thread, &small, run, w) != 0) {
+        list_remove(&w->node);
+        free(w);
+    }
+    (void)pthread_attr_destroy(&small);
+}
+
+/* Most notices take some us, so one worker does thousands of them. */
+static void go_on(struct notifier *n)
+{
+    if (list_empty(&n->queue))
+        return;
+    if (n->idle > 0)
+        CHECK(pthread_cond_signal(&n->changed) == 0);
+    else if (list_empty(&n->workers))
+        start_worker(n);
+}
+
+/* All workers wait for pages: another one goes on with the other files. */
+static void on_look(void *arg)
+{
+    struct notifier *n = arg;
+    CHECK(pthread_mutex_lock(&n->lock) == 0);
+    if (n->idle == 0 && n->taken == n->seen && next(n))
+        start_worker(n);
+    n->seen = n->taken;
+    if (!list_empty(&n->queue))
+        loop_timer_start_ms(&n->look, STUCK_MS);
+    CHECK(pthread_mutex_unlock(&n->lock) == 0);
+}
+
+/* NULL = the worker ends. */
+static struct queued *take(struct worker *w)
+{
+    struct notifier *n = w->n;
+    struct queued *q = NULL;
+    CHECK(pthread_mutex_lock(&n->lock) == 0);
+    w->inode = 0;
+    n->idle++;
+    while (!n->stop && (q = next(n)) == NULL && n->idle <= IDLE_MAX)
+        CHECK(pthread_cond_wait(&n->changed, &n->lock) == 0);
+    n->idle--;
+    if (q) {
+        list_remove(&q->node);
+        n->taken++;
+        w->inode = q->notice.inode;
+        go_on(n);
+    } else {
+        list_remove(&w->node);
+    }
+    CHECK(pthread_mutex_unlock(&n->lock) == 0);
+    return q;
+}
+
+static void tell_kernel(const struct notice *notice)
+{
+    switch (notice->kind) {
+    case NOTICE_PAGES:
+        raw_inval_inode(DEVICE_FD, notice->inode, notice->offset, notice->size);
+        return;
+    case NOTICE_SIZE:
+        raw_store_nothing(DEVICE_FD, notice->inode, (uint64_t)notice->offset);
+        return;
+    case NOTICE_NAME:
+        raw_inval_entry(DEVICE_FD, notice->parent, notice->name);
+        return;
+    }
+}
+
+/* It fails when the mount has ended. */
+static void tell_mount(uint64_t id)
+{
+    while (send(SOCKET_FD, &id, sizeof id, MSG_NOSIGNAL) < 0 &&
+           (errno == EINTR || errno == ENOMEM || errno == ENOBUFS))
+        ;
+}
+
+static void on_told(void *take_queued)
+{
+    struct queued *q = take_queued;
+    tell_mount(q->notice.id);
+    free(q);
+}
+
+static void *run(void *take_worker)
+{
+    struct worker *w = take_worker;
+    /* A worker that waits in the kernel survives SIGKILL. It must not keep the socket open. */
+    (void)close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE);
+    for (struct queued *q; (q = take(w)) != NULL;) {
+        tell_kernel(&q->notice);
+        loop_post(w->n->loop, on_told, q);
+    }
+    free(w);
+    return NULL;
+}
+
+/* ---- the main thread ---- */
+
+/* False: the last notice in the queue does the same. */
+static bool add(struct notifier *n, const struct notice *notice)
+{
+    CHECK(pthread_mutex_lock(&n->lock) == 0);
+    const struct notice *last = list_empty(&n->queue)
+                                    ? NULL
+                                    : &CONTAINER_OF(n->queue.previous, struct queued, node)->notice;
+    bool merges = last && last->inode == notice->inode && last->may_merge && notice->may_merge;
+    if (!merges) {
+        struct queued *q = xmalloc(sizeof *q);
+        q->notice = *notice;
+        list_append(&n->queue, &q->node);
+        go_on(n);
+    }
+    CHECK(pthread_mutex_unlock(&n->lock) == 0);
+    if (!loop_timer_is_running(&n->look))
+        loop_timer_start_ms(&n->look, STUCK_MS);
+    return !merges;
+}
+
+static void on_readable(void *arg)
+{
+    struct notifier *n = arg;
+    struct notice notice;
+    ssize_t size = recv(SOCKET_FD, &notice, sizeof notice, MSG_DONTWAIT);
+    if (size == sizeof notice) {
+        if (!add(n, &notice))
+            tell_mount(notice.id);
+    } else if (size >= 0 || (errno != EAGAIN && errno != EINTR)) {
+        loop_stop(n->loop);
+    }
+}
+
+/* No worker takes another notice. True while one of them is in the kernel. */
+static bool stop_workers(struct notifier *n)
+{
+    CHECK(pthread_mutex_lock(&n->lock) == 0);
+    n->stop = true;
+    bool is_busy = false;
+    LIST_EACH(node, &n->workers)
+        is_busy |= CONTAINER_OF(node, struct worker, node)->inode != 0;
+    CHECK(pthread_mutex_unlock(&n->lock) == 0);
+    return is_busy;
+}
+
+static void refuse_requests(struct notifier *n)
+{
+    uint8_t *request = xmalloc(MOUNT_BLOCK_SIZE);
+    while (stop_workers(n)) {
+        struct pollfd device = {.fd = DEVICE_FD, .events = POLLIN};
+        ssize_t size =
+            poll(&device, 1, REFUSE_WAIT_MS) > 0 ? read(DEVICE_FD, request, MOUNT_BLOCK_SIZE) : 0;
+        if (size > 0)
+            raw_refuse(DEVICE_FD, request, (size_t)size, ENOTCONN);
+    }
+    free(request);
+}
+
+/* Its first message says whether it is ready: 0, or an errno value. */
+static _Noreturn void serve(void)
+{
+    struct notifier n = {.loop = loop_create(),
+                         .lock = PTHREAD_MUTEX_INITIALIZER,
+                         .changed = PTHREAD_COND_INITIALIZER};
+    list_init(&n.queue);
+    list_init(&n.workers);
+    CHECK(pthread_mutex_lock(&n.lock) == 0);
+    start_worker(&n);
+    tell_mount(list_empty(&n.workers) ? EAGAIN : 0);
+    CHECK(pthread_mutex_unlock(&n.lock) == 0);
+    loop_timer_init(&n.look, n.loop, on_look, &n);
+    loop_watch_init(&n.watch, n.loop, SOCKET_FD, on_readable, NULL, &n);
+    loop_watch_read(&n.watch, true);
+    loop_run(n.loop);
+    refuse_requests(&n);
+    _exit(0);
+}
+
+/* ---- the start ---- */
+
+/* The first child only forks, so the mount never waits for a notifier's exit. Its exit status is an
+ * errno value. The notifier inherits the blocked SIGTERM, SIGINT and SIGHUP. Its own session keeps
+ * it from a kill of the mount's process group. */
+static _Noreturn void detach(int socket_fd, int device, const char *mount_point)
+{
+    title_set(NOTIFIER_NAME, mount_point);
+    (void)prctl(PR_SET_NAME, NOTIFIER_NAME);
+    CHECK(dup2(socket_fd, SOCKET_FD) >= 0 && dup2(device, DEVICE_FD) >= 0);
+    closefrom(STDERR_FILENO);
+    CHECK(open("/dev/null", O_WRONLY) == STDERR_FILENO && chdir("/") == 0 && setsid() >= 0);
+    int clone_fd = raw_clone_device(DEVICE_FD);
+    if (clone_fd < 0)
+        _exit(-clone_fd);
+    CHECK(dup2(clone_fd, DEVICE_FD) >= 0);
+    close(clone_fd);
+    pid_t child = fork();
+    if (child == 0)
+        serve();
+    _exit(child < 0 ? errno : 0);
+}
+
+/* Returns an errno value. */
+static int await_ready(pid_t child, int socket_fd)
+{
+    int status = 0;
+    uint64_t error = ESRCH;
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+        ;
+    if (WIFEXITED(status) && WEXITSTATUS(status) != 0)
+        return WEXITSTATUS(status);
+    while (recv(socket_fd, &error, sizeof error, 0) < 0 && errno == EINTR)
+        ;
+    return (int)error;
+}
+
+/* It runs no new program: the libraries of that might be gone, or lie in this very mount. */
+int notifier_start(int device, const char *mount_point)
+{
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+        return -errno;
+    pid_t child = fork();
+    if (child == 0)
+        detach(ends[1], device, mount_point);
+    int error = child < 0 ? errno : 0;
+    close(ends[1]);
+    if (error == 0)
+        error = await_ready(child, ends[0]);
+    if (error == 0)
+        return ends[0];
+    close(ends[0]);
+    return -error;
+}

@@ -1,0 +1,38 @@
+/* The notifier: a process beside the mount that invalidates the kernel's caches.
+ *
+ * An invalidation waits for page and directory locks that only replies release, and no signal ends
+ * that wait. A thread of the mount would keep its process and /dev/fuse alive after a kill or a
+ * crash, and nothing would reply any more (L34). The notifier outlives the mount instead. It has a
+ * clone of /dev/fuse, so the kernel fails the requests that the mount had read. It refuses the
+ * others until its invalidations have ended, and exits.
+ *
+ * The mount sends one struct notice per message on a socket. The notifier sends its id back when
+ * the kernel has acted on it. Notices of one inode keep their order. */
+#ifndef CAIRN_FUSE_KERNEL_NOTIFIER_H
+#define CAIRN_FUSE_KERNEL_NOTIFIER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "common/wire/types.h"
+
+enum notice_kind {
+    NOTICE_PAGES, /* attributes, and the pages of `offset` and `size`; offset -1: no page */
+    NOTICE_SIZE,  /* the last byte of the file is at `offset` or later */
+    NOTICE_NAME,  /* `name` in `parent` */
+};
+
+struct notice {
+    uint64_t id, inode, parent;
+    off_t offset, size; /* bytes; size 0 = to the end */
+    enum notice_kind kind;
+    bool may_merge; /* all pages, and no request waits for it */
+    char name[NAME_LENGTH_MAX + 1];
+};
+
+/* Forks the notifier of the mount whose /dev/fuse is `device`, and waits until it is ready. Returns
+ * the mount's end of the socket, or -errno. The notifier ends when that is closed. */
+int notifier_start(int device, const char *mount_point);
+
+#endif

@@ -1,0 +1,186 @@
+/* The parts of the kernel's protocol that libfuse 3.14 does not pass on. */
+#include "fuse/kernel/protocol.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include "client/api/trash_ioctl.h"
+
+#include "common/base/banned.h"
+
+enum {                                /* in flags2 */
+       DIRECT_IO_ALLOW_MMAP = 1 << 4, /* since Linux 6.6 */
+       HAS_SYNCFS = 1 << 12,          /* since protocol 7.47, for root */
+};
+
+/* The request's arguments behind its header, or NULL when it is another one or too short. */
+static const void *arguments(const uint8_t *request, size_t size, uint32_t opcode, size_t want)
+{
+    struct fuse_in_header header;
+    if (size < sizeof header)
+        return NULL;
+    memcpy(&header, request, sizeof header);
+    if (header.opcode != opcode || size < sizeof header + want)
+        return NULL;
+    return request + sizeof header;
+}
+
+bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
+                    bool *ret_long_setxattr)
+{
+    struct fuse_init_in offered;
+    const void *in = arguments(request, size, FUSE_INIT, sizeof offered);
+    if (!in || count < 2 || reply[0].iov_len < sizeof(struct fuse_out_header) ||
+        reply[1].iov_len < sizeof(struct fuse_init_out))
+        return false;
+    const struct fuse_out_header *header = reply[0].iov_base;
+    if (header->error != 0)
+        return true;
+    memcpy(&offered, in, sizeof offered);
+    struct fuse_init_out *out = reply[1].iov_base;
+    out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT |
+                                   FUSE_SETXATTR_EXT);
+    *ret_long_setxattr = (out->flags & FUSE_SETXATTR_EXT) != 0;
+    out->flags2 |= offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS);
+    return true;
+}
+
+static size_t shorten_setxattr(uint8_t *in, size_t size)
+{
+    struct fuse_setxattr_in set;
+    memcpy(&set, in, sizeof set);
+    set.flags |= set.setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID ? RAW_KILL_SGID : 0;
+    memcpy(in, &set, FUSE_COMPAT_SETXATTR_IN_SIZE);
+    memmove(in + FUSE_COMPAT_SETXATTR_IN_SIZE, in + sizeof set, size - sizeof set);
+    return size - sizeof set + FUSE_COMPAT_SETXATTR_IN_SIZE;
+}
+
+size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr)
+{
+    struct fuse_in_header header;
+    if (size < sizeof header)
+        return size;
+    memcpy(&header, request, sizeof header);
+    if (header.opcode == FUSE_TMPFILE || header.opcode == FUSE_SYNCFS)
+        header.opcode = header.opcode == FUSE_TMPFILE ? FUSE_CREATE : FUSE_ACCESS;
+    if (long_setxattr && arguments(request, size, FUSE_SETXATTR, sizeof(struct fuse_setxattr_in)))
+        size = sizeof header + shorten_setxattr(request + sizeof header, size - sizeof header);
+    header.len = (uint32_t)size;
+    memcpy(request, &header, sizeof header);
+    return size;
+}
+
+void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
+{
+    struct fuse_in_header header;
+    if (size < sizeof header)
+        return;
+    memcpy(&header, request, sizeof header);
+    struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = header.unique};
+    (void)!write(fd, &out, sizeof out); /* fails for requests that expect no reply */
+}
+
+int raw_clone_device(int fd)
+{
+    uint32_t original = (uint32_t)fd;
+    int clone_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
+    if (clone_fd < 0)
+        return -errno;
+    if (ioctl(clone_fd, FUSE_DEV_IOC_CLONE, &original) == 0)
+        return clone_fd;
+    int status = -errno;
+    close(clone_fd);
+    return status;
+}
+
+/* An inode that the kernel does not know is an error that means: nothing to do. */
+static void notify(int fd, int code, struct iovec body, struct iovec tail)
+{
+    struct fuse_out_header header = {.len = (uint32_t)(sizeof header + body.iov_len + tail.iov_len),
+                                     .error = code};
+    const struct iovec parts[] = {{&header, sizeof header}, body, tail};
+    (void)!writev(fd, parts, 3);
+}
+
+void raw_inval_inode(int fd, uint64_t inode, off_t offset, off_t size)
+{
+    struct fuse_notify_inval_inode_out inval = {.ino = inode, .off = offset, .len = size};
+    notify(fd, FUSE_NOTIFY_INVAL_INODE, (struct iovec){&inval, sizeof inval}, (struct iovec){0});
+}
+
+void raw_inval_entry(int fd, uint64_t parent, const char *name)
+{
+    size_t size = strlen(name);
+    struct fuse_notify_inval_entry_out inval = {.parent = parent, .namelen = (uint32_t)size};
+    notify(fd, FUSE_NOTIFY_INVAL_ENTRY, (struct iovec){&inval, sizeof inval},
+           (struct iovec){(void *)(uintptr_t)name, size + 1});
+}
+
+/* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
+ * address fails. A real byte would overwrite what a mapping has put there
+ * (L26). */
+void raw_store_nothing(int fd, uint64_t inode, uint64_t offset)
+{
+    struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = 1};
+    notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, 1});
+}
+
+/* A field of the request's arguments; 0 when it is another request. */
+static uint32_t field(const uint8_t *request, size_t size, uint32_t opcode, size_t want,
+                      size_t offset)
+{
+    uint32_t value = 0;
+    const uint8_t *in = arguments(request, size, opcode, want);
+    if (in)
+        memcpy(&value, in + offset, sizeof value);
+    return value;
+}
+
+static uint32_t write_flags(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_WRITE, sizeof(struct fuse_write_in),
+                 offsetof(struct fuse_write_in, write_flags));
+}
+
+bool raw_write_kills_setid(const uint8_t *request, size_t size)
+{
+    return (write_flags(request, size) & FUSE_WRITE_KILL_SUIDGID) != 0;
+}
+
+bool raw_setattr_kills_setid(const uint8_t *request, size_t size)
+{
+    return (field(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in),
+                  offsetof(struct fuse_setattr_in, valid)) &
+            FATTR_KILL_SUIDGID) != 0;
+}
+
+uint32_t raw_open_flags(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_OPEN, sizeof(struct fuse_open_in),
+                 offsetof(struct fuse_open_in, flags)) |
+           field(request, size, FUSE_READ, sizeof(struct fuse_read_in),
+                 offsetof(struct fuse_read_in, flags));
+}
+
+bool raw_is_write_back(const uint8_t *request, size_t size)
+{
+    return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
+}
+
+bool raw_is_trash_ioctl(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_IOCTL, sizeof(struct fuse_ioctl_in),
+                 offsetof(struct fuse_ioctl_in, cmd)) == TRASH_IOCTL;
+}
+
+uint32_t raw_lock_process(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_SETLK, sizeof(struct fuse_lk_in),
+                 offsetof(struct fuse_lk_in, lk.pid)) |
+           field(request, size, FUSE_SETLKW, sizeof(struct fuse_lk_in),
+                 offsetof(struct fuse_lk_in, lk.pid));
+}

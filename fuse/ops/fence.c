@@ -1,0 +1,341 @@
+/* The fence around processes that have lost a lock. */
+#include "fuse/ops/fence.h"
+
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/net/work.h"
+#include "fuse/ops/holder.h"
+#include "fuse/kernel/protocol.h"
+#include "fuse/ops/request.h"
+
+#include "common/base/banned.h"
+
+enum {
+    /* The worker may wait for a process in exec, and that for a request which waits here. A look at
+     * /proc takes less than a millisecond. */
+    PATIENCE_MS = 10000,
+    CLEARED_MAX = 256, /* threads that are known to hold nothing; a new one displaces another */
+};
+
+/* The kernel bounds the number of requests. */
+struct kept {
+    struct list node; /* fence.waiting */
+    struct buf *block;
+    const uint8_t *request; /* in the block */
+    size_t size;
+};
+
+/* All that the worker sees. */
+struct inquiry {
+    struct work work;
+    pid_t thread;
+    struct holder_lock *locks;
+    unsigned lock_count;
+    uint32_t device[2];
+    uint64_t losses; /* client_lock_losses when `locks` was made */
+    bool is_all;     /* `locks` has all lost locks */
+    bool holds;
+    struct cleared {
+        pid_t thread;
+        uint64_t started_ms, losses;
+    } cleared[CLEARED_MAX];
+};
+
+struct fence {
+    struct mount *m;
+    fence_fn *process, *fail;
+    struct map running;  /* the kernel's number of a request -> struct kept */
+    struct list waiting; /* in order of arrival */
+    struct kept *asked;  /* the request that the worker looks at; NULL if that took too long */
+    bool is_working;
+    struct work_pool *pool; /* NULL until a lock is lost */
+    struct inquiry inquiry;
+    struct loop_defer advance;
+    struct loop_timer patience;
+};
+
+static struct fuse_in_header header_of(const uint8_t *request)
+{
+    struct fuse_in_header header;
+    memcpy(&header, request, sizeof header);
+    return header;
+}
+
+static struct kept *kept_create(struct buf *block, const uint8_t *request, size_t size)
+{
+    struct kept *k = xmalloc(sizeof *k);
+    *k = (struct kept){
+        .block = block ? buf_ref(block) : buf_create(size), .request = request, .size = size};
+    if (!block)
+        k->request = memcpy(k->block->data, request, size);
+    list_init(&k->node);
+    return k;
+}
+
+static void kept_destroy(struct kept *k)
+{
+    if (!k)
+        return;
+    list_remove(&k->node);
+    buf_unref(k->block);
+    free(k);
+}
+
+/* ---- which requests a holder may not make ---- */
+
+enum harm {
+    HARM_NONE,
+    HARM_READ,   /* it matters only to the holder of a lock in this file */
+    HARM_CHANGE, /* it matters to the holder of any lock */
+};
+
+/* A read through a writable descriptor may be the fault of a page that is about to be changed. The
+ * kernel names no process for the write-back of that page, so this is the best chance. */
+static enum harm harm_of(const uint8_t *request, size_t size)
+{
+    switch (header_of(request).opcode) {
+    case FUSE_READ:
+        return (raw_open_flags(request, size) & O_ACCMODE) == O_RDONLY ? HARM_READ : HARM_CHANGE;
+    case FUSE_OPEN:
+        return raw_open_flags(request, size) & O_TRUNC ? HARM_CHANGE : HARM_NONE;
+    case FUSE_WRITE:
+        return raw_is_write_back(request, size) ? HARM_NONE : HARM_CHANGE;
+    case FUSE_IOCTL:
+        return raw_is_trash_ioctl(request, size) ? HARM_CHANGE : HARM_NONE;
+    case FUSE_CREATE:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR:
+    case FUSE_FALLOCATE:
+        return HARM_CHANGE;
+    default:
+        return HARM_NONE;
+    }
+}
+
+/* Returns the number of lost locks that matter to the request. `ret_locks` gets an array that the
+ * caller frees. */
+static unsigned locks_against(const struct fence *f, const uint8_t *request, size_t size,
+                              struct client_lost_lock **ret_locks)
+{
+    enum harm harm = harm_of(request, size);
+    *ret_locks = NULL;
+    if (harm == HARM_NONE)
+        return 0;
+    return client_lost_locks(f->m->client, harm == HARM_READ ? header_of(request).nodeid : 0,
+                             ret_locks);
+}
+
+/* ---- the worker ---- */
+
+static void inquire(struct work *work)
+{
+    struct inquiry *q = CONTAINER_OF(work, struct inquiry, work);
+    struct cleared *known = &q->cleared[(unsigned)q->thread % CLEARED_MAX];
+    struct cleared now = {q->thread, holder_started_ms(q->thread), q->losses};
+    q->holds = false;
+    if (known->thread == now.thread && known->started_ms == now.started_ms &&
+        known->losses == now.losses)
+        return;
+    q->holds = holder_holds(q->thread, q->locks, q->lock_count, q->device);
+    if (!q->holds && q->is_all)
+        *known = now;
+}
+
+static void refuse(struct fence *f, struct kept *take_k)
+{
+    f->fail(f->m, take_k->block, take_k->request, take_k->size);
+    kept_destroy(take_k);
+}
+
+static void pass(struct fence *f, struct kept *take_k)
+{
+    f->process(f->m, take_k->block, take_k->request, take_k->size);
+    kept_destroy(take_k);
+}
+
+static void on_inquired(struct work *work)
+{
+    struct fence *f = CONTAINER_OF(work, struct fence, inquiry.work);
+    struct inquiry *q = &f->inquiry;
+    struct kept *k = f->asked;
+    for (unsigned i = 0; i < q->lock_count; i++)
+        if (i + 1 == q->lock_count || q->locks[i + 1].inode != q->locks[i].inode)
+            free(q->locks[i].openers);
+    free(q->locks);
+    f->is_working = false;
+    f->asked = NULL;
+    loop_timer_stop(&f->patience);
+    loop_defer_schedule(&f->advance);
+    if (!k || f->m->ended)
+        return;
+    if (q->holds)
+        refuse(f, k);
+    else if (q->losses == client_lock_losses(f->m->client)) /* else it is looked at again */
+        pass(f, k);
+}
+
+static struct holder_thread opener_of(const struct client_handle *h)
+{
+    const struct open_file *file = client_handle_user(h);
+    return file ? file->opener : (struct holder_thread){0};
+}
+
+/* `before`: the lock before it, or NULL. Locks of one file share their openers, because thousands
+ * of descriptors may each have a lock. */
+static struct holder_lock describe(const struct client_lost_lock *lost,
+                                   const struct holder_lock *before)
+{
+    const struct client_handle *h = lost->handle;
+    struct holder_lock lock = {.inode = client_handle_inode(h),
+                               .is_flock = lost->kind == LOCK_FLOCK,
+                               .locker = {(pid_t)lost->pid, lost->taken_ms},
+                               .opener = opener_of(h)};
+    if (before && before->inode == lock.inode) {
+        lock.openers = before->openers;
+        lock.opener_count = before->opener_count;
+        return lock;
+    }
+    do {
+        lock.openers = xrealloc(lock.openers, (lock.opener_count + 1) * sizeof *lock.openers);
+        lock.openers[lock.opener_count++] = opener_of(h);
+    } while ((h = client_handle_next(h)) != lost->handle);
+    return lock;
+}
+
+static void ask(struct fence *f, struct kept *k, const struct client_lost_lock *lost,
+                unsigned count)
+{
+    struct inquiry *q = &f->inquiry;
+    q->work = (struct work){.run = inquire, .done = on_inquired};
+    q->thread = (pid_t)header_of(k->request).pid;
+    q->locks = xcalloc(count, sizeof *q->locks);
+    q->lock_count = count;
+    for (unsigned i = 0; i < count; i++)
+        q->locks[i] = describe(&lost[i], i > 0 ? &q->locks[i - 1] : NULL);
+    memcpy(q->device, f->m->device, sizeof q->device);
+    q->losses = client_lock_losses(f->m->client);
+    q->is_all = harm_of(k->request, k->size) == HARM_CHANGE;
+    if (!f->pool)
+        f->pool = work_pool_create(f->m->loop, 1, 2); /* one may be ending */
+    CHECK(work_submit(f->pool, &q->work) == 0);
+    f->is_working = true;
+    f->asked = k;
+}
+
+static void on_advance(void *arg)
+{
+    struct fence *f = arg;
+    while (!f->is_working && !list_empty(&f->waiting) && !f->m->ended) {
+        struct kept *k = CONTAINER_OF(f->waiting.next, struct kept, node);
+        struct client_lost_lock *lost;
+        unsigned count = locks_against(f, k->request, k->size, &lost);
+        if (count == 0)
+            pass(f, k);
+        else
+            ask(f, k, lost, count);
+        free(lost);
+    }
+    if (f->is_working && !loop_timer_is_running(&f->patience))
+        loop_timer_start_ms(&f->patience, PATIENCE_MS);
+}
+
+static void on_impatient(void *arg)
+{
+    struct fence *f = arg;
+    f->asked = NULL;
+    if (f->m->ended)
+        return;
+    LIST_EACH(node, &f->waiting)
+        refuse(f, CONTAINER_OF(node, struct kept, node));
+}
+
+static void hold(struct fence *f, struct kept *take_k)
+{
+    list_append(&f->waiting, &take_k->node);
+    loop_defer_schedule(&f->advance);
+}
+
+/* ---- for the mount ---- */
+
+bool fence_lets_pass(struct fence *f, const uint8_t *request, size_t size)
+{
+    struct client_lost_lock *lost;
+    if (size < sizeof(struct fuse_in_header))
+        return true;
+    unsigned count = locks_against(f, request, size, &lost);
+    free(lost);
+    if (count > 0)
+        hold(f, kept_create(NULL, request, size));
+    return count == 0;
+}
+
+bool fence_refuses_write_back(const struct fence *f, const struct client_handle *h)
+{
+    struct client_lost_lock *lost;
+    unsigned count = client_lost_locks(f->m->client, 0, &lost);
+    pid_t opener = opener_of(h).id;
+    bool holds = false;
+    for (unsigned i = 0; i < count && !holds; i++)
+        holds = opener == (pid_t)lost[i].pid || opener == opener_of(lost[i].handle).id;
+    free(lost);
+    return holds;
+}
+
+void fence_keep(struct fence *f, struct buf *block, const uint8_t *request, size_t size)
+{
+    kept_destroy(
+        map_put(&f->running, header_of(request).unique, kept_create(block, request, size)));
+}
+
+bool fence_takes_reply(struct fence *f, const struct iovec *reply)
+{
+    const struct fuse_out_header *header = reply[0].iov_base;
+    struct kept *k = map_remove(&f->running, header->unique);
+    bool is_again = k && header->error == -err_errno(-ERR_ASK_AGAIN);
+    if (is_again)
+        hold(f, k);
+    else
+        kept_destroy(k);
+    return is_again;
+}
+
+struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail)
+{
+    struct fence *f = xcalloc(1, sizeof *f);
+    f->m = m;
+    f->process = process;
+    f->fail = fail;
+    map_init(&f->running, 0);
+    list_init(&f->waiting);
+    loop_defer_init(&f->advance, m->loop, on_advance, f);
+    loop_timer_init(&f->patience, m->loop, on_impatient, f);
+    return f;
+}
+
+void fence_destroy(struct fence *f)
+{
+    if (f->pool)
+        work_pool_destroy(f->pool);
+    loop_defer_cancel(&f->advance);
+    loop_timer_stop(&f->patience);
+    LIST_EACH(node, &f->waiting)
+        kept_destroy(CONTAINER_OF(node, struct kept, node));
+    MAP_EACH(e, &f->running)
+        kept_destroy(e->value);
+    map_release(&f->running);
+    free(f);
+}

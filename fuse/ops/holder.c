@@ -1,0 +1,198 @@
+/* Whether a process holds a lock. */
+#define _GNU_SOURCE /* statx */
+#include "fuse/ops/holder.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <linux/kcmp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "fuse/ops/caller.h"
+
+#include "common/base/banned.h"
+
+enum {
+    ANCESTORS_MAX = 64, /* those beyond are not looked at */
+    OPENS_MAX = 32,     /* of one file in one process; likewise */
+    PARENT_FIELD = 4,   /* of /proc/PID/stat, see proc(5) */
+    START_FIELD = 22,
+};
+
+struct process {
+    pid_t id, parent;
+    uint64_t started_ms; /* rounded down to a tick */
+};
+
+/* One descriptor for each open of a file that a process has. */
+struct opens {
+    pid_t process;
+    int fds[OPENS_MAX];
+    unsigned count;
+};
+
+uint64_t holder_now_ms(void)
+{
+    struct timespec now;
+    CHECK(clock_gettime(CLOCK_BOOTTIME, &now) == 0);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static uint64_t tick_ms(void)
+{
+    return 1000 / (uint64_t)sysconf(_SC_CLK_TCK);
+}
+
+static bool read_process(pid_t id, struct process *ret)
+{
+    char text[1024];
+    (void)snprintf(text, sizeof text, "/proc/%d/stat", (int)id);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    ssize_t size = read(fd, text, sizeof text - 1);
+    close(fd);
+    text[size > 0 ? size : 0] = '\0';
+    const char *at = strrchr(text, ')'); /* the end of field 2, which may have any character */
+    pid_t parent = 0;
+    for (unsigned field = 3; at && (at = strchr(at + 1, ' ')) != NULL; field++) {
+        if (field == PARENT_FIELD)
+            parent = (pid_t)strtol(at, NULL, 10);
+        if (field == START_FIELD) {
+            *ret = (struct process){id, parent, strtoull(at, NULL, 10) * tick_ms()};
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t holder_started_ms(pid_t thread)
+{
+    struct process p;
+    return read_process(thread, &p) ? p.started_ms : UINT64_MAX;
+}
+
+/* 0 if the thread has ended. */
+static pid_t process_of(struct holder_thread thread)
+{
+    return holder_started_ms(thread.id) <= thread.at_ms ? caller_process(thread.id) : 0;
+}
+
+/* True if the process can have inherited the lock's descriptor. */
+static bool is_later(const struct process *p, const struct holder_lock *lock)
+{
+    return p->started_ms + tick_ms() > lock->opener.at_ms;
+}
+
+/* 0 = the same open file, above 0 = two, below 0 = the kernel does not tell. */
+static long compare(pid_t one, int one_fd, pid_t other, int other_fd)
+{
+    return syscall(SYS_kcmp, one, other, KCMP_FILE, one_fd, other_fd);
+}
+
+/* With AT_STATX_DONT_SYNC the kernel asks no file system. */
+static struct opens opens_of(pid_t process, uint64_t inode, const uint32_t device[2])
+{
+    char path[32];
+    struct opens found = {.process = process};
+    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
+    DIR *descriptors = opendir(path);
+    if (!descriptors)
+        return found;
+    for (const struct dirent *e; found.count < OPENS_MAX && (e = readdir(descriptors)) != NULL;) {
+        struct statx st;
+        int fd = (int)strtol(e->d_name, NULL, 10);
+        bool is_new =
+            statx(dirfd(descriptors), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+            st.stx_ino == inode && st.stx_dev_major == device[0] && st.stx_dev_minor == device[1];
+        for (unsigned i = 0; is_new && i < found.count; i++)
+            is_new = compare(process, fd, process, found.fds[i]) > 0;
+        if (is_new)
+            found.fds[found.count++] = fd;
+    }
+    (void)closedir(descriptors);
+    return found;
+}
+
+/* True if the two surely share no open file. */
+static bool are_apart(const struct opens *one, const struct opens *other)
+{
+    for (unsigned i = 0; i < one->count; i++)
+        for (unsigned j = 0; j < other->count; j++)
+            if (compare(one->process, one->fds[i], other->process, other->fds[j]) <= 0)
+                return false;
+    return true;
+}
+
+/* How many other descriptors of the file line[0] has opened, or can have inherited. */
+static unsigned count_others(const struct process *line, unsigned count,
+                             const struct holder_lock *lock)
+{
+    unsigned found = 0;
+    bool has_met_own = false;
+    for (unsigned at = 0; at < lock->opener_count; at++) {
+        struct holder_thread other = lock->openers[at];
+        if (!has_met_own && other.id == lock->opener.id && other.at_ms == lock->opener.at_ms) {
+            has_met_own = true;
+            continue;
+        }
+        pid_t opener = process_of(other);
+        for (unsigned i = 0; i < count; i++)
+            found += line[i].id == opener &&
+                     (i == 0 || line[i - 1].started_ms + tick_ms() > other.at_ms);
+    }
+    return found;
+}
+
+/* True if line[0] has the lock's descriptor. `witness`: a process that had it; 0 = none is left. */
+static bool has_inherited(const struct process *line, unsigned count, pid_t witness,
+                          const struct holder_lock *lock, const uint32_t device[2])
+{
+    struct opens own = opens_of(line->id, lock->inode, device);
+    if (own.count == 0)
+        return false;
+    struct opens theirs = opens_of(witness, lock->inode, device);
+    if (theirs.count > 0 && are_apart(&own, &theirs))
+        return false;
+    return own.count > count_others(line, count, lock);
+}
+
+static bool holds(const struct process *line, unsigned count, const struct holder_lock *lock,
+                  const uint32_t device[2])
+{
+    pid_t locker = process_of(lock->locker);
+    /* A fcntl lock that outlives its locker is one of an open file description. */
+    bool is_passed_on = lock->is_flock || locker == 0;
+    pid_t opener = is_passed_on ? process_of(lock->opener) : 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (line[i].id == locker || line[i].id == opener)
+            return true;
+        if (!is_later(&line[i], lock))
+            return false;
+        if (has_inherited(line + i, count - i, locker ? locker : opener, lock, device))
+            return true;
+        if (!is_passed_on)
+            return false;
+    }
+    return false;
+}
+
+bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
+                  const uint32_t device[2])
+{
+    struct process line[ANCESTORS_MAX]; /* the thread's process, its parent, and so on */
+    unsigned count = 0;
+    for (pid_t id = caller_process(thread);
+         count < ANCESTORS_MAX && read_process(id, &line[count]);)
+        id = line[count++].parent;
+    for (const struct holder_lock *lock = locks; lock < locks + lock_count; lock++)
+        if (thread == 0 ? lock->locker.id == 0 : count == 0 || holds(line, count, lock, device))
+            return true;
+    return false;
+}

@@ -1,0 +1,81 @@
+/* The handlers of kernel requests, by topic. Each makes one call of the client for a request, and
+ * replies with its result. All run on the loop. */
+#ifndef CAIRN_FUSE_OPS_OPS_H
+#define CAIRN_FUSE_OPS_OPS_H
+
+#include "fuse/ops/request.h"
+
+/* ops_meta.c */
+void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+void ops_end_drops(struct mount *m); /* after notify_destroy */
+void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count);
+void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
+                 struct fuse_file_info *fi);
+void ops_readlink(fuse_req_t req, fuse_ino_t inode);
+void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);
+void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
+void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
+void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
+void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name);
+void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
+                const char *new_name, unsigned flags);
+void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name);
+void ops_statfs(fuse_req_t req, fuse_ino_t inode);
+void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
+               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+               size_t out_size);
+
+/* ops_xattr.c */
+void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size);
+void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char *value,
+                  size_t size, int flags);
+void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name);
+void ops_listxattr(fuse_req_t req, fuse_ino_t inode, size_t size);
+
+/* ops_dir.c */
+void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_readdir(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+                 struct fuse_file_info *fi);
+void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+                     struct fuse_file_info *fi);
+void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
+/* It comes as ACCESS (protocol.h). */
+void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused);
+
+/* ops_file.c */
+void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+                struct fuse_file_info *fi);
+void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+              struct fuse_file_info *fi);
+void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, off_t offset,
+               struct fuse_file_info *fi);
+void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
+void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,
+                   struct fuse_file_info *fi);
+void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
+               struct fuse_file_info *fi);
+
+/* ops_trash.c */
+struct directory;
+void ops_mark_writable(fuse_req_t req, fuse_ino_t inode);
+/* `in`: a struct trash_ioctl, as a program has written it. */
+void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, struct slice in);
+
+/* ops_lock.c */
+void ops_getlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, struct flock *lock);
+void ops_setlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, struct flock *lock,
+               int waits);
+void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int operation);
+
+/* Of a request that always names a handle. */
+static inline struct open_file *open_file_of(const struct fuse_file_info *fi)
+{
+    return (struct open_file *)(uintptr_t)fi->fh;
+}
+
+#endif

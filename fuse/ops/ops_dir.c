@@ -1,0 +1,196 @@
+/* Requests about directories. */
+#include "fuse/ops/ops.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/xalloc.h"
+#include "fuse/ops/convert.h"
+#include "fuse/ops/directory.h"
+#include "fuse/kernel/moved.h"
+
+#include "common/base/banned.h"
+#include "client/api/page_cache.h"
+#include "fuse/ops/removers.h"
+
+/* A reply being filled. */
+struct filling {
+    fuse_req_t req;
+    char *at;
+    size_t left;
+    bool plus;
+};
+
+static bool add(struct filling *f, const char *name, const struct fuse_entry_param *entry,
+                off_t next)
+{
+    size_t size = f->plus ? fuse_add_direntry_plus(f->req, f->at, f->left, name, entry, next)
+                          : fuse_add_direntry(f->req, f->at, f->left, name, &entry->attr, next);
+    if (size > f->left)
+        return false;
+    f->at += size;
+    f->left -= size;
+    return true;
+}
+
+/* "." and ".." carry no inode the kernel would look up: entry.ino stays 0. */
+static bool add_dots(struct filling *f, const struct directory *d, uint64_t offset)
+{
+    struct fuse_entry_param entry = {.attr = {.st_ino = d->inode, .st_mode = S_IFDIR}};
+    if (offset < 1 && !add(f, ".", &entry, 1))
+        return false;
+    entry.attr.st_ino = 0xffffffff; /* "unknown" by libfuse's convention */
+    return offset >= DIRECTORY_DOTS || add(f, "..", &entry, DIRECTORY_DOTS);
+}
+
+static void add_entries(struct filling *f, const struct directory *d, unsigned index)
+{
+    struct mount *m = request_mount(f->req);
+    char name[NAME_LENGTH_MAX + 1];
+    for (; index < d->count; index++) {
+        const struct client_dirent *e = &d->entries[index];
+        if (e->name.size > NAME_LENGTH_MAX)
+            continue;
+        memcpy(name, e->name.data, e->name.size);
+        name[e->name.size] = 0;
+        struct wire_attr attr = e->attr;
+        client_newest_attr(m->client, &attr);
+        unsigned valid_ms = client_valid_name_ms(m->client, d->inode, e->name, attr.inode);
+        struct fuse_entry_param entry = request_entry(m, &attr, valid_ms);
+        if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
+            return;
+        if (f->plus && S_ISDIR(attr.mode))
+            moved_put(&m->names, attr.inode, d->inode, name);
+    }
+}
+
+static uint64_t cookie_of(uint64_t offset)
+{
+    return offset <= DIRECTORY_DOTS ? 0 : offset - DIRECTORY_DOTS;
+}
+
+static void reply(struct request *r, unsigned index)
+{
+    struct directory *d = r->directory;
+    uint64_t offset = r->offset;
+    size_t size = r->size;
+    bool plus = r->plus;
+    fuse_req_t req = request_end(r);
+    if (!req)
+        return;
+    char *space = xmalloc(size);
+    struct filling f = {.req = req, .at = space, .left = size, .plus = plus};
+    if (add_dots(&f, d, offset))
+        add_entries(&f, d, index);
+    fuse_reply_buf(req, space, size - f.left);
+    free(space);
+}
+
+static void on_entries(void *arg, int status, const struct client_dirent *entries, unsigned count,
+                       bool end)
+{
+    struct request *r = arg;
+    if (status != 0) {
+        request_end_status(r, status);
+        return;
+    }
+    /* An interrupted request may outlive its directory. */
+    if (r->req) {
+        directory_put(r->directory, cookie_of(r->offset), entries, count, end,
+                      loop_now_ms() + DIRECTORY_BATCH_MS);
+        reply(r, 0);
+    } else {
+        request_end(r);
+    }
+}
+
+static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi,
+                           bool plus)
+{
+    struct mount *m = request_mount(req);
+    struct directory *d = (struct directory *)(uintptr_t)fi->fh;
+    struct request *r = request_new(req);
+    unsigned index = 0;
+    r->directory = d;
+    r->offset = (uint64_t)offset;
+    r->size = size;
+    r->plus = plus;
+    /* A listing from the start is always fetched again, so that rewinddir(3) shows changes. */
+    uint64_t name_changes = client_name_changes(m->client, d->inode);
+    if (offset > DIRECTORY_DOTS && d->name_changes == name_changes &&
+        directory_find(d, cookie_of(r->offset), loop_now_ms(), &index)) {
+        reply(r, index);
+        return;
+    }
+    d->name_changes = name_changes;
+    struct client_caller who = request_anybody(req);
+    client_readdir(m->client, &who, d->inode, cookie_of(r->offset), DIRECTORY_BATCH_BYTES,
+                   on_entries, r);
+}
+
+static void close_directory(struct directory *d)
+{
+    list_remove(&d->node);
+    directory_release(d);
+    free(d);
+}
+
+void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    struct directory *d = xcalloc(1, sizeof *d);
+    d->inode = inode;
+    d->opened_by = fuse_req_ctx(req)->pid;
+    d->uid = fuse_req_ctx(req)->uid;
+    d->losses_told = client_losses_told(request_mount(req)->client);
+    list_append(&request_mount(req)->directories, &d->node);
+    fi->fh = (uintptr_t)d;
+    if (fuse_reply_open(req, fi) != 0)
+        close_directory(d);
+}
+
+void ops_readdir(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+                 struct fuse_file_info *fi)
+{
+    removers_note_listing(request_mount(req)->removers, fuse_req_ctx(req)->pid, inode);
+    read_directory(req, size, offset, fi, false);
+}
+
+void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+                     struct fuse_file_info *fi)
+{
+    removers_note_listing(request_mount(req)->removers, fuse_req_ctx(req)->pid, inode);
+    read_directory(req, size, offset, fi, true);
+}
+
+void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    (void)inode;
+    close_directory((struct directory *)(uintptr_t)fi->fh);
+    fuse_reply_err(req, 0);
+}
+
+static void on_synced(void *arg, int status)
+{
+    struct request *r = arg;
+    /* An interrupted request may outlive its directory. */
+    if (r->req && client_has_lost(r->m->client, &r->directory->losses_told))
+        status = -ERR_IO;
+    request_end_status(r, status);
+}
+
+/* The leader replies only when a change is durable, but write-behind acknowledges it earlier. */
+void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
+{
+    struct request *r = request_new(req);
+    (void)inode, (void)datasync;
+    r->directory = (struct directory *)(uintptr_t)fi->fh;
+    client_write_out(r->m->client, false, on_synced, r);
+}
+
+/* The kernel may not pass an error on. So a loss stays for the fsync of a directory. */
+void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused)
+{
+    (void)inode, (void)unused;
+    client_write_out(request_mount(req)->client, true, request_on_done, request_new(req));
+}

@@ -1,0 +1,534 @@
+/* Requests about open files and their data. */
+#define _GNU_SOURCE /* SEEK_DATA, O_DIRECT */
+#include "fuse/ops/ops.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "client/api/page_cache.h"
+#include "fuse/ops/convert.h"
+#include "fuse/ops/fence.h"
+#include "fuse/kernel/invalidate.h"
+#include "fuse/kernel/protocol.h"
+#include "fuse/ops/refusal.h"
+#include "fuse/process/remount.h"
+#include "fuse/ops/removers.h"
+#include "fuse/ops/size_watch.h"
+
+#include "common/base/banned.h"
+
+/* A WRITE this long takes the block it came in; a shorter one is copied, so that it does not pin a
+ * megabyte: copying 32 KiB costs 3 us, a tenth of the request. */
+enum { TAKE_BLOCK_BYTES = 64 << 10 };
+
+/* ---- open, create, release ---- */
+
+static void file_free(struct open_file *file)
+{
+    size_watch_destroy(file->watch);
+    client_release(file->handle);
+    list_remove(&file->node);
+    free(file);
+}
+
+/* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
+ * kernel puts it where it believes the end to be (docs/internals/coherence.md). And when an
+ * ordinary write with O_DIRECT fails, the kernel truncates the file to that end, with all that
+ * others wrote (L27). */
+static bool wants_direct(const struct fuse_file_info *fi)
+{
+    return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
+}
+
+static struct open_file *file_make(struct request *r, const struct client_opened *opened)
+{
+    struct open_file *file = xcalloc(1, sizeof *file);
+    file->handle = opened->handle;
+    client_handle_set_user(file->handle, file);
+    if (r->req)
+        file->opener = (struct holder_thread){fuse_req_ctx(r->req)->pid, holder_now_ms()};
+    file->mode = opened->attr.mode;
+    file->is_direct = r->is_direct;
+    if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
+        file->watch = size_watch_create(r->m, opened->attr.inode);
+    list_append(&r->m->files, &file->node);
+    return file;
+}
+
+/* The mount invalidated its pages before another mount could change the file. */
+static struct fuse_file_info file_info(const struct open_file *file)
+{
+    return (struct fuse_file_info){
+        .fh = (uintptr_t)file, .keep_cache = 1, .direct_io = file->is_direct};
+}
+
+static void answer_open(void *arg)
+{
+    struct request *r = arg;
+    if (r->m->ended) { /* and the client has ended its handles */
+        request_end_status(r, -ERR_CANCELLED);
+        return;
+    }
+    struct open_file *file = file_make(r, &r->opened);
+    struct fuse_file_info info = file_info(file);
+    if (r->notes_read) /* the kernel does not report reads of cached pages */
+        client_note_read(r->m->client, r->opened.attr.inode);
+    fuse_req_t req = request_end(r);
+    if (!req || fuse_reply_open(req, &info) != 0)
+        file_free(file);
+}
+
+static void on_open(void *arg, int status, const struct client_opened *opened)
+{
+    struct request *r = arg;
+    if (status != 0) {
+        if (status == -ERR_STALE_HANDLE)
+            request_note_refusal(r);
+        request_end_status(r, status);
+        return;
+    }
+    /* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
+     * truncate. */
+    r->opened = *opened;
+    if (opened->is_elsewhere)
+        client_attr_replaced(r->m->client, opened->attr.inode);
+    if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
+        notify_inval(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
+    else
+        answer_open(r);
+}
+
+/* False if the caller or the mount asks for no atime updates. */
+static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
+{
+    return !(m->flags & (MS_RDONLY | MS_NOATIME)) && (fi->flags & O_ACCMODE) != O_WRONLY &&
+           !(fi->flags & O_NOATIME);
+}
+
+void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    uint32_t flags = convert_open_flags(fi->flags);
+    struct client_caller who =
+        flags & OPEN_TRUNCATE ? request_caller_with_groups(req) : request_caller(req);
+    struct request *r = request_new(req);
+    r->inode = inode;
+    r->is_direct = wants_direct(fi);
+    r->truncates = (flags & OPEN_TRUNCATE) != 0;
+    r->notes_read = notes_read(r->m, fi);
+    if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
+        flags |= OPEN_NAMELESS;
+    if (estale_take_retry(&r->m->estale, fuse_req_ctx(req)->pid, inode))
+        flags |= OPEN_TRASHED;
+    client_open(r->m->client, &who, inode, flags, on_open, r);
+}
+
+static void on_create(void *arg, int status, const struct client_opened *opened)
+{
+    struct request *r = arg;
+    if (status != 0) {
+        request_end_status(r, status);
+        return;
+    }
+    struct open_file *file = file_make(r, opened);
+    struct fuse_file_info info = file_info(file);
+    estale_note_owner(&r->m->estale, r->name, &opened->attr);
+    unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
+    struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
+    fuse_req_t req = request_end(r);
+    if (!req || fuse_reply_create(req, &entry, &info) != 0)
+        file_free(file);
+}
+
+void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+                struct fuse_file_info *fi)
+{
+    struct client_caller who = request_creator(req, mode);
+    uint32_t flags = convert_open_flags(fi->flags);
+    struct request *r = request_new(req);
+    r->parent = parent;
+    r->name = estale_name(parent, name);
+    r->is_direct = wants_direct(fi);
+    removers_note_create(r->m->removers, fuse_req_ctx(req)->pid, parent, name);
+    if (strcmp(name, RAW_NO_NAME) == 0) {
+        flags |= OPEN_NAMELESS;
+        name = "";
+    }
+    client_create_file(r->m->client, &who, parent, slice_str(name), mode & 07777, flags, on_create,
+                       r);
+}
+
+void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    (void)inode;
+    file_free(open_file_of(fi));
+    fuse_reply_err(req, 0);
+}
+
+/* ---- read ---- */
+
+static void on_read(void *arg, int status, const struct slice *pieces, unsigned count, size_t size)
+{
+    const struct request *r = arg;
+    bool is_wanted = r->req && !r->m->ended;
+    /* L41. Also after a success: the bytes may be from after the loss. */
+    if (is_wanted && client_handle_is_lost(r->file->handle))
+        status = -ERR_NO_LOCKS;
+    else if (is_wanted && status != 0 && r->lock_losses != client_lock_losses(r->m->client))
+        status = -ERR_ASK_AGAIN; /* the fence knows whether the reader has lost a lock elsewhere */
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status != 0) {
+        fuse_reply_err(req, err_errno(status));
+        return;
+    }
+    struct iovec iov[CLIENT_READ_PIECES_MAX];
+    CHECK(count <= CLIENT_READ_PIECES_MAX);
+    for (unsigned i = 0; i < count; i++)
+        iov[i] = (struct iovec){
+            .iov_base = (void *)(uintptr_t)pieces[i].data,
+            .iov_len = pieces[i].size,
+        };
+    (void)size;
+    fuse_reply_iov(req, iov, (int)count);
+}
+
+void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
+              struct fuse_file_info *fi)
+{
+    if (notes_read(request_mount(req), fi))
+        client_note_read(request_mount(req)->client, inode);
+    struct request *r = request_new(req);
+    r->file = open_file_of(fi);
+    r->lock_losses = client_lock_losses(r->m->client);
+    if (fi->lock_owner != 0) /* the kernel sets it only for a direct read */
+        client_read_direct(r->file->handle, (uint64_t)offset, size, on_read, r);
+    else
+        client_read(r->file->handle, (uint64_t)offset, size, on_read, r);
+}
+
+/* ---- write ---- */
+
+static void answer_write(void *arg)
+{
+    struct request *r = arg;
+    size_t size = r->size;
+    fuse_req_t req = request_end(r);
+    if (req)
+        fuse_reply_write(req, size);
+}
+
+/* It went past the kernel's pages. One that others have read has zeros behind the old end: it is
+ * dropped before the kernel hears of the new end. */
+static void drop_pages(struct request *r)
+{
+    struct deleg_range range = {r->offset, r->offset + r->size};
+    if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
+        notify_inval(r->m->notify, r->inode, &range, 1, answer_write, r);
+    else
+        answer_write(r);
+}
+
+static void sync_file(struct request *r, client_done_fn *done)
+{
+    (r->syncs_times ? client_fsync : client_fdatasync)(r->file->handle, done, r);
+}
+
+static void on_synced(void *arg, int status)
+{
+    if (status == 0)
+        drop_pages(arg);
+    else
+        request_end_status(arg, status);
+}
+
+static void answer_failed(void *arg)
+{
+    const struct request *r = arg;
+    request_end_status(arg, r->status);
+}
+
+static void on_size_of_failed(void *arg, int status)
+{
+    if (status == 0)
+        request_tell_size(arg, answer_failed);
+    else
+        answer_failed(arg);
+}
+
+/* L27: after an asynchronous direct write has failed, the kernel truncates the file to its cached
+ * size. So it gets the true size first, unless the write has failed for lack of time. */
+static void fail_write(struct request *r, int status)
+{
+    struct mount *m = r->m;
+    uint64_t inode = r->inode;
+    struct deleg_range written = {r->offset, r->offset + r->size};
+    bool is_past_pages = r->is_direct || r->is_writeback;
+    r->status = status;
+    if (m->ended || status == -ERR_ASK_AGAIN)
+        answer_failed(r);
+    else if (r->is_direct && !m->is_refusing && err_retry(status) == RETRY_NEVER)
+        client_await_size(m->client, inode, on_size_of_failed, r);
+    else if (is_past_pages)
+        answer_failed(r);
+    else
+        refusal_start(m, request_end(r), inode, written, status);
+}
+
+static void on_written(void *arg, int status)
+{
+    struct request *r = arg;
+    struct mount *m = r->m;
+    uint64_t inode = r->inode, believed = r->offset;
+    if (status != 0) {
+        fail_write(r, status);
+        return;
+    }
+    if (r->append.is_placed)
+        r->offset = r->append.offset;
+    bool is_moved = r->offset != believed;
+    if (r->syncs && r->req) {
+        r->append.is_placed = false; /* it is not done before it is on the disks */
+        sync_file(r, on_synced);
+    } else if (r->is_direct) {
+        drop_pages(r);
+    } else {
+        answer_write(r);
+        if (is_moved) /* the kernel has its bytes in the wrong place */
+            notify_invalidate(m->notify, inode);
+    }
+}
+
+static void write_now(struct request *r)
+{
+    r->append.offset = r->offset;
+    if (r->is_writeback)
+        client_write_back(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
+    else if (r->appends)
+        client_append(r->file->handle, &r->append, r->block, r->at, r->size, on_written, r);
+    else if (r->is_direct)
+        client_write_direct(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
+    else
+        client_write(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
+}
+
+/* False if the write has ended. An interrupted request may outlive its handle. */
+static bool may_go_on(struct request *r, int status)
+{
+    if (status == 0 && (!r->req || r->m->ended))
+        status = -ERR_CANCELLED;
+    if (status == 0 && r->lock_losses != client_lock_losses(r->m->client))
+        status = -ERR_ASK_AGAIN; /* L39 */
+    if (status == 0)
+        return true;
+    buf_unref(r->block);
+    fail_write(r, status);
+    return false;
+}
+
+static void on_capability_dropped(void *arg, int status)
+{
+    if (may_go_on(arg, status))
+        write_now(arg);
+}
+
+/* L43: only before a write through its pages does the kernel remove a program's capabilities. */
+static void drop_capability(void *arg)
+{
+    struct request *r = arg;
+    struct wire_attr attr = {.inode = r->inode};
+    if (!may_go_on(r, 0))
+        return;
+    if (r->is_direct)
+        client_newest_attr(r->m->client, &attr);
+    if (!(attr.extras & ATTR_HAS_CAPABILITY)) {
+        write_now(r);
+        return;
+    }
+    struct client_caller who = request_caller(r->req);
+    client_set_xattr(r->m->client, &who, r->inode, slice_str(XATTR_CAPABILITY), slice_of(NULL, 0),
+                     XATTR_REMOVE, on_capability_dropped, r);
+}
+
+/* L43: a direct write leaves the kernel's cached mode as it is, and exec would go by that. */
+static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (!may_go_on(r, status))
+        return;
+    bool has_changed = attr->mode != r->file->mode;
+    r->file->mode = attr->mode;
+    if (r->is_direct && has_changed)
+        notify_inval(r->m->notify, r->inode, NULL, 0, drop_capability, r);
+    else
+        drop_capability(r);
+}
+
+/* The block the request came in, or a copy of a short one. */
+static struct buf *take_data(struct mount *m, const char *data, size_t size, size_t *ret_at)
+{
+    if (size >= TAKE_BLOCK_BYTES) {
+        m->is_block_taken = true;
+        *ret_at = (size_t)((const uint8_t *)data - m->request_block->data);
+        return buf_ref(m->request_block);
+    }
+    struct buf *block = buf_create(size);
+    memcpy(block->data, data, size);
+    *ret_at = 0;
+    return block;
+}
+
+void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, off_t offset,
+               struct fuse_file_info *fi)
+{
+    struct mount *m = request_mount(req);
+    if (size == 0) {
+        fuse_reply_write(req, 0);
+        return;
+    }
+    bool kills_setid = raw_write_kills_setid(m->request, m->request_size);
+    struct request *r = request_new(req);
+    r->file = open_file_of(fi);
+    r->offset = (uint64_t)offset;
+    r->size = size;
+    r->inode = inode;
+    r->lock_losses = client_lock_losses(m->client);
+    r->is_writeback = fi->writepage;
+    r->appends = (fi->flags & O_APPEND) != 0 && !r->is_writeback;
+    r->is_direct = r->append.is_direct = r->file->is_direct && !r->is_writeback;
+    r->syncs = r->is_direct && (fi->flags & O_DSYNC) != 0; /* else the kernel asks for it */
+    r->syncs_times = (fi->flags & O_SYNC) == O_SYNC;
+    if (m->is_refusing) {
+        fail_write(r, -ERR_IO);
+        return;
+    }
+    if (r->is_writeback && fence_refuses_write_back(m->fence, r->file->handle)) {
+        struct deleg_range written = {r->offset, r->offset + size};
+        request_end_status(r, -ERR_IO); /* first, because the invalidation waits for it */
+        refusal_start(m, NULL, inode, written, -ERR_IO);
+        return;
+    }
+    r->block = take_data(m, data, size, &r->at);
+    struct wire_attr attr = {.inode = inode, .mode = r->file->mode};
+    if (kills_setid) /* they may have been set since the open */
+        client_newest_attr(m->client, &attr);
+    if (kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
+        struct client_caller who = request_caller_with_groups(req);
+        struct client_setattr set = {.valid = SETATTR_KILL_SUID};
+        r->file->mode = attr.mode;
+        client_setattr(m->client, &who, inode, r->file->handle, &set, on_setid_cleared, r);
+    } else {
+        drop_capability(r);
+    }
+}
+
+/* ---- flush, fsync, fallocate ---- */
+
+static void on_unlocked(void *arg, int status)
+{
+    const struct request *r = arg;
+    (void)status;
+    request_end_status(arg, r->status);
+}
+
+/* close(2) by one process: what it had locked in the file is free, by whatever descriptor. */
+static void on_closed(void *arg, int status)
+{
+    struct request *r = arg;
+    r->status = status;
+    client_unlock(r->flushed, LOCK_FCNTL, r->lock_owner, on_unlocked, r);
+}
+
+void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    (void)inode;
+    struct request *r = request_new(req);
+    r->flushed = open_file_of(fi)->handle;
+    r->lock_owner = fi->lock_owner;
+    client_flush(r->flushed, on_closed, r);
+}
+
+static void on_fsynced(void *arg, int status)
+{
+    const struct request *r = arg;
+    request_end_status(arg, status != 0 ? status : r->status);
+}
+
+static void on_fsync_turn(void *arg, int status)
+{
+    struct request *r = arg;
+    r->status = status;
+    if (r->req && !r->m->ended) /* an interrupted request may outlive its handle */
+        sync_file(r, on_fsynced);
+    else
+        request_end_status(r, -ERR_CANCELLED);
+}
+
+/* fsync also covers other mounts' writes: once this mount has the delegation, they are at the
+ * chunkservers. */
+void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
+{
+    struct request *r = request_new(req);
+    r->syncs_times = !datasync;
+    r->file = open_file_of(fi);
+    client_await_size(r->m->client, inode, on_fsync_turn, r);
+}
+
+void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,
+                   struct fuse_file_info *fi)
+{
+    (void)inode;
+    enum client_fallocate_mode how = convert_fallocate(mode);
+    if (how == 0) {
+        fuse_reply_err(req, EOPNOTSUPP);
+        return;
+    }
+    if (offset < 0 || size <= 0) {
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    struct client_caller who = request_anybody(req);
+    client_fallocate(open_file_of(fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
+                     request_on_done, request_new(req));
+}
+
+/* ---- holes ---- */
+
+static void on_found(void *arg, int status, uint64_t offset)
+{
+    fuse_req_t req = request_end(arg);
+    if (req && status == 0)
+        fuse_reply_lseek(req, (off_t)offset);
+    else if (req)
+        fuse_reply_err(req, err_errno(status));
+}
+
+static void on_seek_size(void *arg, int status)
+{
+    struct request *r = arg;
+    if (status != 0 || !r->req)
+        request_end_status(r, status);
+    else
+        client_seek(r->file->handle, (uint64_t)r->from,
+                    r->whence == SEEK_DATA ? CLIENT_SEEK_DATA : CLIENT_SEEK_HOLE, on_found, r);
+}
+
+/* The kernel handles the other kinds itself. */
+void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
+               struct fuse_file_info *fi)
+{
+    if (offset < 0 || (whence != SEEK_DATA && whence != SEEK_HOLE)) {
+        fuse_reply_err(req, offset < 0 ? ENXIO : EINVAL);
+        return;
+    }
+    struct request *r = request_new(req);
+    r->file = open_file_of(fi);
+    r->from = offset;
+    r->whence = whence;
+    client_await_size(r->m->client, inode, on_seek_size, r);
+}

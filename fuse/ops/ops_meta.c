@@ -1,0 +1,494 @@
+/* Requests about metadata. */
+#include "fuse/ops/ops.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <sys/sysmacros.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "fuse/ops/caller.h"
+#include "client/api/trash_ioctl.h"
+#include "fuse/ops/convert.h"
+#include "fuse/ops/directory.h"
+#include "fuse/kernel/moved.h"
+#include "fuse/kernel/invalidate.h"
+#include "fuse/kernel/protocol.h"
+#include "fuse/process/remount.h"
+
+#include "common/base/banned.h"
+#include "client/api/page_cache.h"
+#include "fuse/ops/removers.h"
+
+static bool is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+static void note_name(const struct request *r, const struct wire_attr *attr)
+{
+    estale_note_owner(&r->m->estale, r->name, attr);
+    if (attr && S_ISDIR(attr->mode) && !is_dots(r->text))
+        moved_put(&r->m->names, attr->inode, r->parent, r->text);
+}
+
+/* Replies with an entry. The kernel may also cache a negative one. */
+static void on_entry(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    unsigned valid_ms = 0;
+    if (status == 0 || status == -ERR_NO_ENTRY)
+        valid_ms = client_valid_ms(r->m->client, r->parent, attr ? attr->inode : 0);
+    note_name(r, attr);
+    fuse_req_t req = request_end(r);
+    if (!req)
+        return;
+    if (status == 0) {
+        struct fuse_entry_param entry = request_entry(request_mount(req), attr, valid_ms);
+        fuse_reply_entry(req, &entry);
+    } else if (valid_ms != 0) {
+        fuse_reply_entry(req, &(struct fuse_entry_param){.entry_timeout = valid_ms / 1000.0});
+    } else {
+        fuse_reply_err(req, err_errno(status));
+    }
+}
+
+/* ---- a directory that another host has moved (moved.h) ---- */
+
+/* The rename may hold the lock of the old parent, too. Then the name is dropped when the kernel has
+ * given up, before it tries once more. */
+enum { DROP_MS = 200, RETRY_MS = 2000 };
+
+struct drop {
+    struct list node;  /* m->drops */
+    struct request *r; /* NULL once it has gone on */
+    struct loop_timer timer;
+    pid_t thread;
+    bool holds_retry; /* `r` is, or was, that thread's next lookup */
+};
+
+static void on_found(void *arg, int status, const struct wire_attr *attr);
+
+static void look_up(struct request *r)
+{
+    struct client_caller who = request_caller(r->req);
+    client_lookup(r->m->client, &who, r->parent, slice_str(r->text), on_found, r);
+}
+
+static void look_again(void *arg)
+{
+    struct drop *d = arg;
+    struct request *r = d->r;
+    d->r = NULL;
+    loop_timer_stop(&d->timer);
+    if (r && r->req && !r->m->ended)
+        look_up(r);
+    else if (r)
+        request_end_status(r, -ERR_CANCELLED);
+}
+
+static void on_dropped(void *arg)
+{
+    look_again(arg);
+    list_remove(&((struct drop *)arg)->node);
+    free(arg);
+}
+
+void ops_end_drops(struct mount *m)
+{
+    LIST_EACH(node, &m->drops)
+        on_dropped(CONTAINER_OF(node, struct drop, node));
+}
+
+/* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
+ * series. Of a thread in another pid namespace nothing is known. */
+static bool meets_rename(const struct request *r)
+{
+    pid_t thread = fuse_req_ctx(r->req)->pid;
+    return r->m->renames > 0 || loop_now_ms() < r->m->renamed_ms + DROP_MS || thread == 0 ||
+           estale_is_renaming(thread);
+}
+
+/* True: the look-up goes on later. */
+static bool drop_old_name(struct request *r, uint64_t inode)
+{
+    const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
+    if (!old || r->has_dropped || r->m->ended || !meets_rename(r))
+        return false;
+    struct drop *d = xcalloc(1, sizeof *d);
+    d->r = r;
+    d->thread = fuse_req_ctx(r->req)->pid;
+    r->has_dropped = true;
+    list_append(&r->m->drops, &d->node);
+    loop_timer_init(&d->timer, r->m->loop, look_again, d);
+    loop_timer_start_ms(&d->timer, DROP_MS);
+    notify_name(r->m->notify, inode, old->parent, old->name, on_dropped, d);
+    return true;
+}
+
+/* The kernel's second try begins with lookups of the parents, without their locks. The first one
+ * waits for the drop, or the rename could take the lock before the notifier has run. A rename
+ * by directory descriptors looks up no parent, and holds the lock again: so the wait has a limit.
+ */
+static bool waits_for_drop(struct request *r)
+{
+    LIST_EACH_OF(struct drop, d, &r->m->drops, node) {
+        if (d->r || d->holds_retry || d->thread != fuse_req_ctx(r->req)->pid)
+            continue;
+        d->r = r;
+        d->holds_retry = true;
+        loop_timer_start_ms(&d->timer, RETRY_MS);
+        return true;
+    }
+    return false;
+}
+
+/* ---- entries and attributes ---- */
+
+static void on_found(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
+        return;
+    bool is_old = status == 0 && r->req &&
+                  estale_found_twice(&r->m->estale, fuse_req_ctx(r->req)->pid, r->name, attr);
+    on_entry(arg, is_old ? -ERR_STALE_HANDLE : status, is_old ? NULL : attr);
+}
+
+/* The kernel takes a made name's absence for an error only. */
+static void on_made(void *arg, int status, const struct wire_attr *attr)
+{
+    if (status == 0)
+        on_entry(arg, 0, attr);
+    else
+        request_end_status(arg, status);
+}
+
+static struct request *request_in(fuse_req_t req, uint64_t parent, const char *name)
+{
+    struct request *r = request_new(req);
+    r->parent = parent;
+    r->name = estale_name(parent, name);
+    r->text = xstrdup(name);
+    return r;
+}
+
+static void on_attr(void *arg, int status, const struct wire_attr *attr)
+{
+    struct client *c = ((struct request *)arg)->m->client;
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status == 0) {
+        struct stat st = convert_stat(attr);
+        fuse_reply_attr(req, &st, client_valid_ms(c, 0, attr->inode) / 1000.0);
+    } else {
+        fuse_reply_err(req, err_errno(status));
+    }
+}
+
+void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    estale_note_lookup(&request_mount(req)->estale, fuse_req_ctx(req)->pid);
+    struct request *r = request_in(req, parent, name);
+    if (!waits_for_drop(r))
+        look_up(r);
+}
+
+void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
+{
+    (void)count; /* the kernel forgets all its lookups at once, when it drops the inode */
+    (void)map_remove(&request_mount(req)->acls, inode);
+    moved_forget(&request_mount(req)->names, inode);
+    fuse_reply_none(req);
+}
+
+/* A program that has opened a directory calls fstat before reading it. If another host has removed
+ * the directory, it appears empty and unlinked, as on a local file system. */
+static void on_getattr(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    const struct wire_attr gone = {.inode = r->inode, .mode = S_IFDIR | 0555};
+    if (status == -ERR_STALE_HANDLE) {
+        LIST_EACH(node, &r->m->directories) {
+            if (CONTAINER_OF(node, struct directory, node)->inode == r->inode) {
+                on_attr(r, 0, &gone);
+                return;
+            }
+        }
+    }
+    on_attr(r, status, attr);
+}
+
+static void answer_attr(void *arg)
+{
+    struct request *r = arg;
+    struct wire_attr attr = r->opened.attr; /* the request goes first */
+    if (r->m->ended)                        /* and perhaps the client */
+        request_end_status(r, -ERR_CANCELLED);
+    else
+        on_attr(r, 0, &attr);
+}
+
+static void on_size(void *arg, int status)
+{
+    struct request *r = arg;
+    if (status != 0 || !r->req) {
+        request_end_status(r, status);
+        return;
+    }
+    client_newest_attr(r->m->client, &r->opened.attr);
+    request_tell_size(r, answer_attr);
+}
+
+/* The size comes last, under the delegation, which could end while the leader is queried. */
+static void on_attr_before_size(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status != 0 || !client_is_open(r->m->client, r->inode)) {
+        on_getattr(r, status, attr);
+        return;
+    }
+    r->opened.attr = *attr;
+    client_await_size(r->m->client, r->inode, on_size, r);
+}
+
+/* The kernel asks for a read at the end of a file, a seek, and fstat. A program that has heard a
+ * size may map that much. */
+void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
+{
+    struct client_caller who = request_anybody(req);
+    struct request *r = request_new(req);
+    (void)fi;
+    r->inode = inode;
+    client_getattr(r->m->client, &who, inode, on_attr_before_size, r);
+}
+
+/* A size push in flight must not arrive after the reply to a truncate. */
+static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status == -ERR_STALE_HANDLE)
+        request_note_refusal(r);
+    if (status != 0 || !r->truncates || r->m->sizes_under_way == 0 || r->m->ended) {
+        on_attr(r, status, attr);
+        return;
+    }
+    r->opened.attr = *attr;
+    notify_inval(r->m->notify, r->inode, NULL, 0, answer_attr, r);
+}
+
+/* For what is asked without a handle though it is done through one. */
+static struct client_handle *open_for_writing(struct mount *m, uint64_t inode)
+{
+    LIST_EACH(node, &m->files) {
+        struct client_handle *handle = CONTAINER_OF(node, struct open_file, node)->handle;
+        if (client_handle_inode(handle) == inode && (client_handle_flags(handle) & OPEN_WRITE))
+            return handle;
+    }
+    return NULL;
+}
+
+/* overlayfs copies a file up into one of O_TMPFILE, and truncates that as if by a name. */
+static struct client_handle *open_without_name(struct mount *m, uint64_t inode)
+{
+    struct client_handle *handle =
+        client_is_open(m->client, inode) ? open_for_writing(m, inode) : NULL;
+    return handle && (client_handle_flags(handle) & OPEN_NAMELESS) ? handle : NULL;
+}
+
+/* What only an owner may set. */
+enum {
+    SETATTR_OF_OWNER = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME
+};
+
+void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
+                 struct fuse_file_info *fi)
+{
+    struct mount *m = request_mount(req);
+    struct client_setattr set = convert_setattr(st, to_set);
+    struct client_caller who =
+        set.valid & SETATTR_OF_OWNER ? request_owner(req, inode) : request_caller_with_groups(req);
+    struct client_handle *handle = fi ? open_file_of(fi)->handle : NULL;
+    /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
+     * for capabilities, which it removes by themselves.) */
+    bool is_announced = set.valid == 0 && who.uid != 0;
+    if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
+        who.flags = 0;
+    if (is_announced || raw_setattr_kills_setid(m->request, m->request_size))
+        set.valid |= SETATTR_KILL_SUID;
+    if (is_announced || estale_take_refusal(&m->estale, fuse_req_ctx(req)->pid, inode))
+        handle = open_for_writing(m, inode);
+    else if (!handle && (set.valid & SETATTR_SIZE))
+        handle = open_without_name(m, inode);
+    struct request *r = request_new(req);
+    r->inode = inode;
+    r->truncates = (set.valid & SETATTR_SIZE) != 0;
+    client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
+}
+
+static void on_link_target(void *arg, int status, struct slice target)
+{
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status == 0)
+        fuse_reply_buf(req, (const char *)target.data, target.size);
+    else
+        fuse_reply_err(req, err_errno(status));
+}
+
+void ops_readlink(fuse_req_t req, fuse_ino_t inode)
+{
+    struct client_caller who = request_anybody(req);
+    client_readlink(request_mount(req)->client, &who, inode, on_link_target, request_new(req));
+}
+
+void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
+{
+    struct client_caller who = request_creator(req, mode);
+    client_mknod(request_mount(req)->client, &who, parent, slice_str(name), mode, (uint32_t)rdev,
+                 on_made, request_in(req, parent, name));
+}
+
+void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    struct client_caller who = request_caller(req);
+    client_mkdir(request_mount(req)->client, &who, parent, slice_str(name), mode, on_made,
+                 request_in(req, parent, name));
+}
+
+/* L31: `flag` if the kernel has allowed the caller to take this name from another user's file. */
+static uint8_t saw_foreign(fuse_req_t req, const struct client_caller *who, uint64_t parent,
+                           const char *name, uint8_t flag)
+{
+    bool is_foreign =
+        estale_is_foreign(&request_mount(req)->estale, estale_name(parent, name), who->uid);
+    return (who->flags & CALLER_CHECKED) && is_foreign ? flag : 0;
+}
+
+/* The caller of a request that takes this name away. */
+static struct client_caller remover_of(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct client_caller who = request_caller(req);
+    who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
+    who.removal = removers_find(request_mount(req)->removers, fuse_req_ctx(req)->pid, parent, name);
+    return who;
+}
+
+void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct client_caller who = remover_of(req, parent, name);
+    client_unlink(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
+                  request_new(req));
+}
+
+void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct client_caller who = remover_of(req, parent, name);
+    client_rmdir(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
+                 request_new(req));
+}
+
+void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
+{
+    struct client_caller who = request_caller(req);
+    client_symlink(request_mount(req)->client, &who, parent, slice_str(name), slice_str(target),
+                   on_made, request_in(req, parent, name));
+}
+
+static void on_renamed(void *arg, int status, const struct wire_attr *attr)
+{
+    struct mount *m = ((struct request *)arg)->m;
+    m->renames--;
+    m->renamed_ms = loop_now_ms();
+    if (status == 0)
+        note_name(arg, attr);
+    request_end_status(arg, status);
+}
+
+void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
+                const char *new_name, unsigned flags)
+{
+    if (flags & ~(unsigned)RENAME_FLAGS) {
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    struct client_caller who = remover_of(req, parent, name);
+    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
+    who.flags |= saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
+    struct request *r = request_in(req, new_parent, new_name);
+    if (flags & RENAME_FLAG_EXCHANGE)
+        moved_forget(&r->m->names, moved_find(&r->m->names, new_parent, new_name));
+    r->m->renames++;
+    client_rename(r->m->client, &who, parent, slice_str(name), new_parent, slice_str(new_name),
+                  flags, on_renamed, r);
+}
+
+void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)
+{
+    struct client_caller who = request_caller(req);
+    client_link(request_mount(req)->client, &who, inode, new_parent, slice_str(new_name), on_made,
+                request_in(req, new_parent, new_name));
+}
+
+static void on_statfs(void *arg, int status, const struct client_statfs *s)
+{
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status != 0) {
+        fuse_reply_err(req, err_errno(status));
+        return;
+    }
+    struct statvfs out = {
+        .f_bsize = BLOCK_SIZE,
+        .f_frsize = BLOCK_SIZE,
+        .f_blocks = s->bytes_total / BLOCK_SIZE,
+        .f_bfree = s->bytes_free / BLOCK_SIZE,
+        .f_bavail = s->bytes_free / BLOCK_SIZE,
+        .f_files = s->file_count + s->files_free,
+        .f_ffree = s->files_free,
+        .f_favail = s->files_free,
+        .f_namemax = NAME_LENGTH_MAX,
+    };
+    fuse_reply_statfs(req, &out);
+}
+
+static void on_written_for_umount(void *arg, int status)
+{
+    (void)status; /* umount.fuse.cairn reports it */
+    request_end_status(arg, -ERR_NOT_SUPPORTED);
+}
+
+/* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the
+ * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
+void ops_statfs(fuse_req_t req, fuse_ino_t inode)
+{
+    if (caller_is_named(fuse_req_ctx(req)->pid, "umount"))
+        client_write_out(request_mount(req)->client, false, on_written_for_umount,
+                         request_new(req));
+    else
+        client_statfs(request_mount(req)->client, inode, on_statfs, request_new(req));
+}
+
+void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
+               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+               size_t out_size)
+{
+    (void)out_size;
+    if (command == TRASH_IOCTL && (flags & FUSE_IOCTL_DIR)) {
+        ops_trash(req, inode, (struct directory *)(uintptr_t)fi->fh, slice_of(in, in_size));
+        return;
+    }
+    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0) {
+        fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
+        return;
+    }
+    struct mount *m = request_mount(req);
+    m->flags = (uintptr_t)argument;
+    if (m->on_remount)
+        m->on_remount(m->arg);
+    fuse_reply_ioctl(req, 0, NULL, 0);
+}

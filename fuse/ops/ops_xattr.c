@@ -1,0 +1,218 @@
+/* Extended attributes: those of the files, and two virtual ones.
+ *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
+ *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
+ * Neither is listed: `cp -a` would try to copy them. */
+#include "fuse/ops/ops.h"
+
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "client/api/trash_ioctl.h"
+#include "common/base/bytes.h"
+#include "fuse/kernel/protocol.h"
+
+#include "common/base/banned.h"
+
+static const char cluster_name[] = "user.cairn.cluster", replicas_name[] = "user.cairn.replicas";
+
+static void reply_value(fuse_req_t req, const char *value, size_t length, size_t size)
+{
+    if (size == 0)
+        fuse_reply_xattr(req, length);
+    else if (size < length)
+        fuse_reply_err(req, ERANGE);
+    else
+        fuse_reply_buf(req, value, length);
+}
+
+static void on_replicas(void *arg, int status, const struct wire_attr *attr)
+{
+    size_t size = ((struct request *)arg)->size;
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status != 0) {
+        fuse_reply_err(req, err_errno(status));
+        return;
+    }
+    char digit = (char)('0' + attr->copies);
+    reply_value(req, &digit, 1, size);
+}
+
+/* The kernel refuses the values of these attributes to unprivileged callers, but lists all their
+ * names. */
+static bool is_hidden(fuse_req_t req, struct slice name)
+{
+    static const char trusted[] = "trusted.";
+    return fuse_req_ctx(req)->uid != 0 && name.size >= strlen(trusted) &&
+           memcmp(name.data, trusted, strlen(trusted)) == 0;
+}
+
+static void reply_names(fuse_req_t req, const struct client_xattr *list, unsigned count,
+                        size_t size)
+{
+    struct bytes names = {0};
+    for (unsigned i = 0; i < count; i++) {
+        if (is_hidden(req, list[i].name))
+            continue;
+        bytes_append(&names, list[i].name.data, list[i].name.size);
+        bytes_append(&names, "", 1);
+    }
+    reply_value(req, (const char *)names.data, names.size, size);
+    bytes_release(&names);
+}
+
+static void on_names(void *arg, int status, const struct client_xattr *list, unsigned count)
+{
+    size_t size = ((struct request *)arg)->size;
+    fuse_req_t req = request_end(arg);
+    if (req && status == 0)
+        reply_names(req, list, count, size);
+    else if (req)
+        fuse_reply_err(req, err_errno(status));
+}
+
+void ops_listxattr(fuse_req_t req, fuse_ino_t inode, size_t size)
+{
+    struct client_caller who = request_caller(req);
+    struct request *r = request_new(req);
+    r->size = size;
+    client_xattrs(r->m->client, &who, inode, on_names, r);
+}
+
+/* ---- one ---- */
+
+static void on_values(void *arg, int status, const struct client_xattr *list, unsigned count)
+{
+    struct request *r = arg;
+    struct slice name = slice_str((const char *)r->block->data), value = {NULL, 0};
+    size_t size = r->size;
+    if (status == 0)
+        status = -ERR_NO_DATA;
+    for (unsigned i = 0; i < count; i++)
+        if (slice_equal(list[i].name, name)) {
+            value = list[i].value;
+            status = 0;
+        }
+    if (status == 0 && slice_equal(name, slice_str(XATTR_ACL)))
+        (void)map_put(&r->m->acls, r->inode, r->m);
+    buf_unref(r->block);
+    fuse_req_t req = request_end(r);
+    if (req && status == 0)
+        reply_value(req, (const char *)value.data, value.size, size);
+    else if (req)
+        fuse_reply_err(req, err_errno(status));
+}
+
+/* The kernel asks for the capabilities of each file that is written to, and for ACLs again and
+ * again. */
+static bool may_have(const struct wire_attr *attr, const char *name)
+{
+    static const struct {
+        const char *name;
+        uint8_t extra;
+    } kinds[] = {{XATTR_CAPABILITY, ATTR_HAS_CAPABILITY},
+                 {XATTR_ACL, ATTR_HAS_ACL},
+                 {XATTR_DEFAULT_ACL, ATTR_HAS_DEFAULT_ACL}};
+    for (unsigned i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
+        if (strcmp(name, kinds[i].name) == 0)
+            return attr->extras & kinds[i].extra;
+    return attr->extras & ATTR_HAS_XATTRS;
+}
+
+static void on_extras(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status == 0 && r->req && may_have(attr, (const char *)r->block->data)) {
+        struct client_caller who = request_caller(r->req);
+        client_xattrs(r->m->client, &who, r->inode, on_values, r);
+    } else {
+        on_values(r, status, NULL, 0);
+    }
+}
+
+static void get_stored(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size)
+{
+    struct client_caller who = request_anybody(req);
+    struct request *r = request_new(req);
+    r->inode = inode;
+    r->size = size;
+    r->block = buf_create(strlen(name) + 1);
+    memcpy(r->block->data, name, strlen(name) + 1);
+    client_getattr(r->m->client, &who, inode, on_extras, r);
+}
+
+void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size)
+{
+    struct mount *m = request_mount(req);
+    if (strcmp(name, cluster_name) == 0) {
+        const char *cluster = client_cluster_text(m->client);
+        reply_value(req, cluster, strlen(cluster), size);
+    } else if (strcmp(name, replicas_name) == 0) {
+        struct client_caller who = request_caller(req);
+        struct request *r = request_new(req);
+        r->size = size;
+        client_getattr(m->client, &who, inode, on_replicas, r);
+    } else {
+        get_stored(req, inode, name, size);
+    }
+}
+
+/* ---- setting ---- */
+
+static void on_set(void *arg, int status, const struct wire_attr *attr, const char *detail)
+{
+    (void)attr, (void)detail;
+    request_end_status(arg, status);
+}
+
+static void set_replicas(fuse_req_t req, fuse_ino_t inode, uint8_t copies)
+{
+    struct client_caller who = request_caller(req);
+    client_change_copies(request_mount(req)->client, &who, inode, copies, on_set, request_new(req));
+}
+
+static uint32_t convert_flags(int flags)
+{
+    return (flags & XATTR_CREATE ? XATTR_CREATE_ONLY : 0) |
+           (flags & XATTR_REPLACE ? XATTR_REPLACE_ONLY : 0) |
+           (flags & RAW_KILL_SGID ? XATTR_KILL_SGID : 0);
+}
+
+static struct client_caller setter(fuse_req_t req, fuse_ino_t inode, const char *name)
+{
+    bool is_acl = strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
+    return is_acl ? request_owner(req, inode) : request_caller(req);
+}
+
+void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char *value,
+                  size_t size, int flags)
+{
+    struct client_caller who = setter(req, inode, name);
+    if (!request_mount(req)->hears_kill_sgid && strcmp(name, XATTR_ACL) == 0)
+        who.flags = 0;
+    if (strcmp(name, TRASH_XATTR_WRITABLE) == 0)
+        ops_mark_writable(req, inode);
+    else if (strcmp(name, replicas_name) != 0)
+        client_set_xattr(request_mount(req)->client, &who, inode, slice_str(name),
+                         slice_of(value, size), convert_flags(flags), request_on_done,
+                         request_new(req));
+    else if (flags & XATTR_CREATE)
+        fuse_reply_err(req, EEXIST);
+    else if (size != 1 || value[0] < '1' || value[0] > '0' + COPIES_MAX)
+        fuse_reply_err(req, EINVAL);
+    else
+        set_replicas(req, inode, (uint8_t)(value[0] - '0'));
+}
+
+/* Of the replicas: back to the number of the cluster. */
+void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name)
+{
+    struct client_caller who = setter(req, inode, name);
+    struct client *c = request_mount(req)->client;
+    if (strcmp(name, replicas_name) == 0)
+        set_replicas(req, inode, client_copies(c));
+    else
+        client_set_xattr(c, &who, inode, slice_str(name), slice_of(NULL, 0), XATTR_REMOVE,
+                         request_on_done, request_new(req));
+}

@@ -1,0 +1,192 @@
+/* From a thread to the command that it removes names for. */
+#include "fuse/ops/removers.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "common/net/loop.h"
+#include "fuse/ops/caller.h"
+#include "fuse/kernel/estale.h"
+
+#include "common/base/banned.h"
+
+enum {
+    COMMANDS_MAX = 256,  /* that live at a time; one more takes the place of the idlest */
+    THREAD_SLOTS = 1021, /* a cache by thread id */
+    THREAD_MS = 1000,    /* no thread id is used again so soon */
+    /* A server or a file manager begins a new removal after such a rest. It is longer than any
+     * call can hang, so an election splits none. */
+    REST_MS = 120000,
+    ANCESTORS_MAX = 4,
+    CREATED_MAX = 8, /* scratch files of one thread at a time; older ones count as ordinary */
+};
+
+struct command_at_work {
+    pid_t process;   /* the topmost one */
+    bool is_one_job; /* it does not rest between removals, however slow it is */
+    uint64_t used_ms;
+    struct client_removal removal; /* id 0 = the place is free */
+};
+
+struct thread_slot {
+    pid_t thread;
+    uint64_t until_ms;
+    struct client_removal removal;
+    bool has_locked; /* since it last listed a directory */
+    unsigned created_count;
+    struct {
+        uint64_t parent;    /* 0 = it has listed that since */
+        uint64_t name;      /* by estale_name */
+    } created[CREATED_MAX]; /* a ring */
+};
+
+struct removers {
+    struct command_at_work commands[COMMANDS_MAX];
+    struct thread_slot threads[THREAD_SLOTS];
+};
+
+/* Each of these is one command, together with the processes that it starts. */
+static const char *const jobs[] = {"rm", "find", "xargs", "parallel", "rsync", NULL};
+/* These may stand between, as in: xargs sh -c 'rm "$@"' */
+static const char *const wrappers[] = {"sh",   "[bd]ash", "[akz]sh", "sudo", "doas",
+                                       "time", "timeout", "flock",   NULL};
+/* These count as one program. */
+static const char *const like_rm[] = {"rm", "rmdir", "unlink", NULL};
+static const char *const journals[] = {"*-journal", "*-wal", "*-shm", "*-mj?????????", NULL};
+static const char *const temporaries[] = {"*.lock", "*.lck",    "*.tmp", "tmp*",
+                                          ".*.sw?", ".~lock.*", NULL};
+
+static bool is_among(const char *name, const char *const *names)
+{
+    while (*names && fnmatch(*names, name, 0) != 0)
+        names++;
+    return *names != NULL;
+}
+
+/* Not the process group: a script shares that with the database that it has run before. */
+static struct command_at_work identify(pid_t thread)
+{
+    struct caller_family at = caller_family(thread);
+    if (at.process != thread)
+        at = caller_family(at.process); /* threads have names of their own */
+    struct command_at_work c = {.process = at.process, .is_one_job = is_among(at.name, jobs)};
+    _Static_assert(sizeof at.name == sizeof c.removal.program, "both are the kernel's");
+    memcpy(c.removal.program, at.name, sizeof at.name);
+    for (unsigned n = 0; n < ANCESTORS_MAX; n++) {
+        at = caller_family(at.parent);
+        if (is_among(at.name, jobs)) {
+            c.process = at.process;
+            c.is_one_job = true;
+        } else if (!is_among(at.name, wrappers)) {
+            break;
+        }
+    }
+    return c;
+}
+
+static bool is_over(const struct command_at_work *c, uint64_t now_ms)
+{
+    return (!c->is_one_job && now_ms >= c->used_ms + REST_MS) ||
+           (c->process != 0 && kill(c->process, 0) != 0 && errno == ESRCH);
+}
+
+/* The program counts, too: a job of xargs may run a database, and then rm. */
+static bool is_same(const struct command_at_work *a, const struct command_at_work *b)
+{
+    const char *one = a->removal.program, *other = b->removal.program;
+    return a->process == b->process &&
+           (strcmp(one, other) == 0 || (is_among(one, like_rm) && is_among(other, like_rm)));
+}
+
+static struct client_removal removal_of(struct removers *r, pid_t thread, uint64_t now_ms)
+{
+    struct command_at_work seen = identify(thread), *idlest = r->commands;
+    for (struct command_at_work *c = r->commands; c < r->commands + COMMANDS_MAX; c++) {
+        if (c->removal.id != 0 && is_over(c, now_ms))
+            *c = (struct command_at_work){.used_ms = 0};
+        if (c->removal.id != 0 && is_same(c, &seen)) {
+            c->used_ms = now_ms;
+            return c->removal;
+        }
+        idlest = c->used_ms < idlest->used_ms ? c : idlest;
+    }
+    seen.used_ms = now_ms;
+    seen.removal.id = random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH;
+    *idlest = seen;
+    return seen.removal;
+}
+
+static struct thread_slot *slot_of(struct removers *r, pid_t thread)
+{
+    struct thread_slot *slot = &r->threads[(unsigned)thread % THREAD_SLOTS];
+    if (slot->thread != thread)
+        *slot = (struct thread_slot){.thread = thread};
+    return slot;
+}
+
+/* T15: a program may commit to a database, and then remove its directory. The last journal must not
+ * come back with that, but a write-ahead log that the program has found there must. So the name
+ * alone does not decide. */
+static bool is_scratch(const struct thread_slot *slot, uint64_t parent, const char *name)
+{
+    for (unsigned i = 0; i < slot->created_count && i < CREATED_MAX; i++)
+        if (slot->created[i].parent == parent && slot->created[i].name == estale_name(parent, name))
+            return true;
+    return slot->has_locked && is_among(name, journals);
+}
+
+struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t parent,
+                                    const char *name)
+{
+    struct thread_slot *slot = slot_of(r, thread);
+    uint64_t now_ms = loop_now_ms();
+    if (now_ms >= slot->until_ms) {
+        slot->until_ms = now_ms + THREAD_MS;
+        slot->removal = removal_of(r, thread, now_ms);
+    }
+    struct client_removal removal = slot->removal;
+    /* An rm may have got the id of a thread that has ended. */
+    if (thread != 0 && is_scratch(slot, parent, name) && !is_among(removal.program, like_rm))
+        removal.id |= REMOVAL_OF_SCRATCH;
+    return removal;
+}
+
+void removers_note_create(struct removers *r, pid_t thread, uint64_t parent, const char *name)
+{
+    if (!is_among(name, temporaries))
+        return;
+    struct thread_slot *slot = slot_of(r, thread);
+    unsigned at = slot->created_count++ % CREATED_MAX;
+    slot->created[at].parent = parent;
+    slot->created[at].name = estale_name(parent, name);
+}
+
+void removers_note_write_lock(struct removers *r, pid_t thread)
+{
+    slot_of(r, thread)->has_locked = true;
+}
+
+void removers_note_listing(struct removers *r, pid_t thread, uint64_t dir)
+{
+    struct thread_slot *slot = &r->threads[(unsigned)thread % THREAD_SLOTS];
+    if (slot->thread != thread)
+        return;
+    slot->has_locked = false;
+    for (unsigned i = 0; i < CREATED_MAX; i++)
+        if (slot->created[i].parent == dir)
+            slot->created[i].parent = 0;
+}
+
+struct removers *removers_create(void)
+{
+    return xcalloc(1, sizeof(struct removers));
+}
+
+void removers_destroy(struct removers *r)
+{
+    free(r);
+}

@@ -1,0 +1,170 @@
+/* One kernel request from its arrival to its reply. */
+#include "fuse/ops/request.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "fuse/ops/caller.h"
+#include "fuse/ops/convert.h"
+#include "fuse/kernel/invalidate.h"
+
+#include "common/base/banned.h"
+#include "client/api/page_cache.h"
+
+static void on_interrupt_timer(void *arg)
+{
+    struct request *r = arg;
+    if (!r->req)
+        return;
+    if (!caller_is_dying(fuse_req_ctx(r->req)->pid)) {
+        loop_timer_start_ms(&r->timer,
+                            REQUEST_INTERRUPT_MS); /* the kernel tells of one signal only */
+        return;
+    }
+    if (r->append.is_placed) { /* it waits for buffer space; a flush reports later errors */
+        fuse_reply_write(r->req, r->size);
+    } else {
+        r->append.is_unwanted = true;
+        fuse_reply_err(r->req, EINTR);
+    }
+    r->req = NULL;
+}
+
+static void on_interrupt(fuse_req_t req, void *arg)
+{
+    struct request *r = arg;
+    (void)req;
+    if (!loop_timer_is_running(&r->timer))
+        loop_timer_start_ms(&r->timer, REQUEST_INTERRUPT_MS);
+}
+
+struct request *request_new(fuse_req_t req)
+{
+    struct request *r = xcalloc(1, sizeof *r);
+    r->m = request_mount(req);
+    r->req = req;
+    loop_timer_init(&r->timer, r->m->loop, on_interrupt_timer, r);
+    fuse_req_interrupt_func(req, on_interrupt, r);
+    return r;
+}
+
+fuse_req_t request_end(struct request *r)
+{
+    fuse_req_t req = r->req;
+    loop_timer_stop(&r->timer);
+    if (req)
+        fuse_req_interrupt_func(req, NULL, NULL);
+    free(r->text);
+    free(r);
+    return req;
+}
+
+void request_end_status(struct request *r, int status)
+{
+    fuse_req_t req = request_end(r);
+    if (req)
+        fuse_reply_err(req, err_errno(status));
+}
+
+void request_note_refusal(struct request *r)
+{
+    if (r->req)
+        estale_note_refusal(&r->m->estale, fuse_req_ctx(r->req)->pid, r->inode);
+}
+
+static void on_size_told(void *arg)
+{
+    struct request *r = arg;
+    r->m->sizes_under_way--;
+    if (!r->m->ended)
+        client_size_told(r->m->client, r->inode, r->offset);
+    r->then(r);
+}
+
+/* A reply is not enough: the kernel discards its size if pages were invalidated since the
+ * request. */
+void request_tell_size(struct request *r, loop_fn *then)
+{
+    if (r->m->ended || !client_size_is_news(r->m->client, r->inode, &r->offset)) {
+        then(r);
+        return;
+    }
+    r->then = then;
+    r->m->sizes_under_way++;
+    notify_size(r->m->notify, r->inode, r->offset, on_size_told, r);
+}
+
+void request_on_done(void *arg, int status)
+{
+    request_end_status(arg, status);
+}
+
+void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    request_end_status(arg, status);
+}
+
+/* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode
+ * by a new name. */
+struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
+                                      unsigned valid_ms)
+{
+    struct fuse_entry_param entry = convert_entry(attr, valid_ms);
+    client_attr_replaced(m->client, attr->inode);
+    if ((attr->extras & ATTR_HAS_ACL) || map_get(&m->acls, attr->inode))
+        entry.attr_timeout = 0;
+    return entry;
+}
+
+struct client_caller request_anybody(fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    uint8_t flags = client_is_squashed(request_mount(req)->client) ? 0 : CALLER_CHECKED;
+    return (struct client_caller){
+        .uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask, .flags = flags};
+}
+
+struct client_caller request_caller_with_groups(fuse_req_t req)
+{
+    _Static_assert(sizeof(gid_t) == sizeof(uint32_t), "groups are sent as 32 bits");
+    struct client_caller who = request_anybody(req);
+    uint32_t *groups = request_mount(req)->groups;
+    if (who.uid == 0 || fuse_req_ctx(req)->pid == 0)
+        return who; /* root needs none; the kernel itself has none */
+    int count = fuse_req_getgroups(req, GROUPS_MAX, groups);
+    who.groups = groups;
+    who.group_count = count < 0 || count > GROUPS_MAX ? 0 : (unsigned)count;
+    return who;
+}
+
+struct client_caller request_caller(fuse_req_t req)
+{
+    return client_is_squashed(request_mount(req)->client) ? request_caller_with_groups(req)
+                                                          : request_anybody(req);
+}
+
+struct client_caller request_creator(fuse_req_t req, mode_t mode)
+{
+    return mode & S_ISGID ? request_caller_with_groups(req) : request_caller(req);
+}
+
+struct client_caller request_owner(fuse_req_t req, uint64_t inode)
+{
+    struct client_caller who = request_caller_with_groups(req);
+    struct wire_attr last = {.inode = inode, .uid = UINT32_MAX, .gid = UINT32_MAX};
+    pid_t thread = fuse_req_ctx(req)->pid;
+    client_newest_attr(request_mount(req)->client, &last);
+    if (who.uid == 0 || !(who.flags & CALLER_CHECKED) ||
+        (who.uid == last.uid && who.gid == last.gid))
+        return who;
+    struct caller_rights rights = caller_rights(thread, who.uid);
+    if (rights.over_owners && caller_maps(thread, "uid_map", 0))
+        who.uid = 0; /* it is of the host's own namespace */
+    else if (rights.over_owners && caller_maps(thread, "uid_map", last.uid))
+        who.uid = last.uid;
+    if (rights.over_groups && caller_maps(thread, "gid_map", last.gid))
+        who.gid = last.gid;
+    return who;
+}

@@ -1,0 +1,89 @@
+/* One kernel request from its arrival to its reply.
+ *
+ * Interrupts: the kernel sends one for each signal to the waiting process, also for signals that a
+ * local file system would ignore. A request cannot be undone, and a program that repeats it would
+ * meet its own change (L28). So only a dying caller gets EINTR; the mount checks every
+ * REQUEST_INTERRUPT_MS. The request still runs to its end, and the result is discarded. An append
+ * that has no offset yet is cancelled. */
+#ifndef CAIRN_FUSE_OPS_REQUEST_H
+#define CAIRN_FUSE_OPS_REQUEST_H
+
+#include "fuse/ops/holder.h"
+#include "fuse/ops/state.h"
+
+enum { REQUEST_INTERRUPT_MS = 2000 };
+
+struct open_file {
+    struct list node;             /* in the mount's files */
+    struct client_handle *handle; /* its user is this struct */
+    struct holder_thread opener;
+    uint32_t mode;            /* at open: set-id bits that a write has to clear */
+    bool is_direct;           /* the kernel reads and writes past its pages */
+    struct size_watch *watch; /* if it is direct and readable; else NULL */
+};
+
+struct request {
+    struct mount *m;
+    fuse_req_t req; /* NULL after a reply with EINTR */
+    struct loop_timer timer;
+    uint64_t inode, parent, offset;
+    size_t size, at;
+    uint32_t name;    /* estale_name */
+    char *text;       /* of that name; owned, or NULL */
+    bool has_dropped; /* moved.h */
+    struct buf *block;
+    struct open_file *file;
+    struct client_handle *flushed;
+    int status; /* of the flush */
+    uint64_t lock_owner;
+    uint64_t lock_losses; /* of a read or write: client_lock_losses at its arrival */
+    struct directory *directory;
+    bool plus;
+    bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;
+    loop_fn *then; /* of request_tell_size */
+    off_t from;    /* of a seek */
+    int whence;
+    bool notes_read; /* an open for reading */
+    struct client_append append;
+    struct client_opened opened;
+};
+
+struct request *request_new(fuse_req_t req);
+/* Frees `r`. Returns the kernel's request, which now needs its reply, or NULL if it was
+ * interrupted. */
+fuse_req_t request_end(struct request *r);
+/* Ends it with a status of the client. */
+void request_end_status(struct request *r, int status);
+/* It ends with ESTALE, upon which the kernel may ask again (estale.h). */
+void request_note_refusal(struct request *r);
+/* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
+ * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */
+void request_tell_size(struct request *r, loop_fn *then);
+/* For client_done_fn and client_attr_fn whose attributes are not wanted. */
+void request_on_done(void *arg, int status);
+void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);
+
+/* What the kernel is told of a name, for `valid_ms`. */
+struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
+                                      unsigned valid_ms);
+
+static inline struct mount *request_mount(fuse_req_t req)
+{
+    return fuse_req_userdata(req);
+}
+
+/* The caller, as one whom the kernel has checked (docs/guide/security.md). Where the leader does
+ * not take its word, with groups. These are valid until the next call. */
+struct client_caller request_caller(fuse_req_t req);
+/* The same, always with groups: they decide whether a change of a file takes its set-gid bit. They
+ * are read from /proc, in some 10 us. A process in another pid namespace has none. */
+struct client_caller request_caller_with_groups(fuse_req_t req);
+/* Of a new file with this mode. The leader decides whether it keeps a set-gid bit (L33). */
+struct client_caller request_creator(fuse_req_t req, mode_t mode);
+/* For what only an owner may do. The leader checks that itself (L33). So a caller whose
+ * capabilities cover the owner and group that the mount knows of goes by their ids. */
+struct client_caller request_owner(fuse_req_t req, uint64_t inode);
+/* For requests that the leader allows to any user. Never has groups. */
+struct client_caller request_anybody(fuse_req_t req);
+
+#endif

@@ -1,0 +1,54 @@
+/* The state of one mount, which the handlers of requests share. fuse/mount.c creates and owns it.
+ * On the loop. */
+#ifndef CAIRN_FUSE_OPS_STATE_H
+#define CAIRN_FUSE_OPS_STATE_H
+
+#include "common/base/buf.h"
+#include "common/base/list.h"
+#include "common/base/map.h"
+#include "client/api/client.h"
+#include "fuse/kernel/estale.h"
+#include "fuse/kernel/protocol.h"
+
+struct fence;
+struct notify;
+struct removers;
+
+struct mount {
+    struct loop *loop;
+    struct client *client;
+    struct fuse_session *session;
+    const char *mount_point; /* borrowed */
+    uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
+    struct notify *notify;
+    struct loop_watch watch;
+    struct buf *block;      /* requests are read into it; a WRITE takes it over */
+    const uint8_t *request; /* the one being handled, and its size */
+    size_t request_size;
+    struct buf *request_block; /* which contains it */
+    bool is_block_taken;       /* it has a reference to that */
+    bool is_refusing;          /* it is a WRITE that must fail */
+    struct fence *fence;
+    struct removers *removers;
+    bool init_done, ready, ended;
+    bool has_failed;          /* it has ended because it had no notifier */
+    unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
+    unsigned sizes_under_way; /* to the kernel: request_tell_size */
+    uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
+    bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
+    struct map acls;          /* inodes of which the kernel has cached an ACL */
+    struct map calls;         /* requests without a reply: timing.h */
+    struct map names;         /* of directories: moved.h */
+    struct list drops;        /* struct drop (ops_meta.c): old entries to invalidate */
+    unsigned renames;         /* under way */
+    uint64_t renamed_ms;      /* when the last one ended */
+    struct estale estale;
+    struct list directories; /* struct directory: those that are open */
+    struct list invals;      /* invalidations that the notifier is working on */
+    struct list refusals;    /* of refusal.c */
+    struct list files; /* struct open_file: the kernel releases none once the mount has ended */
+    loop_fn *on_ready, *on_remount, *on_end;
+    void *arg; /* of these */
+};
+
+#endif

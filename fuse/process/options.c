@@ -1,0 +1,313 @@
+/* What stands on the command line of cairn-mount, and what the mount point must be. */
+#include "fuse/process/options.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "common/base/bytes.h"
+#include "common/base/conf.h"
+#include "common/base/dir.h"
+#include "client/api/client.h"
+#include "fuse/process/unmount.h"
+
+#include "common/base/banned.h"
+
+const char options_usage[] =
+    "usage: cairn-mount CLUSTER MOUNTPOINT [-f] [-o option,...]\n"
+    "Mount a Cairn cluster. CLUSTER is one of:\n"
+    "  a directory with the files metaservers and key, such as that of `cairn dev up`\n"
+    "  the metaservers as host:port,host:port,... (default key: /etc/cairn/key)\n\n"
+    "  -f                      stay in the foreground\n"
+    "  -o ro                   mount read-only\n"
+    "  -o noatime              do not update access times\n"
+    "  -o sync_metadata        make each metadata change durable before the call returns\n"
+    "  -o timeout=60s          fail a call that reaches no server for this long\n"
+    "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
+    "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
+    "  -o log=FILE             log to FILE\n"
+    "  -o log_level=info       error, warn, info or debug\n"
+    "  -o name=TEXT            name of the session (default: the host name)\n"
+    "  -o nonempty             allow a mount point that is not empty\n"
+    "  -o allow_other          allow other users (default for root; opposite: no_allow_other)\n"
+    "  -o suid, dev            honour set-id bits, device files\n"
+    "  -o remount,...          change the flags of an existing mount\n"
+    "The generic options of mount(8) are also accepted. See cairn-mount(8).\n";
+
+/* ---- values ---- */
+
+/* A number without a unit is seconds, as for other file systems in fstab. */
+static int parse_ms(const char *text, unsigned *ret_ms)
+{
+    char seconds[32];
+    struct err_text why;
+    uint64_t ms;
+    if (conf_parse_number(text, &ms, &why) == 0) {
+        (void)snprintf(seconds, sizeof seconds, "%" PRIu64 "s", ms);
+        text = seconds;
+    }
+    if (conf_parse_time(text, &ms, &why) != 0 || ms > INT_MAX)
+        return -ERR_CONFIG;
+    *ret_ms = (unsigned)ms;
+    return 0;
+}
+
+static int parse_bytes(const char *text, uint64_t *ret_bytes)
+{
+    struct err_text why;
+    int status = conf_parse_size(text, ret_bytes, &why);
+    return status == 0 && *ret_bytes > INT64_MAX ? -ERR_CONFIG : status;
+}
+
+/* ---- -o ---- */
+
+static const char *const context_keys[OPTIONS_CONTEXTS] = {"context", "fscontext", "defcontext",
+                                                           "rootcontext"};
+
+static bool is_among(const char *word, const char *const *list)
+{
+    while (*list && strcmp(word, *list) != 0)
+        list++;
+    return *list != NULL;
+}
+
+/* For other readers of fstab, or what the kernel shows of a mount, or without effect on FUSE. */
+static bool is_ignored(const char *word)
+{
+    static const char *const words[] = {
+        "defaults",   "auto",          "noauto",   "nofail",     "_netdev",  "comment",
+        "user",       "nouser",        "users",    "nousers",    "owner",    "noowner",
+        "group",      "nogroup",       "silent",   "loud",       "user_id",  "group_id",
+        "diratime",   "nodiratime",    "lazytime", "nolazytime", "iversion", "noiversion",
+        "norelatime", "nostrictatime", "mand",     "nomand",     "seclabel", "default_permissions",
+        NULL};
+    return strncasecmp(word, "x-", 2) == 0 || is_among(word, words);
+}
+
+static int set_value(struct mount_args *o, const char *key, const char *value, struct err_text *why)
+{
+    int status = 0;
+    for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
+        if (strcmp(key, context_keys[i]) == 0) {
+            o->contexts[i] = value;
+            return 0;
+        }
+    if (strcmp(key, "timeout") == 0)
+        status = parse_ms(value, &o->timeout_ms);
+    else if (strcmp(key, "write_buffer") == 0)
+        status = parse_bytes(value, &o->write_buffer_bytes);
+    else if (strcmp(key, "read_ahead") == 0)
+        status = parse_bytes(value, &o->read_ahead_bytes);
+    else if (strcmp(key, "log_level") == 0)
+        status = log_level_parse(value, &o->log_level);
+    else if (strcmp(key, "log") == 0)
+        o->log_file = value;
+    else if (strcmp(key, "name") == 0)
+        o->name = value;
+    else if (!is_ignored(key))
+        return err_set(ERR_CONFIG, why, "unknown mount option: %s=", key);
+    return status == 0 ? 0 : err_set(ERR_CONFIG, why, "bad value: %s=%s", key, value);
+}
+
+/* The kernel's. Of two words for one flag the later one counts. */
+static bool set_flag(struct mount_args *o, const char *word)
+{
+    static const struct {
+        const char *on, *off;
+        unsigned long flag;
+    } flags[] = {
+        {"ro", "rw", MS_RDONLY},
+        {"nosuid", "suid", MS_NOSUID},
+        {"nodev", "dev", MS_NODEV},
+        {"noexec", "exec", MS_NOEXEC},
+        {"sync", "async", MS_SYNCHRONOUS},
+        {"noatime", "atime", MS_NOATIME},
+        {"noatime", "relatime", MS_NOATIME},
+        {"noatime", "strictatime", MS_NOATIME},
+        {"nosymfollow", "symfollow", MS_NOSYMFOLLOW},
+        {"dirsync", "", MS_DIRSYNC},
+        {"remount", "", MS_REMOUNT},
+    };
+    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
+        bool is_on = strcmp(word, flags[i].on) == 0;
+        if (is_on || strcmp(word, flags[i].off) == 0) {
+            o->flags = is_on ? o->flags | flags[i].flag : o->flags & ~flags[i].flag;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int set_word(struct mount_args *o, const char *word, struct err_text *why)
+{
+    const struct {
+        const char *word;
+        bool *flag;
+        bool value;
+    } flags[] = {
+        {"sync_metadata", &o->sync_metadata, true},
+        {"nonempty", &o->nonempty, true},
+        {"allow_other", &o->allow_other, true},
+        {"no_allow_other", &o->allow_other, false},
+    };
+    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
+        if (strcmp(word, flags[i].word) == 0) {
+            *flags[i].flag = flags[i].value;
+            return 0;
+        }
+    if (set_flag(o, word) || is_ignored(word))
+        return 0;
+    return err_set(ERR_CONFIG, why, "unknown mount option: %s", word);
+}
+
+/* Up to the next comma that is not between quotes. */
+static size_t item_size(const char *list)
+{
+    size_t size = 0;
+    for (bool is_quoted = false; list[size] != 0 && (is_quoted || list[size] != ','); size++)
+        is_quoted = is_quoted != (list[size] == '"');
+    return size;
+}
+
+static int parse_list(struct mount_args *o, const char *list, struct err_text *why)
+{
+    int status = 0;
+    while (*list != 0 && status == 0) {
+        size_t size = item_size(list);
+        if (size >= sizeof o->texts - o->texts_used)
+            return err_set(ERR_CONFIG, why, "mount options too long");
+        char *item = o->texts + o->texts_used;
+        memcpy(item, list, size);
+        item[size] = 0;
+        o->texts_used += size + 1;
+        char *equals = strchr(item, '=');
+        if (equals) {
+            *equals = 0;
+            status = set_value(o, item, equals + 1, why);
+        } else if (size != 0) {
+            status = set_word(o, item, why);
+        }
+        list += size + (list[size] != 0);
+    }
+    return status;
+}
+
+int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
+                  struct err_text *why)
+{
+    struct mount_args *o = ret_options;
+    *o = (struct mount_args){
+        .allow_other = is_root, .flags = MS_NOSUID | MS_NODEV, .log_level = LOG_INFO};
+    int status = 0;
+    for (int i = 1; i < argc && status == 0; i++) {
+        const char *word = argv[i];
+        if (strcmp(word, "-f") == 0)
+            o->foreground = true;
+        else if (strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0)
+            o->help = true;
+        else if (strcmp(word, "-V") == 0 || strcmp(word, "--version") == 0)
+            o->version = true;
+        else if (strcmp(word, "-o") == 0 && i + 1 < argc)
+            status = parse_list(o, argv[++i], why);
+        else if (strncmp(word, "-o", 2) == 0 && word[2] != 0)
+            status = parse_list(o, word + 2, why);
+        else if (strcmp(word, "--source") == 0 && i + 1 < argc) /* of mount.cairn */
+            o->source = argv[++i];
+        else if (word[0] == '-')
+            status = err_set(ERR_CONFIG, why, "unknown option: %s", word);
+        else if (!o->cluster)
+            o->cluster = word;
+        else if (!o->mount_point)
+            o->mount_point = word;
+        else
+            status = err_set(ERR_CONFIG, why, "too many arguments: %s", word);
+    }
+    if (status == 0 && !o->help && !o->version && !o->mount_point)
+        status = err_set(ERR_CONFIG, why, "CLUSTER and MOUNTPOINT are needed");
+    return status;
+}
+
+/* ---- mount ---- */
+
+/* libfuse splits at commas: those in a value are escaped. */
+static void add_value(struct bytes *out, const char *key, const char *value)
+{
+    bytes_append(out, key, strlen(key));
+    bytes_append(out, "=", 1);
+    for (; *value != 0; value++) {
+        if (*value == ',' || *value == '\\')
+            bytes_append(out, "\\", 1);
+        bytes_append(out, value, 1);
+    }
+    bytes_append(out, ",", 1);
+}
+
+int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS_SIZE],
+                        struct err_text *why)
+{
+    struct bytes values = {0};
+    unsigned long f = o->flags;
+    add_value(&values, "fsname", o->source ? o->source : o->cluster);
+    for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
+        if (o->contexts[i])
+            add_value(&values, context_keys[i], o->contexts[i]);
+    int size = snprintf(ret_flags, OPTIONS_FLAGS_SIZE,
+                        "%.*ssubtype=cairn,default_permissions%s%s%s%s%s%s%s%s", (int)values.size,
+                        (const char *)values.data, o->allow_other ? ",allow_other" : "",
+                        f & MS_NOSUID ? ",nosuid" : ",suid", f & MS_NODEV ? ",nodev" : ",dev",
+                        f & MS_NOEXEC ? ",noexec" : "", f & MS_RDONLY ? ",ro" : "",
+                        f & MS_NOATIME ? ",noatime" : "", f & MS_SYNCHRONOUS ? ",sync" : "",
+                        f & MS_DIRSYNC ? ",dirsync" : "");
+    bytes_release(&values);
+    if (size < 0 || size >= OPTIONS_FLAGS_SIZE)
+        return err_set(ERR_CONFIG, why, "mount options too long");
+    return 0;
+}
+
+int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_PATH_SIZE],
+                              struct err_text *why)
+{
+    struct stat st;
+    const char *path = o->mount_point;
+    if (unmount_is_dead(path)) {
+        (void)unmount_path(path);
+        if (unmount_is_dead(path))
+            return err_set(ERR_BUSY, why,
+                           "%s holds a mount whose client died; clear it with: fusermount3 -uz %s",
+                           path, path);
+    }
+    if (stat(path, &st) != 0)
+        return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
+    if (!S_ISDIR(st.st_mode))
+        return err_set(ERR_NOT_DIR, why, "%s is not a directory", path);
+    if (dir_has_cairn(path))
+        return err_set(ERR_BUSY, why, "%s is a cairn mount already", path);
+    if (!o->nonempty && !dir_is_empty(path))
+        return err_set(ERR_NOT_EMPTY, why,
+                       "%s is not empty; its files would be hidden (-o nonempty mounts anyway)",
+                       path);
+    char *real = realpath(path, NULL);
+    if (!real || strlen(real) >= OPTIONS_PATH_SIZE) {
+        free(real);
+        return err_set(ERR_CONFIG, why, "%s: cannot resolve the path", path);
+    }
+    memcpy(ret_path, real, strlen(real) + 1);
+    free(real);
+    return 0;
+}
+
+void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE])
+{
+    struct stat st;
+    char *real = dir_is_meant(o->cluster) ? realpath(o->cluster, NULL) : NULL;
+    if (real && strlen(real) < OPTIONS_PATH_SIZE && stat(real, &st) == 0 && S_ISDIR(st.st_mode)) {
+        memcpy(space, real, strlen(real) + 1);
+        o->cluster = space;
+    }
+    free(real);
+}

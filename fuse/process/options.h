@@ -1,0 +1,47 @@
+/* What stands on the command line of cairn-mount, and what the mount point must be. */
+#ifndef CAIRN_FUSE_PROCESS_OPTIONS_H
+#define CAIRN_FUSE_PROCESS_OPTIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/base/err.h"
+#include "common/base/log.h"
+#include "fuse/process/remount.h"
+
+enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096, OPTIONS_CONTEXTS = 4 };
+
+struct mount_args {
+    const char *cluster, *mount_point;
+    const char *source; /* what df shows instead of the cluster; NULL = nothing else */
+    const char *log_file, *name;
+    enum log_level log_level;
+    bool foreground, help, version;
+    bool nonempty, allow_other, sync_metadata;
+    unsigned long flags;                    /* MS_RDONLY and so on, with MS_REMOUNT */
+    const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
+    unsigned timeout_ms;                    /* 0 = the client's default */
+    uint64_t write_buffer_bytes, read_ahead_bytes;
+    char texts[OPTIONS_FLAGS_SIZE]; /* what the pointers above point into, for -o */
+    size_t texts_used;
+};
+
+/* -ERR_CONFIG with a text that names the argument. Strings of argv are borrowed. */
+int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
+                  struct err_text *why);
+/* For libfuse: "fsname=...,subtype=cairn,default_permissions,nosuid,nodev,...". */
+int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS_SIZE],
+                        struct err_text *why);
+/* The mount point is there, is a directory and is empty. A mount whose client died is taken away
+ * first. */
+int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_PATH_SIZE],
+                              struct err_text *why);
+
+/* The directory of a local cluster by its whole path, in `space`, so that it is found from another
+ * working directory too. Addresses stay as they are. */
+void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]);
+
+extern const char options_usage[];
+
+#endif

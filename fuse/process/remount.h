@@ -1,0 +1,28 @@
+/* mount -o remount: other flags for a mount that is there. In the process of the mount helper, but
+ * for the number of the ioctl. */
+#ifndef CAIRN_FUSE_PROCESS_REMOUNT_H
+#define CAIRN_FUSE_PROCESS_REMOUNT_H
+
+#include <sys/ioctl.h>
+/* The MS_ flags, without the BLOCK_SIZE of that header. */
+#pragma push_macro("BLOCK_SIZE")
+#undef BLOCK_SIZE
+#include <sys/mount.h>
+#undef BLOCK_SIZE
+#pragma pop_macro("BLOCK_SIZE")
+
+#include "common/base/err.h"
+
+/* The kernel does not tell a mount of its new flags. This ioctl does: its argument is the MS_
+ * flags. Root only. */
+#define REMOUNT_IOCTL _IO(0xca, 1)
+
+/* Gives the mount at `path` these MS_ flags. One that becomes read-only has sent all its changes
+ * when this returns. -ERR_CONFIG with the reason: no mount of Cairn, not root, a file is open for
+ * writing. -ERR_IO: it has the flags, but changes were lost. */
+int remount(const char *path, unsigned long flags, struct err_text *why);
+/* The kernel's part alone. Sends no request to the mount, so its own loop may call it. 0 or an
+ * errno value. */
+int remount_in_kernel(const char *path, unsigned long flags);
+
+#endif
