@@ -42,8 +42,8 @@ struct program {
     int exit_code;
     bool again; /* mount again when this mount has ended */
     struct loop_timer pause;
-    struct watched *kept; /* for mounting again, in this process or in the next */
-    bool follows_crash;   /* the dead mount is still in place */
+    struct supervised *kept; /* for mounting again, in this process or in the next */
+    bool follows_crash;      /* the dead mount is still in place */
     bool signalled;
     uint64_t tell_socket_ms; /* a lack of descriptors is not logged again before */
     bool stopping;
@@ -137,7 +137,7 @@ static void on_closed(void *arg, int status)
         p->exit_code = 1;
     }
     if (p->mount->has_failed && !p->signalled)
-        abort(); /* the dead mount stays in place, and the watcher starts a new process */
+        abort(); /* the dead mount stays in place, and the supervisor starts a new process */
     p->client = NULL;
     loop_stop(p->loop);
 }
@@ -386,7 +386,7 @@ static void run(struct program *p)
     loop_destroy(p->loop);
 }
 
-static void detach_watcher(void *arg)
+static void detach_supervisor(void *arg)
 {
     struct program *p = arg;
     close(p->report_fd);
@@ -426,7 +426,7 @@ int main(int argc, char **argv)
     if (status != 0 || remounts)
         return status != 0;
     options_resolve_cluster(&p.options, p.cluster_dir);
-    struct watched *kept = p.kept = watched_create();
+    struct supervised *kept = p.kept = supervised_create();
     kept->flags = p.options.flags;
     if (!p.options.foreground)
         daemonise(&p);
@@ -437,8 +437,9 @@ int main(int argc, char **argv)
     }
     (void)descriptors_raise(); /* a connection for each disk */
     if (!p.options.foreground)
-        watcher_run(kept, &(struct watcher_options){
-                              .mount_point = p.mount_point, .detach = detach_watcher, .arg = &p});
+        supervisor_run(kept, &(struct supervisor_options){.mount_point = p.mount_point,
+                                                          .detach = detach_supervisor,
+                                                          .arg = &p});
     p.follows_crash = kept->was_mounted;
     do {
         p.exit_code = 0;

@@ -101,7 +101,8 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
     struct mount *m = arg;
     struct client_call call;
     if (!m->init_done)
-        m->init_done = raw_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
+        m->init_done =
+            protocol_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
     if (fence_takes_reply(m->fence, iov))
         return 0;
     if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
@@ -173,7 +174,7 @@ static bool handle_one(struct mount *m)
             mount_stop(m); /* ENODEV: unmounted */
         return false;
     }
-    size = (ssize_t)raw_translate(at, (size_t)size, m->hears_kill_sgid);
+    size = (ssize_t)protocol_translate(at, (size_t)size, m->hears_kill_sgid);
     timing_begin(&m->calls, at, (size_t)size);
     if (fence_lets_pass(m->fence, at, (size_t)size))
         mount_process(m, m->block, at, (size_t)size);
@@ -239,7 +240,8 @@ static void unmount_own(struct mount *m)
 static void on_discard(void *arg, uint64_t inode)
 {
     struct mount *m = arg;
-    notify_invalidate(m->notify, inode); /* before the next grant, which may push a new size */
+    invalidate_inode(m->invalidations,
+                     inode); /* before the next grant, which may push a new size */
 }
 
 struct invalidated {
@@ -270,7 +272,7 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
     s->m = m;
     s->inode = inode;
     list_append(&m->invals, &s->node);
-    notify_inval(m->notify, inode, ranges, count, on_invalidated, s);
+    invalidate_ranges(m->invalidations, inode, ranges, count, on_invalidated, s);
 }
 
 /* The kernel would go on serving old pages. */
@@ -303,12 +305,12 @@ static int attach(struct mount *m, const struct mount_options *options, struct e
                                                              : "/dev/fuse is not accessible");
     int error =
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
-    struct notify_options notify = {.device = fuse_session_fd(session),
-                                    .mount_point = path,
-                                    .is_patient = options->is_successor,
-                                    .on_failure = on_no_notifier,
-                                    .arg = m};
-    int status = error == 0 ? notify_create(m->loop, &notify, &m->notify, why)
+    struct invalidations_options notifier = {.device = fuse_session_fd(session),
+                                             .mount_point = path,
+                                             .is_patient = options->is_successor,
+                                             .on_failure = on_no_notifier,
+                                             .arg = m};
+    int status = error == 0 ? invalidations_create(m->loop, &notifier, &m->invalidations, why)
                             : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
                                       strerror(error));
     if (status != 0)
@@ -367,7 +369,7 @@ void mount_destroy(struct mount *m)
 {
     m->ended = true;
     loop_watch_release(&m->watch);
-    notify_destroy(m->notify);
+    invalidations_destroy(m->invalidations);
     refusals_end(m);
     LIST_EACH(node, &m->invals)
         free(CONTAINER_OF(node, struct invalidated, node));

@@ -22,15 +22,15 @@ enum {
 };
 
 struct pending {
-    struct list node; /* of notify: unsent or sent */
+    struct list node; /* of invalidations: unsent or sent */
     struct notice notice;
     loop_fn *done; /* or NULL */
     void *arg;
 };
 
-struct notify {
+struct invalidations {
     struct loop *loop;
-    struct notify_options options;
+    struct invalidations_options options;
     int socket; /* negative: no notifier runs */
     uint64_t started_ms, last_id;
     unsigned failures; /* of starts, in a row */
@@ -41,7 +41,7 @@ struct notify {
 
 static void send_unsent(void *arg)
 {
-    struct notify *n = arg;
+    struct invalidations *n = arg;
     if (n->socket < 0)
         return;
     LIST_EACH(node, &n->unsent) {
@@ -54,7 +54,7 @@ static void send_unsent(void *arg)
     loop_watch_write(&n->watch, !list_empty(&n->unsent));
 }
 
-static void finish(struct notify *n, uint64_t id)
+static void finish(struct invalidations *n, uint64_t id)
 {
     LIST_EACH_OF(struct pending, p, &n->sent, node) {
         if (p->notice.id != id)
@@ -68,7 +68,7 @@ static void finish(struct notify *n, uint64_t id)
 }
 
 /* The next notifier gets all unfinished notices again, in their order. */
-static void disconnect(struct notify *n)
+static void disconnect(struct invalidations *n)
 {
     loop_watch_release(&n->watch);
     if (n->socket >= 0)
@@ -81,7 +81,7 @@ static void disconnect(struct notify *n)
     }
 }
 
-static void on_ended(struct notify *n)
+static void on_ended(struct invalidations *n)
 {
     log_warn("notifier.ended", "path=%s: the mount starts another one", n->options.mount_point);
     disconnect(n);
@@ -90,7 +90,7 @@ static void on_ended(struct notify *n)
 
 static void on_readable(void *arg)
 {
-    struct notify *n = arg;
+    struct invalidations *n = arg;
     uint64_t id;
     ssize_t size;
     while ((size = recv(n->socket, &id, sizeof id, MSG_DONTWAIT)) == sizeof id)
@@ -100,7 +100,7 @@ static void on_readable(void *arg)
 }
 
 /* Returns an errno value. */
-static int start(struct notify *n)
+static int start(struct invalidations *n)
 {
     n->started_ms = loop_now_ms();
     n->socket = notifier_start(n->options.device, n->options.mount_point);
@@ -114,7 +114,7 @@ static int start(struct notify *n)
 
 static void on_restart(void *arg)
 {
-    struct notify *n = arg;
+    struct invalidations *n = arg;
     int error = start(n);
     n->failures = error == 0 ? 0 : n->failures + 1;
     if (error == 0)
@@ -128,10 +128,10 @@ static void on_restart(void *arg)
     n->options.on_failure(n->options.arg);
 }
 
-int notify_create(struct loop *loop, const struct notify_options *options, struct notify **ret,
-                  struct err_text *why)
+int invalidations_create(struct loop *loop, const struct invalidations_options *options,
+                         struct invalidations **ret, struct err_text *why)
 {
-    struct notify *n = xcalloc(1, sizeof *n);
+    struct invalidations *n = xcalloc(1, sizeof *n);
     n->loop = loop;
     n->options = *options;
     list_init(&n->unsent);
@@ -151,7 +151,7 @@ int notify_create(struct loop *loop, const struct notify_options *options, struc
     return 0;
 }
 
-void notify_destroy(struct notify *n)
+void invalidations_destroy(struct invalidations *n)
 {
     loop_timer_stop(&n->restart);
     disconnect(n);
@@ -160,8 +160,8 @@ void notify_destroy(struct notify *n)
     free(n);
 }
 
-static struct notice *add(struct notify *n, enum notice_kind kind, uint64_t inode, loop_fn *done,
-                          void *arg)
+static struct notice *add(struct invalidations *n, enum notice_kind kind, uint64_t inode,
+                          loop_fn *done, void *arg)
 {
     struct pending *p = xcalloc(1, sizeof *p);
     p->notice.id = ++n->last_id;
@@ -173,8 +173,8 @@ static struct notice *add(struct notify *n, enum notice_kind kind, uint64_t inod
     return &p->notice;
 }
 
-void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
-                  unsigned count, loop_fn *done, void *arg)
+void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct deleg_range *ranges,
+                       unsigned count, loop_fn *done, void *arg)
 {
     if (count == 0)
         add(n, NOTICE_PAGES, inode, done, arg)->offset = -1;
@@ -186,15 +186,16 @@ void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ra
     send_unsent(n);
 }
 
-void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg)
+void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size, loop_fn *done,
+                     void *arg)
 {
     CHECK(size > 0);
     add(n, NOTICE_SIZE, inode, done, arg)->offset = (off_t)size - 1;
     send_unsent(n);
 }
 
-void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *name, loop_fn *done,
-                 void *arg)
+void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
+                     loop_fn *done, void *arg)
 {
     struct notice *notice = add(n, NOTICE_NAME, inode, done, arg);
     notice->parent = parent;
@@ -202,7 +203,7 @@ void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *
     send_unsent(n);
 }
 
-void notify_invalidate(struct notify *n, uint64_t inode)
+void invalidate_inode(struct invalidations *n, uint64_t inode)
 {
     add(n, NOTICE_PAGES, inode, NULL, NULL)->may_merge = true;
     send_unsent(n);

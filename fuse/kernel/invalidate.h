@@ -6,9 +6,9 @@
 #include "common/base/err.h"
 #include "common/net/loop.h"
 
-struct notify;
+struct invalidations;
 
-struct notify_options {
+struct invalidations_options {
     int device;              /* /dev/fuse; borrowed */
     const char *mount_point; /* borrowed */
     bool is_patient;         /* the first start is tried again, too */
@@ -17,21 +17,22 @@ struct notify_options {
 };
 
 /* Starts the notifier, and again whenever it ends. -ERR_IO with the reason. */
-int notify_create(struct loop *loop, const struct notify_options *options, struct notify **ret,
-                  struct err_text *why);
+int invalidations_create(struct loop *loop, const struct invalidations_options *options,
+                         struct invalidations **ret, struct err_text *why);
 /* Drops the unfinished notices; no `done` runs. The notifier ends by itself. */
-void notify_destroy(struct notify *n);
+void invalidations_destroy(struct invalidations *n);
 
 /* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */
-void notify_inval(struct notify *n, uint64_t inode, const struct deleg_range *ranges,
-                  unsigned count, loop_fn *done, void *arg);
+void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct deleg_range *ranges,
+                       unsigned count, loop_fn *done, void *arg);
 /* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */
-void notify_size(struct notify *n, uint64_t inode, uint64_t size, loop_fn *done, void *arg);
+void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size, loop_fn *done,
+                     void *arg);
 /* The name, which is copied, of the directory `inode`. This waits for the kernel's lock of
  * `parent`. Then done(arg) on the loop. */
-void notify_name(struct notify *n, uint64_t inode, uint64_t parent, const char *name, loop_fn *done,
-                 void *arg);
+void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
+                     loop_fn *done, void *arg);
 /* Pages and attributes of the inode, soon. */
-void notify_invalidate(struct notify *n, uint64_t inode);
+void invalidate_inode(struct invalidations *n, uint64_t inode);
 
 #endif

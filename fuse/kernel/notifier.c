@@ -148,13 +148,13 @@ static void tell_kernel(const struct notice *notice)
 {
     switch (notice->kind) {
     case NOTICE_PAGES:
-        raw_inval_inode(DEVICE_FD, notice->inode, notice->offset, notice->size);
+        protocol_inval_inode(DEVICE_FD, notice->inode, notice->offset, notice->size);
         return;
     case NOTICE_SIZE:
-        raw_store_nothing(DEVICE_FD, notice->inode, (uint64_t)notice->offset);
+        protocol_store_nothing(DEVICE_FD, notice->inode, (uint64_t)notice->offset);
         return;
     case NOTICE_NAME:
-        raw_inval_entry(DEVICE_FD, notice->parent, notice->name);
+        protocol_inval_entry(DEVICE_FD, notice->parent, notice->name);
         return;
     }
 }
@@ -242,7 +242,7 @@ static void refuse_requests(struct notifier *n)
         ssize_t size =
             poll(&device, 1, REFUSE_WAIT_MS) > 0 ? read(DEVICE_FD, request, MOUNT_BLOCK_SIZE) : 0;
         if (size > 0)
-            raw_refuse(DEVICE_FD, request, (size_t)size, ENOTCONN);
+            protocol_refuse(DEVICE_FD, request, (size_t)size, ENOTCONN);
     }
     free(request);
 }
@@ -279,7 +279,7 @@ static _Noreturn void detach(int socket_fd, int device, const char *mount_point)
     CHECK(dup2(socket_fd, SOCKET_FD) >= 0 && dup2(device, DEVICE_FD) >= 0);
     closefrom(STDERR_FILENO);
     CHECK(open("/dev/null", O_WRONLY) == STDERR_FILENO && chdir("/") == 0 && setsid() >= 0);
-    int clone_fd = raw_clone_device(DEVICE_FD);
+    int clone_fd = protocol_clone_device(DEVICE_FD);
     if (clone_fd < 0)
         _exit(-clone_fd);
     CHECK(dup2(clone_fd, DEVICE_FD) >= 0);

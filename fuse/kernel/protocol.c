@@ -29,8 +29,8 @@ static const void *arguments(const uint8_t *request, size_t size, uint32_t opcod
     return request + sizeof header;
 }
 
-bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                    bool *ret_long_setxattr)
+bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
+                         bool *ret_long_setxattr)
 {
     struct fuse_init_in offered;
     const void *in = arguments(request, size, FUSE_INIT, sizeof offered);
@@ -53,13 +53,13 @@ static size_t shorten_setxattr(uint8_t *in, size_t size)
 {
     struct fuse_setxattr_in set;
     memcpy(&set, in, sizeof set);
-    set.flags |= set.setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID ? RAW_KILL_SGID : 0;
+    set.flags |= set.setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID ? PROTOCOL_KILL_SGID : 0;
     memcpy(in, &set, FUSE_COMPAT_SETXATTR_IN_SIZE);
     memmove(in + FUSE_COMPAT_SETXATTR_IN_SIZE, in + sizeof set, size - sizeof set);
     return size - sizeof set + FUSE_COMPAT_SETXATTR_IN_SIZE;
 }
 
-size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr)
+size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
@@ -74,7 +74,7 @@ size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr)
     return size;
 }
 
-void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
+void protocol_refuse(int fd, const uint8_t *request, size_t size, int error)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
@@ -84,7 +84,7 @@ void raw_refuse(int fd, const uint8_t *request, size_t size, int error)
     (void)!write(fd, &out, sizeof out); /* fails for requests that expect no reply */
 }
 
-int raw_clone_device(int fd)
+int protocol_clone_device(int fd)
 {
     uint32_t original = (uint32_t)fd;
     int clone_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
@@ -106,13 +106,13 @@ static void notify(int fd, int code, struct iovec body, struct iovec tail)
     (void)!writev(fd, parts, 3);
 }
 
-void raw_inval_inode(int fd, uint64_t inode, off_t offset, off_t size)
+void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size)
 {
     struct fuse_notify_inval_inode_out inval = {.ino = inode, .off = offset, .len = size};
     notify(fd, FUSE_NOTIFY_INVAL_INODE, (struct iovec){&inval, sizeof inval}, (struct iovec){0});
 }
 
-void raw_inval_entry(int fd, uint64_t parent, const char *name)
+void protocol_inval_entry(int fd, uint64_t parent, const char *name)
 {
     size_t size = strlen(name);
     struct fuse_notify_inval_entry_out inval = {.parent = parent, .namelen = (uint32_t)size};
@@ -123,7 +123,7 @@ void raw_inval_entry(int fd, uint64_t parent, const char *name)
 /* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
  * address fails. A real byte would overwrite what a mapping has put there
  * (L26). */
-void raw_store_nothing(int fd, uint64_t inode, uint64_t offset)
+void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset)
 {
     struct fuse_notify_store_out store = {.nodeid = inode, .offset = offset, .size = 1};
     notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, 1});
@@ -146,19 +146,19 @@ static uint32_t write_flags(const uint8_t *request, size_t size)
                  offsetof(struct fuse_write_in, write_flags));
 }
 
-bool raw_write_kills_setid(const uint8_t *request, size_t size)
+bool protocol_write_kills_setid(const uint8_t *request, size_t size)
 {
     return (write_flags(request, size) & FUSE_WRITE_KILL_SUIDGID) != 0;
 }
 
-bool raw_setattr_kills_setid(const uint8_t *request, size_t size)
+bool protocol_setattr_kills_setid(const uint8_t *request, size_t size)
 {
     return (field(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in),
                   offsetof(struct fuse_setattr_in, valid)) &
             FATTR_KILL_SUIDGID) != 0;
 }
 
-uint32_t raw_open_flags(const uint8_t *request, size_t size)
+uint32_t protocol_open_flags(const uint8_t *request, size_t size)
 {
     return field(request, size, FUSE_OPEN, sizeof(struct fuse_open_in),
                  offsetof(struct fuse_open_in, flags)) |
@@ -166,18 +166,18 @@ uint32_t raw_open_flags(const uint8_t *request, size_t size)
                  offsetof(struct fuse_read_in, flags));
 }
 
-bool raw_is_write_back(const uint8_t *request, size_t size)
+bool protocol_is_write_back(const uint8_t *request, size_t size)
 {
     return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
 }
 
-bool raw_is_trash_ioctl(const uint8_t *request, size_t size)
+bool protocol_is_trash_ioctl(const uint8_t *request, size_t size)
 {
     return field(request, size, FUSE_IOCTL, sizeof(struct fuse_ioctl_in),
                  offsetof(struct fuse_ioctl_in, cmd)) == TRASH_IOCTL;
 }
 
-uint32_t raw_lock_process(const uint8_t *request, size_t size)
+uint32_t protocol_lock_process(const uint8_t *request, size_t size)
 {
     return field(request, size, FUSE_SETLK, sizeof(struct fuse_lk_in),
                  offsetof(struct fuse_lk_in, lk.pid)) |

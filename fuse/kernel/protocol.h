@@ -28,42 +28,42 @@ enum {
  *   - SYNCFS.
  * True if `reply` was the reply to INIT. `ret_long_setxattr`: SETXATTR will come in its longer form
  * (Linux 5.13). */
-bool raw_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                    bool *ret_long_setxattr);
+bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
+                         bool *ret_long_setxattr);
 
 /* Changes requests that libfuse 3.14 does not know into those of the same form. TMPFILE becomes
- * CREATE with RAW_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
- * default_permissions. The longer SETXATTR becomes the short one, with RAW_KILL_SGID among its
+ * CREATE with PROTOCOL_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
+ * default_permissions. The longer SETXATTR becomes the short one, with PROTOCOL_KILL_SGID among its
  * flags if the kernel asks for that. Returns the new size. */
-#define RAW_NO_NAME "/"
-enum { RAW_KILL_SGID = 1 << 30 };
-size_t raw_translate(uint8_t *request, size_t size, bool long_setxattr);
+#define PROTOCOL_NO_NAME "/"
+enum { PROTOCOL_KILL_SGID = 1 << 30 };
+size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr);
 
 /* True for a WRITE, or a SETATTR of the size, whose caller may not keep set-id bits. */
-bool raw_write_kills_setid(const uint8_t *request, size_t size);
-bool raw_setattr_kills_setid(const uint8_t *request, size_t size);
+bool protocol_write_kills_setid(const uint8_t *request, size_t size);
+bool protocol_setattr_kills_setid(const uint8_t *request, size_t size);
 
 /* The flags of open(2) in an OPEN or a READ; else 0. */
-uint32_t raw_open_flags(const uint8_t *request, size_t size);
+uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 /* True for a WRITE of a page that is dirty through a mapping. */
-bool raw_is_write_back(const uint8_t *request, size_t size);
-bool raw_is_trash_ioctl(const uint8_t *request, size_t size);
+bool protocol_is_write_back(const uint8_t *request, size_t size);
+bool protocol_is_trash_ioctl(const uint8_t *request, size_t size);
 /* The process in a SETLK or SETLKW, which libfuse does not pass on for flock; else 0. */
-uint32_t raw_lock_process(const uint8_t *request, size_t size);
+uint32_t protocol_lock_process(const uint8_t *request, size_t size);
 
 /* Another descriptor of the same connection as the device `fd`, or -errno. It does not block. Its
  * close fails only the requests that were read from it; the last close ends the connection. */
-int raw_clone_device(int fd);
+int protocol_clone_device(int fd);
 
 /* For the notifier only: these three wait for locks of the kernel. `fd` is the device. */
 /* Drops the attributes, and the pages of that range. Offset -1: no page; size 0: to the end. */
-void raw_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
+void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
 /* Drops the directory entry. */
-void raw_inval_entry(int fd, uint64_t parent, const char *name);
+void protocol_inval_entry(int fd, uint64_t parent, const char *name);
 /* Makes the file at least `offset` + 1 bytes long for the kernel, and changes no page. */
-void raw_store_nothing(int fd, uint64_t inode, uint64_t offset);
+void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset);
 
 /* Replies with an errno value to a request that was read from the device `fd`. */
-void raw_refuse(int fd, const uint8_t *request, size_t size, int error);
+void protocol_refuse(int fd, const uint8_t *request, size_t size, int error);
 
 #endif

@@ -100,13 +100,14 @@ static enum harm harm_of(const uint8_t *request, size_t size)
 {
     switch (header_of(request).opcode) {
     case FUSE_READ:
-        return (raw_open_flags(request, size) & O_ACCMODE) == O_RDONLY ? HARM_READ : HARM_CHANGE;
+        return (protocol_open_flags(request, size) & O_ACCMODE) == O_RDONLY ? HARM_READ
+                                                                            : HARM_CHANGE;
     case FUSE_OPEN:
-        return raw_open_flags(request, size) & O_TRUNC ? HARM_CHANGE : HARM_NONE;
+        return protocol_open_flags(request, size) & O_TRUNC ? HARM_CHANGE : HARM_NONE;
     case FUSE_WRITE:
-        return raw_is_write_back(request, size) ? HARM_NONE : HARM_CHANGE;
+        return protocol_is_write_back(request, size) ? HARM_NONE : HARM_CHANGE;
     case FUSE_IOCTL:
-        return raw_is_trash_ioctl(request, size) ? HARM_CHANGE : HARM_NONE;
+        return protocol_is_trash_ioctl(request, size) ? HARM_CHANGE : HARM_NONE;
     case FUSE_CREATE:
     case FUSE_MKNOD:
     case FUSE_MKDIR:

@@ -98,7 +98,7 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
     if (opened->is_elsewhere)
         client_attr_replaced(r->m->client, opened->attr.inode);
     if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
-        notify_inval(r->m->notify, opened->attr.inode, NULL, 0, answer_open, r);
+        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0, answer_open, r);
     else
         answer_open(r);
 }
@@ -154,7 +154,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     r->name = estale_name(parent, name);
     r->is_direct = wants_direct(fi);
     removers_note_create(r->m->removers, fuse_req_ctx(req)->pid, parent, name);
-    if (strcmp(name, RAW_NO_NAME) == 0) {
+    if (strcmp(name, PROTOCOL_NO_NAME) == 0) {
         flags |= OPEN_NAMELESS;
         name = "";
     }
@@ -229,7 +229,7 @@ static void drop_pages(struct request *r)
 {
     struct deleg_range range = {r->offset, r->offset + r->size};
     if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
-        notify_inval(r->m->notify, r->inode, &range, 1, answer_write, r);
+        invalidate_ranges(r->m->invalidations, r->inode, &range, 1, answer_write, r);
     else
         answer_write(r);
 }
@@ -300,7 +300,7 @@ static void on_written(void *arg, int status)
     } else {
         answer_write(r);
         if (is_moved) /* the kernel has its bytes in the wrong place */
-            notify_invalidate(m->notify, inode);
+            invalidate_inode(m->invalidations, inode);
     }
 }
 
@@ -364,7 +364,7 @@ static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr
     bool has_changed = attr->mode != r->file->mode;
     r->file->mode = attr->mode;
     if (r->is_direct && has_changed)
-        notify_inval(r->m->notify, r->inode, NULL, 0, drop_capability, r);
+        invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, drop_capability, r);
     else
         drop_capability(r);
 }
@@ -391,7 +391,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         fuse_reply_write(req, 0);
         return;
     }
-    bool kills_setid = raw_write_kills_setid(m->request, m->request_size);
+    bool kills_setid = protocol_write_kills_setid(m->request, m->request_size);
     struct request *r = request_new(req);
     r->file = open_file_of(fi);
     r->offset = (uint64_t)offset;

@@ -92,7 +92,7 @@ void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int 
                                                          : LOCK_NONE,
                                .owner = fi->lock_owner,
                                .last = LOCK_END,
-                               .pid = raw_lock_process(m->request, m->request_size)};
+                               .pid = protocol_lock_process(m->request, m->request_size)};
     set_lock(req, fi, &lock, (operation & LOCK_NB) == 0);
 }
 

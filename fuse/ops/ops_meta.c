@@ -123,7 +123,7 @@ static bool drop_old_name(struct request *r, uint64_t inode)
     list_append(&r->m->drops, &d->node);
     loop_timer_init(&d->timer, r->m->loop, look_again, d);
     loop_timer_start_ms(&d->timer, DROP_MS);
-    notify_name(r->m->notify, inode, old->parent, old->name, on_dropped, d);
+    invalidate_name(r->m->invalidations, inode, old->parent, old->name, on_dropped, d);
     return true;
 }
 
@@ -276,7 +276,7 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->opened.attr = *attr;
-    notify_inval(r->m->notify, r->inode, NULL, 0, answer_attr, r);
+    invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, answer_attr, r);
 }
 
 /* For what is asked without a handle though it is done through one. */
@@ -316,7 +316,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     bool is_announced = set.valid == 0 && who.uid != 0;
     if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
-    if (is_announced || raw_setattr_kills_setid(m->request, m->request_size))
+    if (is_announced || protocol_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
     if (is_announced || estale_take_refusal(&m->estale, fuse_req_ctx(req)->pid, inode))
         handle = open_for_writing(m, inode);

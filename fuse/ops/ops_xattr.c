@@ -176,7 +176,7 @@ static uint32_t convert_flags(int flags)
 {
     return (flags & XATTR_CREATE ? XATTR_CREATE_ONLY : 0) |
            (flags & XATTR_REPLACE ? XATTR_REPLACE_ONLY : 0) |
-           (flags & RAW_KILL_SGID ? XATTR_KILL_SGID : 0);
+           (flags & PROTOCOL_KILL_SGID ? XATTR_KILL_SGID : 0);
 }
 
 static struct client_caller setter(fuse_req_t req, fuse_ino_t inode, const char *name)

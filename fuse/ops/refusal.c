@@ -46,7 +46,7 @@ void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg
     list_append(&m->refusals, &r->node);
     loop_timer_init(&r->timer, m->loop, reply, r);
     loop_timer_start_ms(&r->timer, LOCKED_MS);
-    notify_inval(m->notify, inode, &written, 1, on_invalidated, r);
+    invalidate_ranges(m->invalidations, inode, &written, 1, on_invalidated, r);
 }
 
 void refusals_end(struct mount *m)

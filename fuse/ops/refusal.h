@@ -10,7 +10,7 @@
 /* Replies to `req` with the error `status`. `req` is NULL if it was interrupted. */
 void refusal_start(struct mount *m, fuse_req_t req, uint64_t inode, struct deleg_range written,
                    int status);
-/* The mount ends: all get their replies. After notify_destroy. */
+/* The mount ends: all get their replies. After invalidations_destroy. */
 void refusals_end(struct mount *m);
 
 #endif

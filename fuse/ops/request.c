@@ -92,7 +92,7 @@ void request_tell_size(struct request *r, loop_fn *then)
     }
     r->then = then;
     r->m->sizes_under_way++;
-    notify_size(r->m->notify, r->inode, r->offset, on_size_told, r);
+    invalidate_size(r->m->invalidations, r->inode, r->offset, on_size_told, r);
 }
 
 void request_on_done(void *arg, int status)

@@ -40,7 +40,7 @@ static void on_pushed(void *arg)
 static void push(struct size_watch *w, uint64_t size)
 {
     w->m->sizes_under_way++;
-    notify_size(w->m->notify, w->inode, size, on_pushed, w);
+    invalidate_size(w->m->invalidations, w->inode, size, on_pushed, w);
 }
 
 static void on_size(void *arg, int status)

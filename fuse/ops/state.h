@@ -11,7 +11,7 @@
 #include "fuse/kernel/protocol.h"
 
 struct fence;
-struct notify;
+struct invalidations;
 struct removers;
 
 struct mount {
@@ -20,7 +20,7 @@ struct mount {
     struct fuse_session *session;
     const char *mount_point; /* borrowed */
     uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
-    struct notify *notify;
+    struct invalidations *invalidations;
     struct loop_watch watch;
     struct buf *block;      /* requests are read into it; a WRITE takes it over */
     const uint8_t *request; /* the one being handled, and its size */

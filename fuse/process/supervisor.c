@@ -17,9 +17,9 @@
 /* A mount that crashes more often has a cause that a new one does not cure. */
 enum { RESTARTS_MAX = 5, RESTARTS_MS = 600000 };
 
-struct watched *watched_create(void)
+struct supervised *supervised_create(void)
 {
-    void *shared = mmap(NULL, sizeof(struct watched), PROT_READ | PROT_WRITE,
+    void *shared = mmap(NULL, sizeof(struct supervised), PROT_READ | PROT_WRITE,
                         MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(shared != MAP_FAILED);
     return shared;
@@ -34,13 +34,13 @@ static bool is_crash(int status)
 }
 
 /* Returns if the child shall have a successor. `oldest_ms`: the restart RESTARTS_MAX ago, or 0. */
-static void await_crash(pid_t child, const struct watched *watched, const char *path,
+static void await_crash(pid_t child, const struct supervised *supervised, const char *path,
                         uint64_t oldest_ms)
 {
     int status = 0;
     while (waitpid(child, &status, 0) < 0 && errno == EINTR)
         ;
-    if (!watched->was_mounted || !is_crash(status))
+    if (!supervised->was_mounted || !is_crash(status))
         _exit(0);
     bool gives_up = oldest_ms != 0 && loop_now_ms() < oldest_ms + RESTARTS_MS;
     log_error("mount.crashed", "path=%s signal=%d: files that are open there fail; %s", path,
@@ -50,7 +50,7 @@ static void await_crash(pid_t child, const struct watched *watched, const char *
         _exit(1);
 }
 
-void watcher_run(const struct watched *watched, const struct watcher_options *o)
+void supervisor_run(const struct supervised *supervised, const struct supervisor_options *o)
 {
     uint64_t restarts_ms[RESTARTS_MAX] = {0};
     (void)signal(SIGHUP, SIG_IGN);  /* as the mount does */
@@ -63,7 +63,7 @@ void watcher_run(const struct watched *watched, const struct watcher_options *o)
             break;
         if (count == 0)
             o->detach(o->arg);
-        await_crash(child, watched, o->mount_point, restarts_ms[count % RESTARTS_MAX]);
+        await_crash(child, supervised, o->mount_point, restarts_ms[count % RESTARTS_MAX]);
         restarts_ms[count % RESTARTS_MAX] = loop_now_ms();
     }
     title_restore();

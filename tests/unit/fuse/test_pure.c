@@ -129,22 +129,24 @@ static void init_is_patched(void)
     struct fuse_init_out out = {.flags = FUSE_ASYNC_READ};
     struct iovec iov[2] = {{&header, sizeof header}, {&out, sizeof out}};
     bool is_long = true;
-    CU_ASSERT_TRUE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
+    CU_ASSERT_TRUE(
+        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
     CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
     CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
     request.header.opcode = FUSE_SYNCFS;
     CU_ASSERT_FALSE(is_long);
-    CU_ASSERT_EQUAL(raw_translate((uint8_t *)&request, sizeof request, false), sizeof request);
+    CU_ASSERT_EQUAL(protocol_translate((uint8_t *)&request, sizeof request, false), sizeof request);
     CU_ASSERT_EQUAL(request.header.opcode, FUSE_ACCESS);
-    CU_ASSERT_FALSE(raw_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
+    CU_ASSERT_FALSE(
+        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
     struct {
         struct fuse_in_header header;
         struct fuse_write_in in;
     } write_request = {.header = {.opcode = FUSE_WRITE},
                        .in = {.write_flags = FUSE_WRITE_KILL_SUIDGID}};
     const uint8_t *bytes = (const uint8_t *)&write_request;
-    CU_ASSERT_TRUE(raw_write_kills_setid(bytes, sizeof write_request));
-    CU_ASSERT_FALSE(raw_write_kills_setid(bytes, sizeof write_request - 1));
+    CU_ASSERT_TRUE(protocol_write_kills_setid(bytes, sizeof write_request));
+    CU_ASSERT_FALSE(protocol_write_kills_setid(bytes, sizeof write_request - 1));
 }
 
 /* Only the very next thing that a thread asks for is a second try; who looks a name up goes by
