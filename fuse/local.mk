@@ -20,7 +20,6 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/ops_meta.c \
     %D%/ops/ops_trash.c \
     %D%/ops/ops_xattr.c \
-    %D%/ops/refusal.c %D%/ops/refusal.h \
     %D%/ops/removers.c %D%/ops/removers.h \
     %D%/ops/request.c %D%/ops/request.h \
     %D%/ops/size_watch.c %D%/ops/size_watch.h \

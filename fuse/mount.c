@@ -18,7 +18,6 @@
 #include "fuse/kernel/invalidate.h"
 #include "fuse/ops/ops.h"
 #include "fuse/kernel/protocol.h"
-#include "fuse/ops/refusal.h"
 #include "fuse/process/remount.h"
 #include "fuse/ops/removers.h"
 #include "fuse/ops/size_watch.h"
@@ -145,7 +144,7 @@ static void mount_process(struct mount *m, struct buf *block, const uint8_t *req
     }
 }
 
-/* The bytes of a WRITE may be in the kernel's pages already (refusal.h). */
+/* The bytes of a WRITE may be in the kernel's pages already, so ops_write must fail it. */
 static void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
 {
     struct fuse_in_header in;
@@ -244,20 +243,10 @@ static void on_discard(void *arg, uint64_t inode)
                      inode); /* before the next grant, which may push a new size */
 }
 
-struct invalidated {
-    struct list node; /* m->invals */
-    struct mount *m;
-    uint64_t inode;
-};
-
-static void on_invalidated(void *arg)
+static void on_invalidated(void *arg, uint64_t inode, int status)
 {
-    struct invalidated *s = arg;
-    struct mount *m = s->m;
-    uint64_t inode = s->inode;
-    list_remove(&s->node);
-    free(s);
-    if (!m->ended)
+    struct mount *m = arg;
+    if (status == 0 && !m->ended)
         client_invalidated(m->client, inode);
 }
 
@@ -268,11 +257,8 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
         client_invalidated(m->client, inode);
         return;
     }
-    struct invalidated *s = xcalloc(1, sizeof *s);
-    s->m = m;
-    s->inode = inode;
-    list_append(&m->invals, &s->node);
-    invalidate_ranges(m->invalidations, inode, ranges, count, on_invalidated, s);
+    invalidate_ranges(m->invalidations, inode, ranges, count,
+                      (struct invalidate_wait){.done = on_invalidated, .arg = m});
 }
 
 /* The kernel would go on serving old pages. */
@@ -324,8 +310,6 @@ int mount_create(struct client *client, const struct mount_options *options,
     struct mount *m = xcalloc(1, sizeof *m);
     list_init(&m->files);
     list_init(&m->directories);
-    list_init(&m->invals);
-    list_init(&m->refusals);
     m->client = client;
     m->loop = client_loop(client);
     m->flags = options->flags;
@@ -348,7 +332,6 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->acls, 0);
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
-    list_init(&m->drops);
     m->fence = fence_create(m, mount_process, mount_refuse);
     m->removers = removers_create();
     m->mount_point = options->mount_point;
@@ -370,10 +353,6 @@ void mount_destroy(struct mount *m)
     m->ended = true;
     loop_watch_release(&m->watch);
     invalidations_destroy(m->invalidations);
-    refusals_end(m);
-    LIST_EACH(node, &m->invals)
-        free(CONTAINER_OF(node, struct invalidated, node));
-    ops_end_drops(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
     fence_destroy(m->fence);

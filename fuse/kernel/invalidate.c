@@ -24,8 +24,10 @@ enum {
 struct pending {
     struct list node; /* of invalidations: unsent or sent */
     struct notice notice;
-    loop_fn *done; /* or NULL */
-    void *arg;
+    struct invalidate_wait wait; /* done is NULL once it has run */
+    struct loop_timer limit;
+    struct list name_node; /* in invalidations.names, or in no list */
+    pid_t thread;          /* of a NOTICE_NAME */
 };
 
 struct invalidations {
@@ -37,7 +39,40 @@ struct invalidations {
     struct loop_watch watch;
     struct loop_timer restart;
     struct list unsent, sent;
+    /* Those that invalidate_await_name may still find. Each lookup asks, and the other two lists
+     * can have an entry for each delegation (L37). */
+    struct list names;
 };
+
+static void wait_begin(struct pending *p, struct invalidate_wait wait)
+{
+    CHECK(!p->wait.done);
+    p->wait = wait;
+    if (wait.limit_ms != 0)
+        loop_timer_start_ms(&p->limit, wait.limit_ms);
+}
+
+static void wait_end(struct pending *p, int status)
+{
+    struct invalidate_wait wait = p->wait;
+    p->wait.done = NULL;
+    loop_timer_stop(&p->limit);
+    if (wait.done)
+        wait.done(wait.arg, p->notice.inode, status);
+}
+
+static void on_limit(void *arg)
+{
+    wait_end(arg, -ERR_TIMEOUT);
+}
+
+static void pending_end(struct pending *take_pending, int status)
+{
+    list_remove(&take_pending->node);
+    list_remove(&take_pending->name_node);
+    wait_end(take_pending, status);
+    free(take_pending);
+}
 
 static void send_unsent(void *arg)
 {
@@ -59,10 +94,7 @@ static void finish(struct invalidations *n, uint64_t id)
     LIST_EACH_OF(struct pending, p, &n->sent, node) {
         if (p->notice.id != id)
             continue;
-        list_remove(&p->node);
-        if (p->done)
-            p->done(p->arg);
-        free(p);
+        pending_end(p, 0);
         return;
     }
 }
@@ -136,6 +168,7 @@ int invalidations_create(struct loop *loop, const struct invalidations_options *
     n->options = *options;
     list_init(&n->unsent);
     list_init(&n->sent);
+    list_init(&n->names);
     loop_timer_init(&n->restart, loop, on_restart, n);
     int error = start(n);
     if (error != 0 && options->is_patient) {
@@ -155,56 +188,75 @@ void invalidations_destroy(struct invalidations *n)
 {
     loop_timer_stop(&n->restart);
     disconnect(n);
-    LIST_EACH(node, &n->unsent)
-        free(CONTAINER_OF(node, struct pending, node));
+    LIST_EACH_OF(struct pending, p, &n->unsent, node)
+        pending_end(p, -ERR_CANCELLED);
+    CHECK(list_empty(&n->unsent)); /* a cancelled caller starts no other one */
     free(n);
 }
 
-static struct notice *add(struct invalidations *n, enum notice_kind kind, uint64_t inode,
-                          loop_fn *done, void *arg)
+static struct pending *add(struct invalidations *n, enum notice_kind kind, uint64_t inode)
 {
     struct pending *p = xcalloc(1, sizeof *p);
     p->notice.id = ++n->last_id;
     p->notice.kind = kind;
     p->notice.inode = inode;
-    p->done = done;
-    p->arg = arg;
+    loop_timer_init(&p->limit, n->loop, on_limit, p);
+    list_init(&p->name_node);
     list_append(&n->unsent, &p->node);
-    return &p->notice;
+    return p;
 }
 
 void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct deleg_range *ranges,
-                       unsigned count, loop_fn *done, void *arg)
+                       unsigned count, struct invalidate_wait wait)
 {
-    if (count == 0)
-        add(n, NOTICE_PAGES, inode, done, arg)->offset = -1;
+    struct pending *p = add(n, NOTICE_PAGES, inode);
+    p->notice.offset = -1; /* without a range, no page */
     for (unsigned i = 0; i < count; i++) {
-        struct notice *notice = add(n, NOTICE_PAGES, inode, i + 1 == count ? done : NULL, arg);
-        notice->offset = (off_t)ranges[i].from;
-        notice->size = (off_t)(ranges[i].end - ranges[i].from);
+        if (i > 0)
+            p = add(n, NOTICE_PAGES, inode);
+        p->notice.offset = (off_t)ranges[i].from;
+        p->notice.size = (off_t)(ranges[i].end - ranges[i].from);
     }
-    send_unsent(n);
-}
-
-void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size, loop_fn *done,
-                     void *arg)
-{
-    CHECK(size > 0);
-    add(n, NOTICE_SIZE, inode, done, arg)->offset = (off_t)size - 1;
-    send_unsent(n);
-}
-
-void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
-                     loop_fn *done, void *arg)
-{
-    struct notice *notice = add(n, NOTICE_NAME, inode, done, arg);
-    notice->parent = parent;
-    (void)snprintf(notice->name, sizeof notice->name, "%s", name);
+    wait_begin(p, wait); /* the last one ends last */
     send_unsent(n);
 }
 
 void invalidate_inode(struct invalidations *n, uint64_t inode)
 {
-    add(n, NOTICE_PAGES, inode, NULL, NULL)->may_merge = true;
+    add(n, NOTICE_PAGES, inode)->notice.may_merge = true;
     send_unsent(n);
+}
+
+void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
+                     struct invalidate_wait wait)
+{
+    CHECK(size > 0);
+    struct pending *p = add(n, NOTICE_SIZE, inode);
+    p->notice.offset = (off_t)size - 1;
+    wait_begin(p, wait);
+    send_unsent(n);
+}
+
+void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
+                     pid_t thread, struct invalidate_wait wait)
+{
+    struct pending *p = add(n, NOTICE_NAME, inode);
+    p->notice.parent = parent;
+    (void)snprintf(p->notice.name, sizeof p->notice.name, "%s", name);
+    p->thread = thread;
+    list_append(&n->names, &p->name_node);
+    wait_begin(p, wait);
+    send_unsent(n);
+}
+
+bool invalidate_await_name(struct invalidations *n, pid_t thread, struct invalidate_wait wait)
+{
+    LIST_EACH_OF(struct pending, p, &n->names, name_node) {
+        if (p->wait.done || p->thread != thread)
+            continue;
+        list_remove(&p->name_node);
+        wait_begin(p, wait);
+        return true;
+    }
+    return false;
 }

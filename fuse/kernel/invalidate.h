@@ -1,6 +1,10 @@
-/* Invalidations of the kernel's caches. The notifier carries them out (notifier.h). On the loop. */
+/* The mount's pending invalidations of the kernel's caches. The notifier carries them out
+ * (notifier.h). This file keeps each one until then, with its callback and its time limit, so no
+ * caller needs a list or a timer. Those of one inode end in order. On the loop. */
 #ifndef CAIRN_FUSE_KERNEL_INVALIDATE_H
 #define CAIRN_FUSE_KERNEL_INVALIDATE_H
+
+#include <sys/types.h>
 
 #include "client/api/range.h"
 #include "common/base/err.h"
@@ -19,20 +23,34 @@ struct invalidations_options {
 /* Starts the notifier, and again whenever it ends. -ERR_IO with the reason. */
 int invalidations_create(struct loop *loop, const struct invalidations_options *options,
                          struct invalidations **ret, struct err_text *why);
-/* Drops the unfinished notices; no `done` runs. The notifier ends by itself. */
+/* Runs the remaining callbacks with -ERR_CANCELLED. The notifier ends by itself. */
 void invalidations_destroy(struct invalidations *n);
 
-/* Attributes, and pages of these ranges, soon; then done(arg) on the loop. */
+/* `done` runs exactly once, and never inside the call that got it. Its status:
+ *   0               the kernel has acted;
+ *   -ERR_TIMEOUT    the limit has passed first. The invalidation goes on;
+ *   -ERR_CANCELLED  from invalidations_destroy. It must not start another invalidation then.
+ * A caller needs a limit if the kernel may wait for a lock that only its own reply releases. */
+struct invalidate_wait {
+    void (*done)(void *arg, uint64_t inode, int status); /* or NULL */
+    void *arg;
+    unsigned limit_ms; /* 0 = none */
+};
+
+/* Drops the attributes, and the pages of these ranges, which are copied. */
 void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct deleg_range *ranges,
-                       unsigned count, loop_fn *done, void *arg);
-/* The file has at least `size` bytes, more than 0. No page changes. Then done(arg) on the loop. */
-void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size, loop_fn *done,
-                     void *arg);
-/* The name, which is copied, of the directory `inode`. This waits for the kernel's lock of
- * `parent`. Then done(arg) on the loop. */
-void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
-                     loop_fn *done, void *arg);
-/* Pages and attributes of the inode, soon. */
+                       unsigned count, struct invalidate_wait wait);
+/* Drops the attributes and all pages. */
 void invalidate_inode(struct invalidations *n, uint64_t inode);
+/* Raises the kernel's size of the file to `size` bytes, more than 0. No page changes. */
+void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
+                     struct invalidate_wait wait);
+/* Drops the entry `name` of the directory `inode`, for a lookup by `thread`. The kernel needs the
+ * lock of `parent` for that. The name is copied. */
+void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
+                     pid_t thread, struct invalidate_wait wait);
+/* Waits again for an invalidate_name of this thread that has passed its limit; once for each.
+ * False: there is none, and `done` will not run. */
+bool invalidate_await_name(struct invalidations *n, pid_t thread, struct invalidate_wait wait);
 
 #endif

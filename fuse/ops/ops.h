@@ -7,7 +7,6 @@
 
 /* ops_meta.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
-void ops_end_drops(struct mount *m); /* after invalidations_destroy */
 void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count);
 void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,

@@ -15,7 +15,6 @@
 #include "fuse/ops/fence.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/kernel/protocol.h"
-#include "fuse/ops/refusal.h"
 #include "fuse/process/remount.h"
 #include "fuse/ops/removers.h"
 #include "fuse/ops/size_watch.h"
@@ -25,6 +24,11 @@
 /* A WRITE this long takes the block it came in; a shorter one is copied, so that it does not pin a
  * megabyte: copying 32 KiB costs 3 us, a tenth of the request. */
 enum { TAKE_BLOCK_BYTES = 64 << 10 };
+
+/* A buffered write keeps its last page locked until the reply, if that page was not cached and is
+ * only partly written. An invalidation then cannot end first, and need not: no program can read
+ * that page. The kernel does not tell which case it is, so the reply waits this long at most. */
+enum { LOCKED_PAGE_MS = 100 };
 
 /* ---- open, create, release ---- */
 
@@ -98,7 +102,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
     if (opened->is_elsewhere)
         client_attr_replaced(r->m->client, opened->attr.inode);
     if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
-        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0, answer_open, r);
+        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0,
+                          request_wait(r, answer_open, 0));
     else
         answer_open(r);
 }
@@ -229,7 +234,8 @@ static void drop_pages(struct request *r)
 {
     struct deleg_range range = {r->offset, r->offset + r->size};
     if (client_may_be_cached(r->m->client, r->inode, range.from, range.end))
-        invalidate_ranges(r->m->invalidations, r->inode, &range, 1, answer_write, r);
+        invalidate_ranges(r->m->invalidations, r->inode, &range, 1,
+                          request_wait(r, answer_write, 0));
     else
         answer_write(r);
 }
@@ -261,23 +267,31 @@ static void on_size_of_failed(void *arg, int status)
         answer_failed(arg);
 }
 
+/* The kernel has copied the bytes into its page cache already, and newer kernels keep them there.
+ * Programs would read what is not in the file, so the pages go before the reply (Q9). */
+static void fail_buffered_write(struct request *r)
+{
+    struct deleg_range written = {r->offset, r->offset + r->size};
+    r->append.is_placed = false; /* or an interrupt would report success */
+    invalidate_ranges(r->m->invalidations, r->inode, &written, 1,
+                      request_wait(r, answer_failed, LOCKED_PAGE_MS));
+}
+
 /* L27: after an asynchronous direct write has failed, the kernel truncates the file to its cached
  * size. So it gets the true size first, unless the write has failed for lack of time. */
 static void fail_write(struct request *r, int status)
 {
     struct mount *m = r->m;
-    uint64_t inode = r->inode;
-    struct deleg_range written = {r->offset, r->offset + r->size};
     bool is_past_pages = r->is_direct || r->is_writeback;
     r->status = status;
     if (m->ended || status == -ERR_ASK_AGAIN)
         answer_failed(r);
     else if (r->is_direct && !m->is_refusing && err_retry(status) == RETRY_NEVER)
-        client_await_size(m->client, inode, on_size_of_failed, r);
+        client_await_size(m->client, r->inode, on_size_of_failed, r);
     else if (is_past_pages)
         answer_failed(r);
     else
-        refusal_start(m, request_end(r), inode, written, status);
+        fail_buffered_write(r);
 }
 
 static void on_written(void *arg, int status)
@@ -364,7 +378,8 @@ static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr
     bool has_changed = attr->mode != r->file->mode;
     r->file->mode = attr->mode;
     if (r->is_direct && has_changed)
-        invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, drop_capability, r);
+        invalidate_ranges(r->m->invalidations, r->inode, NULL, 0,
+                          request_wait(r, drop_capability, 0));
     else
         drop_capability(r);
 }
@@ -410,7 +425,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     if (r->is_writeback && fence_refuses_write_back(m->fence, r->file->handle)) {
         struct deleg_range written = {r->offset, r->offset + size};
         request_end_status(r, -ERR_IO); /* first, because the invalidation waits for it */
-        refusal_start(m, NULL, inode, written, -ERR_IO);
+        invalidate_ranges(m->invalidations, inode, &written, 1, (struct invalidate_wait){0});
         return;
     }
     r->block = take_data(m, data, size, &r->at);

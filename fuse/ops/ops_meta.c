@@ -60,14 +60,6 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
  * given up, before it tries once more. */
 enum { DROP_MS = 200, RETRY_MS = 2000 };
 
-struct drop {
-    struct list node;  /* m->drops */
-    struct request *r; /* NULL once it has gone on */
-    struct loop_timer timer;
-    pid_t thread;
-    bool holds_retry; /* `r` is, or was, that thread's next lookup */
-};
-
 static void on_found(void *arg, int status, const struct wire_attr *attr);
 
 static void look_up(struct request *r)
@@ -78,27 +70,11 @@ static void look_up(struct request *r)
 
 static void look_again(void *arg)
 {
-    struct drop *d = arg;
-    struct request *r = d->r;
-    d->r = NULL;
-    loop_timer_stop(&d->timer);
-    if (r && r->req && !r->m->ended)
+    struct request *r = arg;
+    if (r->req && !r->m->ended)
         look_up(r);
-    else if (r)
+    else
         request_end_status(r, -ERR_CANCELLED);
-}
-
-static void on_dropped(void *arg)
-{
-    look_again(arg);
-    list_remove(&((struct drop *)arg)->node);
-    free(arg);
-}
-
-void ops_end_drops(struct mount *m)
-{
-    LIST_EACH(node, &m->drops)
-        on_dropped(CONTAINER_OF(node, struct drop, node));
 }
 
 /* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
@@ -116,14 +92,9 @@ static bool drop_old_name(struct request *r, uint64_t inode)
     const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
     if (!old || r->has_dropped || r->m->ended || !meets_rename(r))
         return false;
-    struct drop *d = xcalloc(1, sizeof *d);
-    d->r = r;
-    d->thread = fuse_req_ctx(r->req)->pid;
     r->has_dropped = true;
-    list_append(&r->m->drops, &d->node);
-    loop_timer_init(&d->timer, r->m->loop, look_again, d);
-    loop_timer_start_ms(&d->timer, DROP_MS);
-    invalidate_name(r->m->invalidations, inode, old->parent, old->name, on_dropped, d);
+    invalidate_name(r->m->invalidations, inode, old->parent, old->name, fuse_req_ctx(r->req)->pid,
+                    request_wait(r, look_again, DROP_MS));
     return true;
 }
 
@@ -133,15 +104,8 @@ static bool drop_old_name(struct request *r, uint64_t inode)
  */
 static bool waits_for_drop(struct request *r)
 {
-    LIST_EACH_OF(struct drop, d, &r->m->drops, node) {
-        if (d->r || d->holds_retry || d->thread != fuse_req_ctx(r->req)->pid)
-            continue;
-        d->r = r;
-        d->holds_retry = true;
-        loop_timer_start_ms(&d->timer, RETRY_MS);
-        return true;
-    }
-    return false;
+    return invalidate_await_name(r->m->invalidations, fuse_req_ctx(r->req)->pid,
+                                 request_wait(r, look_again, RETRY_MS));
 }
 
 /* ---- entries and attributes ---- */
@@ -276,7 +240,7 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->opened.attr = *attr;
-    invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, answer_attr, r);
+    invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, request_wait(r, answer_attr, 0));
 }
 
 /* For what is asked without a handle though it is done through one. */

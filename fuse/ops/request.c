@@ -73,13 +73,32 @@ void request_note_refusal(struct request *r)
         estale_note_refusal(&r->m->estale, fuse_req_ctx(r->req)->pid, r->inode);
 }
 
-static void on_size_told(void *arg)
+/* After a cancel, a reply of success would let the program go on with a stale cache. */
+static void on_waited(void *arg, uint64_t inode, int status)
+{
+    struct request *r = arg;
+    (void)inode;
+    if (status == -ERR_CANCELLED && r->req) {
+        fuse_req_interrupt_func(r->req, NULL, NULL);
+        fuse_reply_err(r->req, err_errno(r->status ? r->status : status));
+        r->req = NULL;
+    }
+    r->then(r);
+}
+
+struct invalidate_wait request_wait(struct request *r, loop_fn *then, unsigned limit_ms)
+{
+    r->then = then;
+    return (struct invalidate_wait){.done = on_waited, .arg = r, .limit_ms = limit_ms};
+}
+
+static void on_size_told(void *arg, uint64_t inode, int status)
 {
     struct request *r = arg;
     r->m->sizes_under_way--;
     if (!r->m->ended)
         client_size_told(r->m->client, r->inode, r->offset);
-    r->then(r);
+    on_waited(r, inode, status);
 }
 
 /* A reply is not enough: the kernel discards its size if pages were invalidated since the
@@ -92,7 +111,8 @@ void request_tell_size(struct request *r, loop_fn *then)
     }
     r->then = then;
     r->m->sizes_under_way++;
-    invalidate_size(r->m->invalidations, r->inode, r->offset, on_size_told, r);
+    invalidate_size(r->m->invalidations, r->inode, r->offset,
+                    (struct invalidate_wait){.done = on_size_told, .arg = r});
 }
 
 void request_on_done(void *arg, int status)

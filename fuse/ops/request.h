@@ -8,6 +8,7 @@
 #ifndef CAIRN_FUSE_OPS_REQUEST_H
 #define CAIRN_FUSE_OPS_REQUEST_H
 
+#include "fuse/kernel/invalidate.h"
 #include "fuse/ops/holder.h"
 #include "fuse/ops/state.h"
 
@@ -24,7 +25,7 @@ struct open_file {
 
 struct request {
     struct mount *m;
-    fuse_req_t req; /* NULL after a reply with EINTR */
+    fuse_req_t req; /* NULL after an early reply, such as EINTR */
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
@@ -34,13 +35,13 @@ struct request {
     struct buf *block;
     struct open_file *file;
     struct client_handle *flushed;
-    int status; /* of the flush */
+    int status; /* of the flush, or of a failed write */
     uint64_t lock_owner;
     uint64_t lock_losses; /* of a read or write: client_lock_losses at its arrival */
     struct directory *directory;
     bool plus;
     bool appends, is_writeback, is_direct, syncs, syncs_times, truncates;
-    loop_fn *then; /* of request_tell_size */
+    loop_fn *then; /* of request_wait */
     off_t from;    /* of a seek */
     int whence;
     bool notes_read; /* an open for reading */
@@ -56,6 +57,10 @@ fuse_req_t request_end(struct request *r);
 void request_end_status(struct request *r, int status);
 /* It ends with ESTALE, upon which the kernel may ask again (estale.h). */
 void request_note_refusal(struct request *r);
+/* Lets the request wait for an invalidation, at most `limit_ms` unless that is 0. Then then(r)
+ * runs; the mount may have ended by then. If the invalidation was cancelled, the request has
+ * already failed, and then(r) only cleans up, as after an interrupt. */
+struct invalidate_wait request_wait(struct request *r, loop_fn *then, unsigned limit_ms);
 /* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
  * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */
 void request_tell_size(struct request *r, loop_fn *then);

@@ -27,12 +27,12 @@ static void end_look(struct size_watch *w)
         loop_timer_start_ms(&w->timer, SIZE_WATCH_MS);
 }
 
-static void on_pushed(void *arg)
+static void on_pushed(void *arg, uint64_t inode, int status)
 {
     struct size_watch *w = arg;
     w->m->sizes_under_way--;
-    if (w->told_size != 0 && !w->m->ended)
-        client_size_told(w->m->client, w->inode, w->told_size);
+    if (status == 0 && w->told_size != 0 && !w->m->ended)
+        client_size_told(w->m->client, inode, w->told_size);
     w->told_size = 0;
     end_look(w);
 }
@@ -40,7 +40,8 @@ static void on_pushed(void *arg)
 static void push(struct size_watch *w, uint64_t size)
 {
     w->m->sizes_under_way++;
-    invalidate_size(w->m->invalidations, w->inode, size, on_pushed, w);
+    invalidate_size(w->m->invalidations, w->inode, size,
+                    (struct invalidate_wait){.done = on_pushed, .arg = w});
 }
 
 static void on_size(void *arg, int status)
@@ -94,6 +95,6 @@ void size_watch_destroy(struct size_watch *w)
         return;
     loop_timer_stop(&w->timer);
     w->is_destroyed = true;
-    if (!w->is_looking || w->m->ended) /* then the notifier's replies no longer come */
+    if (!w->is_looking)
         free(w);
 }

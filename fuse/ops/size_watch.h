@@ -12,8 +12,7 @@
 enum { SIZE_WATCH_MS = 100 };
 
 struct size_watch *size_watch_create(struct mount *m, uint64_t inode);
-/* A look that is under way ends by itself. After the end of the mount, only mount_destroy calls
- * this. */
+/* A look that is under way ends by itself. Accepts NULL. */
 void size_watch_destroy(struct size_watch *w);
 
 #endif

@@ -39,13 +39,10 @@ struct mount {
     struct map acls;          /* inodes of which the kernel has cached an ACL */
     struct map calls;         /* requests without a reply: timing.h */
     struct map names;         /* of directories: moved.h */
-    struct list drops;        /* struct drop (ops_meta.c): old entries to invalidate */
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */
     struct estale estale;
     struct list directories; /* struct directory: those that are open */
-    struct list invals;      /* invalidations that the notifier is working on */
-    struct list refusals;    /* of refusal.c */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_remount, *on_end;
     void *arg; /* of these */
