@@ -502,4 +502,10 @@ typedef void store_check_fault(void *context, const struct chunk_id *id, const c
 int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void *context,
                 struct store_report *ret_report);
 
+/* Ends the process if the store's structs in memory break an invariant. It reads no file, and no
+ * damage of a disk may make it fail. Any thread; it skips chunks that are in use. With `id` it
+ * leaves out the slow parts: the entries and blocks of other chunks, the totals of shards, and long
+ * lists of pending changes. For tests, because all other calls wait meanwhile. */
+void store_assert_invariants(struct store *s, const struct chunk_id *id);
+
 #endif

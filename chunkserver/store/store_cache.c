@@ -418,3 +418,72 @@ int chunk_usable(const struct chunk *c, struct store_fault *ret_fault)
     }
     UNREACHABLE("chunk state %d", (int)c->state);
 }
+
+/* ---- invariants ---- */
+
+static bool is_same_entry(const struct store_entry *a, const struct store_entry *b)
+{
+    return chunk_version_compare(&a->version, &b->version) == 0 && a->length == b->length &&
+           a->shard == b->shard && a->copies == b->copies && a->blocks == b->blocks &&
+           a->flags == b->flags;
+}
+
+/* Listings and sizes go by the entry and by the pending change, and never look at the header. */
+static void assert_published(const struct cache *cache, const struct chunk *c)
+{
+    const struct index_change *change = changes_find(&cache->changes, &c->id);
+    CHECK(!change || change->present == c->entry_present);
+    if (!c->entry_present)
+        return;
+    struct store_entry now = entry_of(c);
+    CHECK(is_same_entry(&c->entry, &now));
+    CHECK(!change || is_same_entry(&change->entry, &now));
+}
+
+static void assert_placed_blocks(const struct chunk *c)
+{
+    uint32_t placed = 0, end = c->tail || c->reserved ? CHUNK_BLOCK_COUNT : HEADER_CRC_COUNT;
+    for (uint32_t block = 0; block < end; block++)
+        placed += chunk_has_place(c, block);
+    CHECK(placed == c->placed_blocks);
+}
+
+/* A thread needs a reference to lock a chunk. So cache.lock guards all of an unreferenced one. */
+static void assert_unreferenced(const struct cache *cache, const struct chunk *c, bool is_thorough)
+{
+    CHECK((c->fd >= 0) == (c->state == CHUNK_PRESENT));
+    CHECK(c->entry_known == (c->state != CHUNK_UNKNOWN));
+    CHECK(c->entry_present == (c->entry_known && c->state != CHUNK_ABSENT));
+    CHECK(c->overwritten.first <= c->overwritten.last && c->overwritten.last < CHUNK_BLOCK_COUNT);
+    if (is_thorough && c->entry_known)
+        assert_published(cache, c);
+    if (c->state != CHUNK_PRESENT) {
+        CHECK(!c->tail && !c->reserved);
+        return;
+    }
+    CHECK(c->created_count <= c->write_count);
+    CHECK(c->tail || c->header.tail_pages == 0);
+    CHECK((c->reserved != NULL) == c->header.has_reserved);
+    if (is_thorough)
+        assert_placed_blocks(c);
+}
+
+void cache_assert_invariants(const struct cache *cache, const struct chunk_id *id)
+{
+    size_t idle = 0;
+    CHECK(cache->chunks.count <= (size_t)cache->count_max * OVERFLOW_FACTOR);
+    MAP_EACH(e, &cache->chunks) {
+        const struct chunk *c = e->value;
+        CHECK_OBJ(c, CHUNK_MAGIC);
+        CHECK(c->synced_count <= c->write_count && c->name_synced_count <= c->write_count);
+        /* An fsync would miss the writes of a chunk that was evicted before its flush. */
+        bool is_idle = c->references == 0 && c->write_count == c->synced_count;
+        CHECK(is_idle == !list_empty(&c->node));
+        idle += is_idle;
+        if (c->references == 0)
+            assert_unreferenced(cache, c, !id || chunk_id_compare(id, &c->id) == 0);
+    }
+    LIST_EACH(node, &cache->idle)
+        idle--;
+    CHECK(idle == 0);
+}

@@ -99,6 +99,28 @@ const struct index_change *changes_find(const struct store_changes *m, const str
     return c ? &c->it : NULL;
 }
 
+void changes_assert_invariants(const struct store_changes *m, bool is_thorough)
+{
+    enum { FEW = 64 }; /* a walk of more after each call would make large tests quadratic */
+    size_t total = 0;
+    CHECK(atomic_load(&m->count) == m->by_id.count);
+    if (!is_thorough && m->by_id.count > FEW)
+        return;
+    MAP_EACH(e, &m->by_shard) {
+        const struct shard_changes *of = e->value;
+        uint32_t count = 0;
+        LIST_EACH_OF(const struct change, c, &of->all, of_shard) {
+            CHECK(e->key == shard_key(c->it.entry.copies, c->it.entry.shard));
+            CHECK(changes_find(m, &c->it.entry.id) == &c->it);
+            CHECK(c->it.number <= m->number);
+            count++;
+        }
+        CHECK(count > 0 && count == of->count);
+        total += count;
+    }
+    CHECK(total == m->by_id.count);
+}
+
 /* ---- the way into the index ---- */
 
 static int compare_changes(const void *a, const void *b)

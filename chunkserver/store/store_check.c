@@ -1,4 +1,5 @@
-/* Walks all invariants of a target: files, index, headers, CRC tables, on request every block. */
+/* Walks all invariants of a target. store_check reports faults on the disk: in files, index,
+ * headers, CRC tables, on request in every block. store_assert_invariants finds bugs in memory. */
 #define _GNU_SOURCE
 #include <stdarg.h>
 #include <stdio.h>
@@ -160,4 +161,19 @@ int store_check(struct store *s, bool blocks, store_check_fault *on_fault, void 
     if (status == 0)
         *ret_report = k.report;
     return status;
+}
+
+void store_assert_invariants(struct store *s, const struct chunk_id *id)
+{
+    CHECK_OBJ(s, STORE_MAGIC);
+    intent_assert_invariants(&s->intents);
+    lock_mutex(&s->cache.lock);
+    cache_assert_invariants(&s->cache, id);
+    changes_assert_invariants(&s->cache.changes, id == NULL);
+    if (!id)
+        sizes_assert_invariants(&s->sizes);
+    unlock_mutex(&s->cache.lock);
+    lock_mutex(&s->told_lock);
+    CHECK(!atomic_load(&s->failed) || s->failure.text[0] != '\0');
+    unlock_mutex(&s->told_lock);
 }

@@ -231,3 +231,12 @@ int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range 
     }
     return status;
 }
+
+void intent_assert_invariants(struct intent_log *log)
+{
+    lock_mutex(&log->lock);
+    CHECK(atomic_load(&log->used) <= INTENT_CAPACITY);
+    CHECK(atomic_load(&log->used) <= log->entries_written);
+    CHECK(log->entries_synced <= log->entries_written);
+    unlock_mutex(&log->lock);
+}

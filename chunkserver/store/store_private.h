@@ -2,7 +2,9 @@
  *
  * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > (label.lock | intent.lock |
  * index.lock) > cache.lock, told_lock. The last two are never held over a system call that may
- * wait. */
+ * wait.
+ *
+ * store_assert_invariants checks what the comments of these structs promise. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 
@@ -115,6 +117,7 @@ void intent_release(struct intent_log *log);
 int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent **ret_intents,
                 uint32_t *ret_count);
 void intent_next_generation(struct intent_log *log, uint64_t generation);
+void intent_assert_invariants(struct intent_log *log); /* takes its lock */
 
 /* ---- chunks in memory ---- */
 
@@ -149,10 +152,12 @@ struct chunk {
     unsigned references;
     struct list node; /* in cache.idle when unreferenced and flushed */
     bool entry_known, entry_present;
-    struct store_entry entry;
+    struct store_entry entry; /* equals the header whenever `lock` is free */
+    /* The last three are values of write_count: at the last flush, at the creation of the file, and
+     * at the last flush of its name. */
     uint64_t write_count, synced_count, created_count, name_synced_count;
     uint64_t dirty_since_ms;
-    bool written_gently; /* it has an unflushed STORE_WRITE_GENTLY */
+    bool written_gently; /* a hint: it may have an unflushed STORE_WRITE_GENTLY */
 };
 
 /* A pending update of one chunk's index entry. */
@@ -163,9 +168,9 @@ struct index_change {
 };
 
 struct store_changes {
-    struct map by_id, by_shard;
-    uint64_t number;
-    atomic_uint count; /* may be read without the lock */
+    struct map by_id, by_shard; /* each change is in both; no shard is there without one */
+    uint64_t number;            /* of the last change */
+    atomic_uint count;          /* of by_id; may be read without the lock */
 };
 
 struct cache {
@@ -289,6 +294,7 @@ bool cache_peek(struct store *s, const struct chunk_id *id, bool *ret_present,
 struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count);
 void chunk_forget_file(struct chunk *c); /* fd closed, tail freed */
 int chunk_usable(const struct chunk *c, struct store_fault *ret_fault);
+void cache_assert_invariants(const struct cache *cache, const struct chunk_id *id); /* locked */
 
 /* store_recover.c. Whether an unclean stop can explain that this block, which holds `data`, fails
  * its check. Otherwise it has rotted. */
@@ -358,9 +364,10 @@ int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int6
 typedef void index_visit(struct store *s, const struct store_entry *entry);
 int index_each(struct store *s, index_visit *visit);
 
-/* store_changes.c. These two need cache.lock; a result is valid while it is held. */
+/* store_changes.c. These three need cache.lock; a result is valid while it is held. */
 void store_changes_note(struct store_changes *m, const struct store_entry *e, bool present);
 const struct index_change *changes_find(const struct store_changes *m, const struct chunk_id *id);
+void changes_assert_invariants(const struct store_changes *m, bool is_thorough);
 void changes_init(struct store_changes *m);
 void changes_release(struct store_changes *m);
 uint32_t changes_count(struct store *s);
@@ -378,6 +385,7 @@ static inline uint64_t entry_bytes(const struct store_entry *e)
 void sizes_add(struct store *s, const struct store_entry *e);
 void sizes_take(struct store *s, const struct store_entry *e);
 void sizes_release(struct store *s);
+void sizes_assert_invariants(const struct store_sizes *sizes); /* needs cache.lock */
 
 /* store_sync.c */
 int flush_all(struct store *s);

@@ -74,3 +74,20 @@ bool store_next_shard(struct store *s, struct store_shard *at)
     }
     return false;
 }
+
+void sizes_assert_invariants(const struct store_sizes *sizes)
+{
+    uint64_t total = 0;
+    for (unsigned copies = 0; copies <= STORE_COPIES_MAX; copies++) {
+        const struct shard_size *table = atomic_load(&sizes->by_copies[copies]);
+        uint32_t end = atomic_load(&sizes->end[copies]);
+        CHECK(end == 0 || (table && end <= STORE_SHARD_MAX + 1));
+        for (uint32_t shard = 0; shard < end; shard++) {
+            uint64_t chunks = atomic_load(&table[shard].chunks);
+            CHECK(atomic_load(&table[shard].lost) <= chunks);
+            CHECK(chunks > 0 || atomic_load(&table[shard].bytes) == 0);
+            total += chunks;
+        }
+    }
+    CHECK(total == atomic_load(&sizes->chunks)); /* so none lies behind `end` */
+}

@@ -16,6 +16,21 @@
 
 struct fixture f;
 static unsigned serial;
+static pid_t main_thread;
+
+/* Other threads race on purpose, and children are killed at random. Time spent here would make both
+ * miss the store's own code. */
+int after_step(struct store *s, const struct chunk_id *id, int status)
+{
+    if (s && gettid() == main_thread)
+        store_assert_invariants(s, id);
+    return status;
+}
+
+__attribute__((constructor)) static void note_main_thread(void)
+{
+    main_thread = gettid();
+}
 
 static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
 {
@@ -36,7 +51,8 @@ int open_again(void)
                               .reserve_per_mille = f.reserve_per_mille,
                               .open_chunks_max = f.open_chunks_max,
                               .boot_id = f.boot_id};
-    return store_open(f.path, &o, &f.store, &f.info, &f.why);
+    int status = store_open(f.path, &o, &f.store, &f.info, &f.why);
+    return status == 0 ? after_step(f.store, NULL, 0) : status;
 }
 
 void fixture_setup(void)
@@ -65,6 +81,7 @@ void fixture_setup(void)
 
 void fixture_teardown(void)
 {
+    (void)after_step(f.store, NULL, 0);
     (void)store_close(f.store);
     f.store = NULL;
     fixture_remove(f.path);

@@ -5,6 +5,7 @@
 
 #include "chunkserver/store/store.h"
 #include "common/base/prng.h"
+#include "tests/unit/chunkserver/store/steps.h"
 
 struct fixture {
     char base[256]; /* made for the test program, removed at its end */

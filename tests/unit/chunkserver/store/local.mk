@@ -4,6 +4,7 @@ check_PROGRAMS += %D%/test-chunkserver-store
     tests/unit/chunkserver/faults.c tests/unit/chunkserver/faults.h \
     %D%/fixture.c %D%/fixture.h \
     %D%/main.c \
+    %D%/steps.h \
     %D%/suites.h \
     %D%/test_bad_disk.c \
     %D%/test_changes.c \

@@ -168,7 +168,8 @@ static void none_is_missed_while_it_changes(void)
         struct store_cursor cursor = {.started = false};
         uint32_t count = 1, total = 0;
         while (count > 0) {
-            CHECK(store_list(f.store, COPIES, shard_of(0), &cursor, entries, 64, &count) == 0);
+            /* Not the macro of steps.h: its check would hold up the other thread. */
+            CHECK((store_list)(f.store, COPIES, shard_of(0), &cursor, entries, 64, &count) == 0);
             for (uint32_t i = 0; i < count; i++)
                 wrong += entries[i].id.inode != (uint64_t)total++ * SHARDS;
         }
