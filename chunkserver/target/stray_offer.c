@@ -96,6 +96,8 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     ask_next(o);
 }
 
+/* No offer succeeds without a reply: a formed shard always has an in-sync member, also while all
+ * are down (shard_table.h). */
 static void ask_next(struct offer *o)
 {
     struct chunkserver *cs = o->cs;

@@ -329,6 +329,30 @@ static void all_members_get_what_one_brings(void)
     CU_ASSERT_TRUE(run_until(nothing_is_lost, 10000));
 }
 
+static bool holder_has_offered_in_vain(void)
+{
+    const struct shard_table *t = &f.leader.table;
+    uint32_t last = shard_table_chain(t, 2, SHARD).member[0];
+    const struct stray_shard *ls = map_get(&f.servers[holder]->stray.shards, shard_key(2, SHARD));
+    return shard_table_target(t, last)->state != TARGET_UP && all_know_the_table() && ls &&
+           !ls->offer && ls->offer_epoch == the_shard()->epoch;
+}
+
+/* D32: the leader lets the operator remove a target whose strays are spare. */
+static void stray_is_needed_while_all_are_down(void)
+{
+    holder_leaves(server_stop);
+    write_block(1, 2);
+    rot(1);
+    holder_returns_to_a_loss();
+    stray_stays();
+    server_stop(stayer);
+    server_stop(taker);
+    CU_ASSERT_TRUE_FATAL(run_until(holder_has_offered_in_vain, 20000));
+    CU_ASSERT_EQUAL_FATAL(stray_held(f.servers[holder]).worth, STRAYS_NEEDED);
+    stray_stays();
+}
+
 #define TESTS(T)                          \
     T(stray_repairs_a_lost_block)         \
     T(offer_comes_before_the_table)       \
@@ -338,6 +362,7 @@ static void all_members_get_what_one_brings(void)
     T(stale_stray_is_kept_and_not_taken)  \
     T(killed_stray_repairs_a_lost_header) \
     T(suspect_stray_proves_no_version)    \
+    T(stray_is_needed_while_all_are_down) \
     T(repair_asks_the_stray)              \
     T(all_members_get_what_one_brings)
 CU_TestInfo loss_tests[] = {
