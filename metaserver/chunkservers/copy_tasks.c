@@ -46,8 +46,8 @@ static bool has_room(const struct copier *c, uint32_t length, uint64_t rate)
     return !c || c->count == 0 || (c->count < COPY_TASKS_MAX && c->bytes + length <= most);
 }
 
-/* Chooses the source with the least work. The new generation breaks ties, with the aim that a retry
- * does not read the same bad copy again. */
+/* Chooses the source with the least work. Each retry raises the generation by FS_MOVE_STEP, and so
+ * breaks a tie differently. Otherwise it would read the same bad copy again. */
 static int choose(const struct copy_tasks *t, const struct shard_table *table,
                   const struct copy_task *task, uint64_t rate, const struct target **ret)
 {
@@ -60,7 +60,7 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
     if (to.insync_count == 0)
         return -ERR_UNAVAILABLE;
     for (unsigned i = 0; i < from.reader_count; i++) {
-        uint32_t id = from.reader[(i + ask->new_generation / 2) % from.reader_count];
+        uint32_t id = from.reader[(i + ask->new_generation / FS_MOVE_STEP) % from.reader_count];
         const struct target *target = shard_table_target(table, id);
         const struct copier *c = map_get(&t->copiers, id);
         if (!target || target->state != TARGET_UP)

@@ -408,6 +408,28 @@ static void lost_copiers_are_found(void)
     stop();
 }
 
+/* Each try of a file has a generation that is FS_MOVE_STEP higher. */
+static void retries_read_each_copy(void)
+{
+    start();
+    for (uint8_t copies = COPIES + 1; copies <= COPIES_MAX; copies++)
+        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .copies = copies), 0);
+    for (uint8_t copies = COPIES; copies <= COPIES_MAX; copies++) {
+        struct copy_task task = {.ask = {.id = {1, 0, 1}, .copies = copies, .new_copies = COPIES}};
+        unsigned sources = 0;
+        for (unsigned tries = 0; tries < copies; tries++) {
+            copy_tasks_begin(&tasks, 7);
+            task.ask.new_generation += FS_MOVE_STEP;
+            CU_ASSERT_EQUAL(copy_tasks_give(&tasks, fs_shard_table(m.fs), &task, 0), 0);
+            for (uint32_t id = 1; id <= TARGETS; id++)
+                sources |= copy_tasks_of(&tasks, id, 1) ? 1u << id : 0;
+        }
+        CU_ASSERT_EQUAL(__builtin_popcount(sources), copies);
+    }
+    copy_tasks_release(&tasks);
+    stop();
+}
+
 int main(int argc, char **argv)
 {
     CU_TestInfo tests[] = {{"windowed_rate", windowed_rate},
@@ -418,6 +440,7 @@ int main(int argc, char **argv)
                            {"removal", removal},
                            {"copying_is_shared", copying_is_shared},
                            {"copying_is_paced", copying_is_paced},
+                           {"retries_read_each_copy", retries_read_each_copy},
                            {"limit_is_halved", limit_is_halved},
                            {"lost_copiers_are_found", lost_copiers_are_found},
                            CU_TEST_INFO_NULL};
