@@ -310,6 +310,14 @@ static void replace_slot(const struct planning *p, const struct ring *ring,
     };
 }
 
+/* False for all targets of a healthy cluster, which saves the walk over all shards. A stuck target
+ * may have no slot yet, only moves that must be cancelled. */
+static bool needs_a_look(const struct planning *p, const struct standing_of *s)
+{
+    bool loses_slots = s->slots > 0 && (s->standing >= STANDING_DOWN || s->is_drained);
+    return loses_slots || plan_is_stuck(p, s->target);
+}
+
 void plan_replacements(struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -319,9 +327,7 @@ void plan_replacements(struct planning *p)
                          : PLAN_REPLACEMENTS_MAX;
     bool any = false;
     for (unsigned i = 0; i < table->target_count; i++)
-        any = any || (p->standings[i].slots > 0 &&
-                      (p->standings[i].standing >= STANDING_DOWN || p->standings[i].is_drained ||
-                       plan_is_stuck(p, p->standings[i].target)));
+        any = any || needs_a_look(p, &p->standings[i]);
     for (unsigned copies = 1; any && copies <= COPIES_MAX; copies++)
         for (uint32_t shard = 0; table->shards[copies] && shard < table->shard_count; shard++)
             find_lost(p, copies, shard, &lost);

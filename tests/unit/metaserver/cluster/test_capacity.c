@@ -322,6 +322,31 @@ static void a_disk_fills_up_meanwhile(void)
     world_finish();
 }
 
+static unsigned moves_to(uint32_t target)
+{
+    unsigned count = 0;
+    for (uint32_t shard = 0; shard < world.l.f.table.shard_count; shard++)
+        count += world.l.f.table.shards[world.copies][shard].move.incoming == target;
+    return count;
+}
+
+/* D21: a disk is full before its first move has ended. It has no slot, and all others are well. */
+static void a_new_disk_fills_up(void)
+{
+    world_start(5, 64, 2);
+    world_pass(30, NULL);
+    world_join(6, 1);
+    for (uint32_t id = 1; id <= 6; id++)
+        world_set_space(id, 4000, 40);
+    world.full = 6;
+    world_pass(200, NULL);
+    CU_ASSERT_TRUE(moves_to(6) > 0);
+    world_set_space(6, 4000, 100);
+    world_pass(200, NULL);
+    CU_ASSERT_EQUAL(moves_to(6), 0);
+    world_finish();
+}
+
 /* ---- zones ---- */
 
 static unsigned shards_in_one_zone(unsigned zones)
@@ -374,6 +399,7 @@ static void zones_are_kept_apart(void)
     T(a_full_disk_holds_nobody_up) \
     T(a_full_disk_may_return)      \
     T(a_disk_fills_up_meanwhile)   \
+    T(a_new_disk_fills_up)         \
     T(zones_are_kept_apart)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
