@@ -47,6 +47,7 @@ enum {
     LEVEL_SUMS = 2,         /* brought sums and quotas */
     LEVEL_LEFTOVERS = 3,    /* brought the limits on the work of one log entry (leftover.h) */
     LEVEL_INODE_TAGS = 3,   /* brought tags for the optional parts of an inode (inode_row.c) */
+    LEVEL_MOVE_CANCEL = 3,  /* from here on SETATTR_GENERATION cancels a move */
 };
 #define FS_VICTIM_NONE   UINT64_MAX
 #define FS_FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)

@@ -103,6 +103,10 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
     if (m->valid & SETATTR_GENERATION) {
         i.chunk_generation++;
         i.data_version = o->index;
+        /* A move owns the generation below the file's. That is now the dead writer's, whose
+         * uncommitted chunks would pass for the move's, and stay on the disks. */
+        if (fs_level(o->fs) >= LEVEL_MOVE_CANCEL)
+            i.moving_copies = 0;
     }
     if (m->valid & SETATTR_ATIME)
         i.atime_ns = m->atime_ns;

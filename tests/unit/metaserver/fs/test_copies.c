@@ -524,12 +524,35 @@ static void epochs_never_come_again(void)
     remove_dir(dir);
 }
 
+/* D9: the chunks that a dead writer never committed must not pass for those of a move. Level 2 is
+ * released, and keeps its result. */
+static void new_generation_ends_a_move(void)
+{
+    for (uint16_t level = 2; level <= 3; level++) {
+        struct move b;
+        bool is_dead = false;
+        machine_start(&m, kv_mem_create());
+        machine_init_at_level(&m, level);
+        uint64_t f = make(ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+        CU_ASSERT_EQUAL(commit(f, 0, 1, 1), 0);
+        CU_ASSERT_EQUAL(move_begin(f, 2, &b), 0);
+        struct chunk_id uncommitted = {f, 1, attr_of(f).chunk_generation};
+        CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, f, .valid = SETATTR_GENERATION), 0);
+        CU_ASSERT_EQUAL(move_end(&b), -ERR_FILE_OPEN);
+        CU_ASSERT_EQUAL(APPLY(&m, copies_drop, f, b.generation, 2, 1), 0);
+        CU_ASSERT_EQUAL(fs_chunk_is_dead(m.view, &uncommitted, 0, &is_dead), 0);
+        CU_ASSERT_EQUAL(is_dead, level == 3);
+        end();
+    }
+}
+
 #define TESTS(T)                     \
     T(directories_are_inherited)     \
     T(wanted_tables_are_kept)        \
     T(moves_switch_all_chunks)       \
     T(moves_end_only_undisturbed)    \
     T(given_up_moves_leave_nothing)  \
+    T(new_generation_ends_a_move)    \
     T(late_commits_are_refused)      \
     T(jobs_do_not_undo_each_other)   \
     T(users_keep_nobody_out)         \
