@@ -257,14 +257,17 @@ static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,
 
 static void say_dry(struct bulk_copy *c, struct copy_job *j)
 {
-    if (copy_may_keep(j)) {
+    bool is_equal = copy_may_keep(j);
+    bool compares = is_equal && S_ISREG(j->from.mode) && c->options.checksum;
+    int status = compares ? compare_contents(c, j, &is_equal) : 0;
+    if (status == 0 && is_equal) {
         c->counts.unchanged++;
-    } else {
+    } else if (status == 0) {
         c->counts.copied++;
         c->counts.copied_bytes += j->from.size;
         copy_tell(c, "copy", j);
     }
-    job_end(c, j, 0);
+    job_end(c, j, has_vanished(c, j, status) ? 0 : status);
 }
 
 void copy_name(struct bulk_copy *c, struct copy_job *take_job)

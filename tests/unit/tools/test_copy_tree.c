@@ -168,10 +168,32 @@ static void mirrors_keep_what_is_left_out(void)
     bench_end();
 }
 
+/* A dry run must say what the real one would do. */
+static void dry_runs_compare_contents(void)
+{
+    static const char *const paths[] = {"to/differs", "from/differs", "to/same", "from/same"};
+    struct copy_options options = plain;
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0);
+    for (unsigned i = 0; i < 4; i++) {
+        write_file(paths[i], i == 0 ? "old" : "new");
+        CHECK(utimensat(AT_FDCWD, paths[i], (struct timespec[]){{1, 0}, {1, 0}}, 0) == 0);
+    }
+    options.dry_run = true;
+    CU_ASSERT_EQUAL(copy_with(&options, 0, &status).copied, 0);
+    options.checksum = true;
+    struct copy_counts n = copy_with(&options, 0, &status);
+    CU_ASSERT(n.copied == 1 && n.unchanged == 1 && n.failed == 0);
+    CU_ASSERT_TRUE(holds("to/differs", "old"));
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(trees_are_deeper_than_descriptors) \
     T(names_of_one_file)                 \
     T(names_far_from_each_other)         \
+    T(dry_runs_compare_contents)         \
     T(links_in_the_way)                  \
     T(mirrors_remove_little)             \
     T(mirrors_keep_what_is_left_out)
