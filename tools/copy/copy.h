@@ -172,7 +172,10 @@ struct copy_job *job_new(struct pair *in, const char *name, const char *target,
                          const struct entry *from, const struct entry *to);
 /* Queues the job, and starts another task if the limit allows. */
 void job_add(struct bulk_copy *c, struct copy_job *take_job);
-/* Frees the job, and records its failure if `status` is not 0. That may complete its directory. */
+/* After a removal: queues the job that takes the name, or fails it with `status`. Accepts NULL. */
+void job_follow(struct bulk_copy *c, struct copy_job *take_then, int status);
+/* Frees the job, and records its failure if `status` is not 0. Its `then` follows. That may
+ * complete its directory. */
 void job_end(struct bulk_copy *c, struct copy_job *take_job, int status);
 /* Lowers p->pending. At 0 it finishes the directory, frees the pair, and leaves its parent. */
 void pair_leave(struct bulk_copy *c, struct pair *p);

@@ -306,13 +306,13 @@ void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
     }
     j->in->pending++; /* the pair's; the job ends here */
     p->mark = j->mark;
-    p->then = j->then;
     j->mark = NULL;
-    j->then = NULL;
-    if (status == 0)
+    p->is_void = status != 0;
+    if (!p->is_void) { /* else `then` fails with the job */
+        p->then = j->then;
+        j->then = NULL;
         go_through(c, p);
-    else
-        p->is_void = true;
+    }
     job_end(c, j, status == -ERR_CANCELLED ? 0 : status);
     if (status == -ERR_NO_SPACE) /* not even for a directory */
         copy_stop(c, status);

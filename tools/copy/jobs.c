@@ -141,10 +141,19 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
     }
 }
 
+void job_follow(struct bulk_copy *c, struct copy_job *take_then, int status)
+{
+    if (take_then && status == 0)
+        job_add(c, take_then);
+    else if (take_then)
+        job_end(c, take_then, status);
+}
+
 void job_end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
     struct pair *in = take_job->in;
     bool is_source = take_job->from.mode != 0;
+    job_follow(c, take_job->then, status);
     if (is_source && !is_dir(take_job))
         c->counts.files_done++;
     if (status != 0) {

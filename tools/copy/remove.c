@@ -19,16 +19,6 @@ void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *nam
     list_append(&c->victims, &j->node);
 }
 
-static void end(struct bulk_copy *c, struct copy_job *take_job, int status)
-{
-    struct copy_job *then = take_job->then;
-    if (then && status == 0)
-        job_add(c, then);
-    else if (then)
-        job_end(c, then, status);
-    job_end(c, take_job, status);
-}
-
 void remove_name(struct bulk_copy *c, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
@@ -43,7 +33,7 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
         status = to->side->ops->remove(to, j->target, false);
         j->in->is_changed = true;
     }
-    end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
+    job_end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
 }
 
 void remove_dir_end(struct bulk_copy *c, struct pair *p)
@@ -65,10 +55,7 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
         p->parent->has_excluded = true;
     else if (status != 0)
         p->has_failed = true;
-    if (p->then && status == 0)
-        job_add(c, p->then);
-    else if (p->then)
-        job_end(c, p->then, status);
+    job_follow(c, p->then, status);
 }
 
 /* How many names would go, with all that is in directories. */
@@ -132,10 +119,8 @@ static void remove_some(struct bulk_copy *c, bool are_replaced, int status)
             job_add(c, j);
             continue;
         }
-        if (j->then && status == 0)
-            job_add(c, j->then); /* a dry run, too, says what would be copied */
-        else if (j->then)
-            job_end(c, j->then, status);
+        job_follow(c, j->then, status); /* a dry run, too, says what would be copied */
+        j->then = NULL;
         job_end(c, j, 0);
     }
     jobs_wait(c);

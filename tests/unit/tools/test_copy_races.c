@@ -188,10 +188,48 @@ static void tops_keep_their_kind(void)
     at_each_step("from", file_for_the_top, top_is_no_file);
 }
 
-#define TESTS(T)                       \
-    T(attributes_reach_no_other_file)  \
-    T(links_are_of_no_other_file)      \
-    T(directories_keep_their_own_mode) \
+/* ---- a directory that cannot be removed ---- */
+
+static unsigned entered;
+
+/* The run enters a victim twice: to count its names, and to remove them. */
+static int enter_victim_once(struct dir *d, const char *name, struct entry *e, struct dir **ret_dir)
+{
+    return strcmp(name, "x") == 0 && ++entered > 1 ? -ERR_ACCESS : real->enter(d, name, e, ret_dir);
+}
+
+static void close_victim(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.enter = enter_victim_once;
+    side->ops = &ops;
+}
+
+/* The file that was to take the name fails, too. Else the directories above wait for it for ever,
+ * and never get their attributes. */
+static void failed_removal_ends_its_successor(void)
+{
+    const struct copy_options mirror = {.at_once = 8, .mirrors = true, .max_delete = 9};
+    struct stat st;
+    int status;
+    bench_begin();
+    CHECK(mkdir("from/d", 0700) == 0 && chmod("from/d", 0751) == 0);
+    CHECK(mkdir("to", 0700) == 0 && mkdir("to/d", 0700) == 0 && mkdir("to/d/x", 0700) == 0);
+    write_file("from/d/x", "text");
+    bench_prepare = close_victim;
+    struct copy_counts counts = copy_with(&mirror, 0, &status);
+    CU_ASSERT(entered == 2 && counts.failed == 2 && counts.files_done == counts.files_found);
+    CU_ASSERT(stat("to/d", &st) == 0 && st.st_mode == (S_IFDIR | 0751));
+    bench_end();
+}
+
+#define TESTS(T)                         \
+    T(attributes_reach_no_other_file)    \
+    T(links_are_of_no_other_file)        \
+    T(directories_keep_their_own_mode)   \
+    T(failed_removal_ends_its_successor) \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
