@@ -166,12 +166,9 @@ struct client_delegs {
 /* ---- file/credit.c ---- */
 struct client_quotas {
     struct participant participant;
-    struct map credits;  /* quota -> struct credit */
-    struct map placing;  /* the inodes whose quota is being asked for */
-    struct list waiting; /* struct file_data whose first call waits to pay */
-    uint64_t refused;    /* while they run again: the call of this inode fails, */
-    int refusal;         /* with this */
-    struct loop_timer idle, again;
+    struct map credits; /* quota -> struct credit */
+    struct map placing; /* the inodes whose quota is being asked for */
+    struct loop_timer idle;
 };
 
 /* ---- ops/open_ahead.c ---- */

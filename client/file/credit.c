@@ -15,7 +15,6 @@
 enum {
     IDLE_MS = 5000, /* unused credit goes back: a client that falls silent then holds none */
     AGAIN_MS = 10,  /* between two requests, while others return their credit */
-    WAITS = 1,      /* as a status: the call must wait */
 };
 
 /* Of one quota. */
@@ -28,8 +27,6 @@ struct credit {
     uint64_t again_ms;   /* no request before this */
     uint64_t give_up_ms; /* the credit of others is in the way, and calls wait until then; or 0 */
 };
-
-static void wake(struct client *c, uint64_t inode, int status);
 
 /* ---- what is paid for and not committed ---- */
 
@@ -96,7 +93,7 @@ static void finish_place(struct meta_op *op, int status, struct rpc_reply *reply
         attr.quota_epoch = entry.attr.quota_epoch;
         attr_cache_put(&c->cache, &attr, 0);
     }
-    wake(c, op->inode, status);
+    gate_retry_all(c, op->inode, status);
 }
 
 /* Asks which quota the inode has now. */
@@ -145,7 +142,7 @@ static void finish_ask(struct meta_op *op, int status, struct rpc_reply *reply)
         place(c, inode);
         status = 0;
     }
-    wake(c, inode, status);
+    gate_retry_all(c, inode, status);
 }
 
 /* Returns what is not spent, and asks for credit for this inode; 0 = for none. The request follows
@@ -205,31 +202,27 @@ static void recall(struct client *c)
 
 /* ---- paying ---- */
 
-/* These three return 0, an error, or WAITS: then what the call waits for is under way. */
-
-/* With 0, f->quota holds. */
+/* Returns 0 if f->quota is valid. Else it asks the leader, and returns GATE_WAIT. */
 static int find_quota(struct client_file *f)
 {
     struct client *c = f->c;
     const struct participant *p = &c->quotas.participant;
-    if (c->quotas.refused == f->inode)
-        return c->quotas.refusal;
-    if (participant_is_blocked(p))
-        return WAITS;
     if (f->attr.quota_epoch >= f->quota_epoch) {
         f->quota = f->attr.quota;
         f->quota_epoch = f->attr.quota_epoch;
     }
     if (!participant_trusts(p, f->quota_epoch)) {
         place(c, f->inode);
-        return WAITS;
+        return GATE_WAIT;
     }
     return 0;
 }
 
-static int pay_bytes(struct client_file *f, uint64_t bytes)
+int credit_pay_growth(struct client_file *f, uint64_t bytes)
 {
     struct client *c = f->c;
+    if (bytes == 0)
+        return 0;
     int status = find_quota(f);
     if (status != 0 || f->quota == 0)
         return status;
@@ -240,70 +233,15 @@ static int pay_bytes(struct client_file *f, uint64_t bytes)
     }
     if (may_ask(c, credit, f->inode))
         ask(c, credit, f->inode, bytes);
-    return WAITS;
+    return GATE_WAIT;
 }
 
 /* Q7: a file without a name may get one below any quota. */
-static int judge_space(struct client_file *f)
+int credit_allow_space(struct client_file *f)
 {
     int status = find_quota(f);
     bool may_enter = f->attr.nlink == 0 && f->c->quotas.participant.epoch != 0;
     return status == 0 && (f->quota != 0 || may_enter) ? -ERR_NOT_SUPPORTED : status;
-}
-
-/* True if the call runs now. Else it fails, or waits at the gate. */
-static bool let_run(const struct data_call *call, int status)
-{
-    struct client_file *f = call->f;
-    struct client_quotas *q = &f->c->quotas;
-    if (status == WAITS && loop_now_ms() >= call->pay_until_ms && call->pay_until_ms != 0)
-        status = -ERR_TIMEOUT;
-    if (status < 0) {
-        q->refused = q->refused == f->inode ? 0 : q->refused; /* the next call may be smaller */
-        gate_refuse(call, status);
-    }
-    if (status != WAITS)
-        return status == 0;
-    struct data_call again = *call;
-    if (again.pay_until_ms == 0)
-        again.pay_until_ms = client_deadline(f->c);
-    gate_put_back(&again);
-    list_append(&q->waiting, &f->data->credit_node);
-    if (!loop_timer_is_running(&q->again))
-        loop_timer_start_ms(&q->again, AGAIN_MS);
-    return false;
-}
-
-bool credit_pay_growth(const struct data_call *call, uint64_t bytes)
-{
-    return bytes == 0 || let_run(call, pay_bytes(call->f, bytes));
-}
-
-bool credit_allow_space(const struct data_call *call)
-{
-    return let_run(call, judge_space(call->f));
-}
-
-/* All waiting calls run again, in order. With an error, the one of this inode fails. */
-static void wake(struct client *c, uint64_t inode, int status)
-{
-    struct list all;
-    if (c->closing)
-        return;
-    list_take_all(&all, &c->quotas.waiting);
-    c->quotas.refused = status != 0 ? inode : 0;
-    c->quotas.refusal = status;
-    while (!list_empty(&all)) {
-        struct file_data *fd = CONTAINER_OF(all.next, struct file_data, credit_node);
-        list_remove(&fd->credit_node);
-        gate_open(fd);
-    }
-    c->quotas.refused = 0;
-}
-
-static void on_again(void *arg)
-{
-    wake(arg, 0, 0);
 }
 
 bool credit_pay_inode(struct client *c, const struct wire_attr *dir)
@@ -364,7 +302,7 @@ void credits_hear(struct client *c, const struct msg_session_alive_r *r)
         queue_hurry(c);
     } else if (was_in_pause) {
         write_send_others(c->data); /* the buffer may be large again */
-        wake(c, 0, 0);
+        gate_retry_all(c, 0, 0);
     }
 }
 
@@ -393,16 +331,12 @@ void credits_init(struct client *c)
 {
     map_init(&c->quotas.credits, prng_next(&c->prng));
     map_init(&c->quotas.placing, prng_next(&c->prng));
-    list_init(&c->quotas.waiting);
     loop_timer_init(&c->quotas.idle, c->loop, on_idle, c);
-    loop_timer_init(&c->quotas.again, c->loop, on_again, c);
 }
 
 void credits_release(struct client *c)
 {
-    CHECK(list_empty(&c->quotas.waiting));
     loop_timer_stop(&c->quotas.idle);
-    loop_timer_stop(&c->quotas.again);
     MAP_EACH(e, &c->quotas.credits)
         free(e->value);
     map_release(&c->quotas.credits);

@@ -6,20 +6,17 @@
 
 #include "client/core/state.h"
 
-struct data_call;
-
 void credits_init(struct client *c);
-/* No call waits any more. */
 void credits_release(struct client *c);
 
 /* ---- paying ---- */
 
-/* Pays for a call at the gate that is about to grow its file by `bytes`. False: the call must not
- * run now. It has failed, or a copy of it waits at the closed gate, and runs again. */
-bool credit_pay_growth(const struct data_call *call, uint64_t bytes);
+/* Pays for a call at the gate that is about to grow the file by `bytes`. Returns 0, or GATE_WAIT
+ * while the client asks the leader. The leader's refusal arrives through gate_retry_all. */
+int credit_pay_growth(struct client_file *f, uint64_t bytes);
 /* The same for a call that reserves space beyond the end of its file. It fails with
  * -ERR_NOT_SUPPORTED if the file is below a quota, or may get there: a quota counts only sizes. */
-bool credit_allow_space(const struct data_call *call);
+int credit_allow_space(struct client_file *f);
 /* Pays for a new inode in the directory, for write-behind. False: the leader must create it.
  * Credit is then requested for the next ones. */
 bool credit_pay_inode(struct client *c, const struct wire_attr *dir);

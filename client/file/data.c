@@ -20,6 +20,11 @@ enum {
 
 /* ---- of the client ---- */
 
+static void on_retry_time(void *arg)
+{
+    gate_retry_all(arg, 0, 0);
+}
+
 void client_data_create(struct client *c)
 {
     struct client_data *data = xcalloc(1, sizeof *data);
@@ -28,6 +33,8 @@ void client_data_create(struct client *c)
     list_init(&data->dirty_files);
     list_init(&data->room_waiters);
     list_init(&data->fetched);
+    list_init(&data->retrying);
+    loop_timer_init(&data->retry_timer, c->loop, on_retry_time, c);
     list_init(&data->unsynced_order);
     data->unsynced_ms = CLIENT_UNSYNCED_MS;
     map_init(&data->unsynced, prng_next(&c->prng));
@@ -50,6 +57,8 @@ void client_data_destroy(struct client *c)
     chunk_peers_destroy(c);
     CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
           data->fetched_bytes == 0);
+    CHECK(list_empty(&data->retrying));
+    loop_timer_stop(&data->retry_timer);
     unsynced_release(data);
     buf_unref(data->zeros);
     free(data);
@@ -103,7 +112,7 @@ struct file_data *file_data_get(struct client_file *f)
     struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
                             &fd->dirty_node,     &fd->flushes,      &fd->waiting,
                             &fd->resizes,        &fd->reads,        &fd->fetches,
-                            &fd->seeks,          &fd->credit_node};
+                            &fd->seeks,          &fd->retry_node};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         list_init(lists[i]);
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
@@ -122,7 +131,7 @@ void file_data_release(struct client_file *f)
           list_empty(&fd->waiting) && list_empty(&fd->reads));
     read_ahead_abandon(fd);
     unsynced_keep(fd);
-    list_remove(&fd->credit_node);
+    list_remove(&fd->retry_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
     MAP_EACH(e, &fd->chunks)
@@ -202,7 +211,7 @@ void file_data_abandon(struct client_file *f, int status)
     seek_abandon(fd, status);
     read_ahead_abandon(fd);
     fd->gate_closed = false;
-    list_remove(&fd->credit_node);
+    list_remove(&fd->retry_node);
     while (!list_empty(&waiting)) {
         struct data_call *call = CONTAINER_OF(waiting.next, struct data_call, node);
         list_remove(&call->node);

@@ -1,7 +1,7 @@
 /* The data of files: what is buffered, in flight or prefetched, and in which order calls run.
  *
  *   data.c        life of a file's data; the calls for flush, truncate and fallocate
- *   gate.c        the order of calls; waits for a delegation or an exclusive operation
+ *   gate.c        the order of calls, and the preconditions of a write or resize
  *   credit.c      pays for growth below a quota
  *   write.c       writes and appends
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
@@ -56,6 +56,8 @@ struct client_data {
     struct list fetched;      /* cached fetches, the oldest first */
     uint64_t fetched_bytes;   /* of them; bounded by read_ahead_bytes */
     struct buf *zeros;
+    struct list retrying; /* files whose first call waits for gate_retry_all */
+    struct loop_timer retry_timer;
     struct map unsynced; /* inode -> struct unsynced_file: see unsynced.c */
     struct list unsynced_order;
     uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
@@ -137,13 +139,12 @@ struct file_data {
     uint64_t queued_count;    /* and of the last one that was put into the queue (queue.h) */
     bool is_sync_late;        /* a sync has timed out: the next commit is ordered, also a close's */
 
-    /* data.c: operations that must not overlap others */
+    /* gate.c: operations that must not overlap others */
     bool gate_closed;
-    int gap_status;      /* of the resize that resize_insert has put in front of the next call */
-    struct list waiting; /* struct data_call behind the gate */
-    uint64_t abandons;   /* raised by file_data_abandon: callbacks from before it do nothing */
-    struct list resizes; /* of resize.c */
-    struct list credit_node; /* in quotas.waiting, while the gate is closed for credit.c */
+    struct list waiting;    /* struct data_call behind the gate */
+    uint64_t abandons;      /* raised by file_data_abandon: callbacks from before it do nothing */
+    struct list resizes;    /* of resize.c */
+    struct list retry_node; /* in data->retrying; the gate is closed meanwhile */
 
     struct list seeks; /* of seek.c */
 
@@ -265,6 +266,17 @@ enum call_kind {
     CALL_OPEN, /* for writing: only waits until the mount has given up READ */
 };
 
+/* The check of a precondition returns 0 if it holds, an error that fails the call, or this. */
+enum { GATE_WAIT = 1 };
+
+/* How far a call has come through the preconditions. Only gate.c changes it. */
+struct gate_progress {
+    const struct gate_step *step; /* that the call has waited for last; NULL = none */
+    int status;                   /* with which that wait has ended */
+    unsigned steps_done;          /* the gate does not check these again */
+    uint64_t give_up_ms;          /* the end of its retries; 0 before the first one */
+};
+
 /* A call that waits at the gate. */
 struct data_call {
     struct list node; /* fd->waiting */
@@ -279,8 +291,7 @@ struct data_call {
     uint64_t errors_told; /* of the handle that writes */
     uint64_t lock_losses; /* of the client; gate_submit sets it */
     enum flush_kind flush;
-    bool gap_zeroed, has_renewed; /* it has waited for RESIZE_GAP, RESIZE_RENEW */
-    uint64_t pay_until_ms;        /* not 0: it has waited to pay, and does so until then at most */
+    struct gate_progress progress;
     bool is_direct, is_writeback, has_waited;
     /* The size when the kernel's attributes were replaced while this call waited; or 0. */
     uint64_t invalidated_size;
@@ -291,17 +302,15 @@ struct data_call {
 };
 /* Runs the call at once, or queues a copy until it may run. */
 void gate_submit(struct data_call *call);
-/* Fails a call that will not run. */
-void gate_refuse(const struct data_call *call, int status);
 /* Refuses a call that was taken from fd->waiting, and frees it. */
 void gate_end_call(struct data_call *take_call, int status);
 /* True if a new call of this kind would wait behind others. */
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind);
-/* One exclusive operation at a time; calls that come meanwhile wait in order. */
-void gate_close(struct file_data *fd);
+/* The exclusive operation has ended. The calls that came meanwhile run, in order. */
 void gate_open(struct file_data *fd);
-/* The call was about to run. Closes the gate, and a copy of the call is the first behind it. */
-void gate_put_back(const struct data_call *call);
+/* Checks the preconditions again for all calls that wait for news from the leader. If `status` is
+ * an error, the call of this inode fails with it. */
+void gate_retry_all(struct client *c, uint64_t inode, int status);
 /* The data stage of a flush ended: writes that waited go on. */
 void gate_check(struct file_data *fd);
 /* Runs the waiting calls that the mode `hold` (enum deleg_mode) allows, although the delegation is
@@ -313,6 +322,7 @@ void gate_fail(struct file_data *fd, int status);
 
 /* ---- write.c ---- */
 
+/* Buffers a write that has passed the gate. */
 void write_run(struct data_call *call);
 
 /* ---- resize.c ---- */
@@ -360,12 +370,6 @@ struct resize {
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
                           const struct client_caller *who);
-/* `call` was about to run, and needs this resize first. The gate is closed for that. Then a copy of
- * the call comes next, and finds the outcome in fd->gap_status. */
-void resize_insert(const struct data_call *call, struct resize *take_resize);
-/* D9. True: `call` was about to change an unclean file. It now waits for a new chunk generation, or
- * has failed for lack of one. */
-bool resize_renews(struct file_data *fd, const struct data_call *call);
 /* The end moves to `size` over a chunk that may have old bytes behind the present end. */
 bool resize_meets_old_bytes(const struct client_file *f, uint64_t size);
 /* Fails a resize that will not run. */

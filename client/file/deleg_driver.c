@@ -135,8 +135,9 @@ bool delegs_may_run(const struct data_call *call)
     const struct file_deleg *t = deleg_find(c, call->f->inode);
     struct deleg_call asked = deleg_call_of(call);
     bool is_writeback = asked.kind == DELEG_WRITEBACK; /* WRITE lasts until the session ends */
-    bool has_begun = call->gap_zeroed || call->has_renewed || call->pay_until_ms != 0;
-    if (has_begun && t && t->deleg.hold == DELEG_MODE_WRITE)
+    /* The return of the delegation has waited for this call's precondition. The call runs now,
+     * because another mount could undo that precondition. */
+    if (call->progress.step && t && t->deleg.hold == DELEG_MODE_WRITE)
         return true;
     return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
            deleg_may_run(&t->deleg, &asked);

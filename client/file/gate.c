@@ -1,5 +1,6 @@
-/* The gate of a file: calls pass it in order, and wait there for a delegation or an exclusive
- * operation. */
+/* The gate of a file. Every call on its data passes here, in order. A call waits for the delegation
+ * and for an exclusive operation before it. A write or resize must then meet the preconditions in
+ * `steps`. */
 #include "client/file/data.h"
 
 #include <stdlib.h>
@@ -12,7 +13,10 @@
 
 #include "common/base/banned.h"
 
-enum { OVER_MS = 500 }; /* a delegation request may end this early (client/pure/op.c) */
+enum {
+    OVER_MS = 500, /* a delegation request may end this early (client/pure/op.c) */
+    RETRY_MS = 10, /* as often as credit.c may ask the leader */
+};
 
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
 {
@@ -21,7 +25,7 @@ bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
     return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
 }
 
-void gate_refuse(const struct data_call *call, int status)
+static void refuse(const struct data_call *call, int status)
 {
     if (call->kind == CALL_READ)
         call->read_done(call->arg, status, NULL, 0, 0);
@@ -32,16 +36,203 @@ void gate_refuse(const struct data_call *call, int status)
     buf_unref(call->buf);
 }
 
-/* A truncate needs no credit: the leader checks it before the program hears of it. */
-static bool pay_for_resize(const struct data_call *call)
+static void close_gate(struct file_data *fd)
 {
-    struct resize *r = call->resize;
-    uint64_t size = file_size(call->f);
-    if (r->kind != RESIZE_GROW && r->reserve_end > size)
-        return credit_allow_space(call);
-    r->growth = r->kind == RESIZE_GROW && r->size > size ? r->size - size : 0;
-    return credit_pay_growth(call, r->growth);
+    CHECK(!fd->gate_closed);
+    fd->gate_closed = true;
 }
+
+/* ---- the preconditions of a write or resize ---- */
+
+/* The call that has waited is the first one, unless it has failed meanwhile. */
+static void on_step_ended(void *arg, int status)
+{
+    const struct file_data *fd = arg;
+    if (list_empty(&fd->waiting))
+        return;
+    struct data_call *call = CONTAINER_OF(fd->waiting.next, struct data_call, node);
+    if (call->progress.step)
+        call->progress.status = status;
+}
+
+static void start_resize_for(const struct data_call *call, struct resize *take_resize)
+{
+    take_resize->done_plain = on_step_ended;
+    take_resize->arg = take_resize->fd;
+    resize_start(take_resize, call->deadline_ms);
+}
+
+static bool is_truncate(const struct data_call *call)
+{
+    return call->kind == CALL_RESIZE && call->resize->kind == RESIZE_TRUNCATE;
+}
+
+/* A dead writer may have left bytes beyond the end. A new generation marks its chunks as old (D9).
+ * A truncate that does not grow the file brings one by itself. */
+static int check_generation(const struct data_call *call)
+{
+    const struct client_file *f = call->f;
+    if (is_truncate(call) && call->resize->size <= file_size(f))
+        return 0;
+    return delegs_is_unclean(f->c, f->inode) && !delegs_was_lost(f->c, f->inode) ? GATE_WAIT : 0;
+}
+
+static void renew_generation(const struct data_call *call)
+{
+    struct client_caller writer = {.uid = call->uid, .gid = call->gid};
+    const struct client_caller *who = call->kind == CALL_RESIZE ? &call->resize->who : &writer;
+    struct resize *renewal = resize_new(call->f->data, RESIZE_RENEW, who);
+    renewal->by_handle = !is_truncate(call) || call->resize->by_handle;
+    start_resize_for(call, renewal);
+}
+
+/* A write beyond the end would expose what an old chunk has in the gap. A resize zeroes its gap by
+ * itself. */
+static int check_gap(const struct data_call *call)
+{
+    const struct client_file *f = call->f;
+    if (call->kind != CALL_WRITE || call->append || call->is_writeback)
+        return 0;
+    return !delegs_was_lost(f->c, f->inode) && resize_meets_old_bytes(f, call->offset) ? GATE_WAIT
+                                                                                       : 0;
+}
+
+static void zero_gap(const struct data_call *call)
+{
+    struct resize *gap = resize_new(call->f->data, RESIZE_GAP, &(struct client_caller){0});
+    gap->size = call->offset;
+    start_resize_for(call, gap);
+}
+
+/* The writer does not know that the file has lost its end, and goes on where it was. The lost bytes
+ * would become a hole, which reads as zeros. */
+static bool hides_loss(const struct data_call *call)
+{
+    return call->kind == CALL_WRITE && call->errors_told != call->f->error_count && !call->append &&
+           call->offset > file_size(call->f);
+}
+
+/* After the end of the delegation's session, other mounts may have written newer data (L16). */
+static int check_loss(const struct data_call *call)
+{
+    const struct client_file *f = call->f;
+    if (delegs_was_lost(f->c, f->inode))
+        return -ERR_IO;
+    if (hides_loss(call))
+        return f->error;
+    return 0;
+}
+
+/* The bytes by which the client will raise the size on its own. A truncate has none: the leader
+ * checks it before the program hears of it. */
+static uint64_t growth_by(const struct data_call *call)
+{
+    uint64_t size = file_size(call->f), end = 0;
+    if (call->kind == CALL_WRITE && !call->is_writeback)
+        end = (call->append ? size : call->offset) + call->size;
+    else if (call->kind == CALL_RESIZE && call->resize->kind == RESIZE_GROW)
+        end = call->resize->size;
+    return end > size ? end - size : 0;
+}
+
+static bool reserves_beyond_end(const struct data_call *call)
+{
+    return call->kind == CALL_RESIZE && call->resize->kind != RESIZE_GROW &&
+           call->resize->reserve_end > file_size(call->f);
+}
+
+/* The leader counts on sizes that stand still while the client is prepared (Q1). */
+static int check_pause(const struct data_call *call)
+{
+    if (!participant_is_blocked(&call->f->c->quotas.participant))
+        return 0;
+    return growth_by(call) != 0 || reserves_beyond_end(call) ? GATE_WAIT : 0;
+}
+
+static int check_credit(const struct data_call *call)
+{
+    return reserves_beyond_end(call) ? credit_allow_space(call->f)
+                                     : credit_pay_growth(call->f, growth_by(call));
+}
+
+struct gate_step {
+    int (*check)(const struct data_call *call); /* 0, GATE_WAIT or an error */
+    /* Makes the precondition true, calls on_step_ended and opens the gate. The call continues with
+     * the next step. NULL: the gate retries, also the earlier steps that are not done. A flush may
+     * fail during the wait, and leave the file unclean. */
+    void (*start)(const struct data_call *call);
+    bool prefers_loss; /* if the wait fails after a loss, the call reports that loss */
+};
+
+/* The generation decides which chunks are old, so it comes before the gap. Credit is last, because
+ * its check spends it. */
+static const struct gate_step steps[] = {
+    {.check = check_generation, .start = renew_generation},
+    {.check = check_gap, .start = zero_gap, .prefers_loss = true},
+    {.check = check_loss},
+    {.check = check_pause, .prefers_loss = true},
+    {.check = check_credit, .prefers_loss = true},
+};
+
+/* Closes the gate, with a copy of the call first in line. Returns GATE_WAIT or -ERR_TIMEOUT. */
+static int wait_for(const struct data_call *call, const struct gate_step *step)
+{
+    struct file_data *fd = call->f->data;
+    struct client *c = call->f->c;
+    uint64_t give_up_ms = call->progress.give_up_ms;
+    if (!step->start && give_up_ms != 0 && loop_now_ms() >= give_up_ms)
+        return -ERR_TIMEOUT;
+    struct data_call *copy = xmalloc(sizeof *copy);
+    *copy = *call;
+    copy->progress.step = step;
+    file_hold(copy->f);
+    list_prepend(&fd->waiting, &copy->node);
+    close_gate(fd);
+    if (step->start) {
+        copy->progress.steps_done = (unsigned)(step - steps) + 1;
+        step->start(call); /* may end at once, and run the copy */
+        return GATE_WAIT;
+    }
+    if (give_up_ms == 0)
+        copy->progress.give_up_ms = client_deadline(c);
+    list_append(&c->data->retrying, &fd->retry_node);
+    if (!loop_timer_is_running(&c->data->retry_timer))
+        loop_timer_start_ms(&c->data->retry_timer, RETRY_MS);
+    return GATE_WAIT;
+}
+
+/* Returns 0 if the call runs now, GATE_WAIT if a copy of it waits, or its error. */
+static int pass_steps(const struct data_call *call)
+{
+    const struct gate_progress *progress = &call->progress;
+    if (progress->status != 0) {
+        int loss = progress->step->prefers_loss ? check_loss(call) : 0;
+        return loss != 0 ? loss : progress->status;
+    }
+    for (size_t i = progress->steps_done; i < sizeof steps / sizeof steps[0]; i++) {
+        int status = steps[i].check(call);
+        if (status != 0)
+            return status == GATE_WAIT ? wait_for(call, &steps[i]) : status;
+    }
+    return 0;
+}
+
+void gate_retry_all(struct client *c, uint64_t inode, int status)
+{
+    struct list all;
+    if (c->closing)
+        return;
+    list_take_all(&all, &c->data->retrying);
+    while (!list_empty(&all)) {
+        struct file_data *fd = CONTAINER_OF(all.next, struct file_data, retry_node);
+        list_remove(&fd->retry_node);
+        if (fd->f->inode == inode)
+            on_step_ended(fd, status);
+        gate_open(fd);
+    }
+}
+
+/* ---- the order of calls ---- */
 
 /* L39: the program may have lost a lock while its call waited. */
 static bool must_ask_again(const struct data_call *call)
@@ -54,13 +245,16 @@ static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
     if (must_ask_again(call)) {
-        gate_refuse(call, -ERR_ASK_AGAIN);
+        refuse(call, -ERR_ASK_AGAIN);
         return;
     }
     delegs_ran(call);
     if (call->has_waited) /* for others: its own time begins now */
         call->deadline_ms = client_deadline(call->f->c);
-    if (resize_renews(fd, call))
+    int status = call->kind == CALL_WRITE || call->kind == CALL_RESIZE ? pass_steps(call) : 0;
+    if (status < 0)
+        refuse(call, status);
+    if (status != 0)
         return;
     switch (call->kind) {
     case CALL_READ:
@@ -76,13 +270,8 @@ static void run_call(struct data_call *call)
         flush_start(fd, call->flush, call->deadline_ms, call->done, call->arg);
         return;
     case CALL_RESIZE:
-        if (delegs_was_lost(call->f->c, call->f->inode)) {
-            resize_refuse(call->resize, -ERR_IO);
-            return;
-        }
-        if (!pay_for_resize(call))
-            return;
-        gate_close(fd);
+        call->resize->growth = growth_by(call);
+        close_gate(fd);
         resize_start(call->resize, call->deadline_ms);
         return;
     case CALL_SIZE:
@@ -172,21 +361,6 @@ void gate_run(struct file_data *fd, uint8_t hold)
     file_drop(f);
 }
 
-void gate_close(struct file_data *fd)
-{
-    CHECK(!fd->gate_closed);
-    fd->gate_closed = true;
-}
-
-void gate_put_back(const struct data_call *call)
-{
-    struct data_call *again = xmalloc(sizeof *again);
-    *again = *call;
-    file_hold(again->f);
-    list_prepend(&again->f->data->waiting, &again->node);
-    gate_close(again->f->data);
-}
-
 void gate_open(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
@@ -198,7 +372,7 @@ void gate_open(struct file_data *fd)
 
 void gate_end_call(struct data_call *call, int status)
 {
-    gate_refuse(call, status);
+    refuse(call, status);
     file_drop(call->f);
     free(call);
 }

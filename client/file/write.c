@@ -1,9 +1,7 @@
-/* Writes: where they go, and what must be zeros before them. */
+/* Writes and appends: from the caller to the gate (gate.c), and from there into the buffer. */
 #include <stdlib.h>
 
-#include "client/file/credit.h"
 #include "client/file/data.h"
-#include "client/file/deleg_driver.h"
 
 #include "client/core/clock.h"
 
@@ -72,20 +70,6 @@ void client_append(struct client_handle *h, struct client_append *append, struct
     submit_write(h, &call, done, arg);
 }
 
-/* The end moves over a gap: what a truncate left of an existing chunk there becomes zeros first.
- * True when that takes an operation of its own, which begins now. */
-static bool zero_gap(struct file_data *fd, const struct data_call *call)
-{
-    if (call->append || !resize_meets_old_bytes(fd->f, call->offset))
-        return false;
-    struct resize *resize = resize_new(fd, RESIZE_GAP, &(struct client_caller){0});
-    struct data_call again = *call;
-    resize->size = call->offset;
-    again.gap_zeroed = true;
-    resize_insert(&again, resize);
-    return true;
-}
-
 /* Now it is known where its bytes go. */
 static int place_append(struct data_call *call)
 {
@@ -96,14 +80,6 @@ static int place_append(struct data_call *call)
     a->offset = call->offset;
     a->is_placed = true;
     return 0;
-}
-
-/* The writer does not know that the file has lost its end, and goes on where it was. The lost bytes
- * would become a hole, which reads as zeros. */
-static bool hides_loss(const struct data_call *call)
-{
-    return call->errors_told != call->f->error_count && !call->append &&
-           call->offset > file_size(call->f);
 }
 
 /* The kernel writes a page back as far as it believes the file to go. Another mount may have
@@ -118,30 +94,13 @@ static bool clip_writeback(struct data_call *call)
     return true;
 }
 
-static uint64_t growth_by(const struct data_call *call)
-{
-    uint64_t size = file_size(call->f), end = (call->append ? size : call->offset) + call->size;
-    return end > size && !call->is_writeback ? end - size : 0;
-}
-
 void write_run(struct data_call *call)
 {
     struct client_file *f = call->f;
     struct file_data *fd = file_data_get(f);
     struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid};
-    if (!call->gap_zeroed && !call->is_writeback && !delegs_was_lost(f->c, f->inode) &&
-        zero_gap(fd, call))
-        return;
-    int status = call->gap_zeroed ? fd->gap_status : 0;
-    if (hides_loss(call))
-        status = f->error;
-    if (delegs_was_lost(f->c, f->inode))
-        status = -ERR_IO;
-    if (status == 0 && !credit_pay_growth(call, growth_by(call)))
-        return;
-    if (status == 0 && call->append)
-        status = place_append(call);
+    int status = call->append ? place_append(call) : 0;
     if (status != 0 || (call->is_writeback && !clip_writeback(call))) {
         buf_unref(call->buf);
         call->done(call->arg, status);

@@ -387,19 +387,9 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
 
 /* What credit.c calls below a quota, or in a pause. The fake metaserver has neither. */
 
-void gate_refuse(const struct data_call *call, int status)
+void gate_retry_all(struct client *c, uint64_t inode, int status)
 {
-    UNREACHABLE("call %d, status %d", call->kind, status);
-}
-
-void gate_put_back(const struct data_call *call)
-{
-    UNREACHABLE("call %d", call->kind);
-}
-
-void gate_open(struct file_data *fd)
-{
-    UNREACHABLE("file %p", (void *)fd);
+    (void)c, (void)inode, (void)status;
 }
 
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,

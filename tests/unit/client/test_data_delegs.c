@@ -309,7 +309,44 @@ static void a_vote_waits_for_no_write(void)
     client_release(df.handle);
 }
 
+/* D40: a flush may leave the file unclean while a write waits for credit. */
+static void a_retry_checks_earlier_steps(void)
+{
+    write_one();
+    struct client_file *f = df.handle->file;
+    unsigned setattrs = df.cluster->setattrs;
+    f->attr.quota = ROOT_INODE;
+    df.cluster->credit_bytes = FAR;
+    data_begin();
+    client_write(df.handle, 8192, data_pattern(4096, 2), 0, 4096, data_on_done, NULL);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    delegs_set_unclean(df.client, f->inode, true);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(df.cluster->setattrs, setattrs + 1);
+    client_release(df.handle);
+}
+
+/* The next call may be smaller. */
+static void a_refusal_fails_one_call(void)
+{
+    write_one();
+    struct client_file *f = df.handle->file;
+    f->attr.quota = ROOT_INODE;
+    df.cluster->credit_bytes = FAR;
+    data_begin();
+    client_write(df.handle, 4096, data_pattern(8192, 2), 0, 8192, data_on_done, NULL);
+    data_begin();
+    client_write(df.handle, 4096, data_pattern(100, 3), 0, 100, data_on_done, NULL);
+    gate_retry_all(df.client, f->inode, -ERR_QUOTA);
+    CU_ASSERT(df.pending == 1 && df.status == -ERR_QUOTA);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(file_size(f), 4196);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                               \
+    T(a_retry_checks_earlier_steps)            \
+    T(a_refusal_fails_one_call)                \
     T(a_vote_waits_for_no_write)               \
     T(busy_readers_hold_up_no_empty_answer)    \
     T(the_end_is_told_first)                   \
