@@ -34,6 +34,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/flush.c \
     %D%/file/gate.c \
     %D%/file/growth.c \
+    %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \
     %D%/file/read_ahead.c \
     %D%/file/resize.c \

@@ -6,6 +6,7 @@
 #include "client/core/queue.h"
 #include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/pause_driver.h"
 #include "client/ops/write_behind.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
@@ -103,7 +104,8 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     client_heard_time(c, r.time_ns);
     c->copies = r.copies;
     c->shard_count = r.shard_count;
-    credits_reset(c, r.quota_epoch);
+    credits_reset(c);
+    pause_driver_reset(c, r.quota_epoch);
     s->reclaim_wanted = c->files.count != 0 || s->term_seen != 0;
     loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
     meta_calls_session_up(c);
@@ -205,13 +207,14 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
 static uint64_t pause_ms(struct client *c, bool is_answered)
 {
     const struct client_session *s = &c->session;
-    if (credits_vote(c).phase != c->quotas.participant.heard.phase)
+    bool expects_news = participant_is_in_pause(&c->pause) || credits_expect_recall(c);
+    if (pause_driver_vote(c).phase != c->pause.heard.phase)
         return VOTE_MS;
     if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
         return GIVE_BACK_MS;
-    if (is_answered && (s->leased != 0 || may_reclaim(s) || credits_expect_news(c)))
+    if (is_answered && (s->leased != 0 || may_reclaim(s) || expects_news))
         return 0;
-    return s->leased != 0 || credits_expect_news(c) ? REOPEN_MS : alive_ms(c);
+    return s->leased != 0 || expects_news ? REOPEN_MS : alive_ms(c);
 }
 
 static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -238,7 +241,9 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         hear_leases(c, &r);
         s->level = r.level;
         write_behind_heard(c, r.is_ample != 0);
-        credits_hear(c, &r);
+        if (r.recalls_credit && !s->is_leaving)
+            credits_recalled(c);
+        pause_driver_hear(c, (struct pause_word){r.pause, r.phase}, r.quota_epoch);
         unsynced_heard(c);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
@@ -261,7 +266,7 @@ static void send_alive(struct client *c)
         return;
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
-    struct pause_word vote = credits_vote(c);
+    struct pause_word vote = pause_driver_vote(c);
     struct msg_session_alive alive = {
         .session = s->id,
         .term_seen = s->term_seen,
@@ -337,7 +342,8 @@ void session_lost(struct client *c, uint64_t session)
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
     write_behind_lost(c);
-    credits_reset(c, 0);
+    credits_reset(c);
+    pause_driver_reset(c, 0);
     files_each(c, abandon_file, NULL);
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
     if (s->state == SESSION_NONE && !s->over) {

@@ -390,5 +390,5 @@ bool queue_may_add(const struct client *c)
 {
     return c->behind.next != 0 && c->behind.has_room && !c->behind.is_recalled && !c->closing &&
            client_lease_ms() < c->cache.until_ms && queue_has_room(c) &&
-           !participant_is_blocked(&c->quotas.participant);
+           !participant_is_blocked(&c->pause);
 }

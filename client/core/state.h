@@ -165,7 +165,6 @@ struct client_delegs {
 
 /* ---- file/credit.c ---- */
 struct client_quotas {
-    struct participant participant;
     struct map credits; /* quota -> struct credit */
     struct map placing; /* the inodes whose quota is being asked for */
     struct loop_timer idle;
@@ -211,6 +210,7 @@ struct client {
     struct client_queue queue;
     struct client_write_behind behind;
     struct client_quotas quotas;
+    struct participant pause; /* file/pause_driver.c */
     struct client_ahead ahead;
     bool waits;                /* for each change: -o sync_metadata */
     struct list opens_waiting; /* ops/open.c */

@@ -1,10 +1,9 @@
-/* Credit of quotas, and the client's part in a pause. */
+/* Credit of quotas: the client requests it from the leader, spends it, and returns the rest. */
 #include "client/file/credit.h"
 
 #include <stdlib.h>
 
 #include "client/core/meta_op.h"
-#include "client/core/queue.h"
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
 
@@ -30,31 +29,20 @@ struct credit {
 
 /* ---- what is paid for and not committed ---- */
 
-static uint64_t owed_by(const struct client_file *f)
-{
-    uint64_t bytes = f->growth - f->growth_told;
-    if (f->data)
-        LIST_EACH(node, &f->data->resizes)
-            bytes += CONTAINER_OF(node, struct resize, node)->growth;
-    return bytes;
-}
-
 static uint64_t owed_to(const struct client *c, uint64_t quota)
 {
     uint64_t bytes = 0;
     MAP_EACH(e, &c->files)
         if (((const struct client_file *)e->value)->quota == quota)
-            bytes += owed_by(e->value);
+            bytes += flush_owed_bytes(e->value);
     return bytes;
 }
 
-/* Q2: it passes the gate, where calls may wait for a delegation or for the pause itself. */
-static void commit_growth(struct client_file *f, void *of_all)
+static void commit_if_paid(struct client_file *f, void *arg)
 {
-    struct file_data *fd = f->data;
-    if (f->growth != f->growth_told && (of_all || f->quota != 0) && list_empty(&fd->flushes) &&
-        list_empty(&fd->resizes))
-        flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
+    (void)arg;
+    if (f->quota != 0)
+        flush_growth(f);
 }
 
 /* ---- requests ---- */
@@ -69,7 +57,7 @@ static struct credit *credit_of(struct client *c, uint64_t quota)
     }
     if (!loop_timer_is_running(&c->quotas.idle))
         loop_timer_start_ms(&c->quotas.idle, IDLE_MS);
-    if (!participant_trusts(&c->quotas.participant, credit->epoch))
+    if (!participant_trusts(&c->pause, credit->epoch))
         credit->bytes = credit->files = 0;
     credit->used_ms = loop_now_ms();
     return credit;
@@ -188,16 +176,14 @@ static void on_idle(void *arg)
         loop_timer_start_ms(&c->quotas.idle, IDLE_MS / 5);
 }
 
-/* The client returns what it has not spent, and commits the rest. Then the leader can tell whether
- * the quota is really used up. */
-static void recall(struct client *c)
+void credits_recalled(struct client *c)
 {
     MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         if (credit->is_held && !credit->is_asked)
             ask(c, credit, 0, 0);
     }
-    files_each(c, commit_growth, NULL);
+    files_each(c, commit_if_paid, NULL);
 }
 
 /* ---- paying ---- */
@@ -206,7 +192,7 @@ static void recall(struct client *c)
 static int find_quota(struct client_file *f)
 {
     struct client *c = f->c;
-    const struct participant *p = &c->quotas.participant;
+    const struct participant *p = &c->pause;
     if (f->attr.quota_epoch >= f->quota_epoch) {
         f->quota = f->attr.quota;
         f->quota_epoch = f->attr.quota_epoch;
@@ -240,13 +226,13 @@ int credit_pay_growth(struct client_file *f, uint64_t bytes)
 int credit_allow_space(struct client_file *f)
 {
     int status = find_quota(f);
-    bool may_enter = f->attr.nlink == 0 && f->c->quotas.participant.epoch != 0;
+    bool may_enter = f->attr.nlink == 0 && f->c->pause.epoch != 0;
     return status == 0 && (f->quota != 0 || may_enter) ? -ERR_NOT_SUPPORTED : status;
 }
 
 bool credit_pay_inode(struct client *c, const struct wire_attr *dir)
 {
-    if (!participant_trusts(&c->quotas.participant, dir->quota_epoch)) {
+    if (!participant_trusts(&c->pause, dir->quota_epoch)) {
         place(c, dir->inode);
         return false;
     }
@@ -265,7 +251,7 @@ bool credit_pay_inode(struct client *c, const struct wire_attr *dir)
 bool credit_is_same_quota(const struct client *c, const struct wire_attr *a,
                           const struct wire_attr *b)
 {
-    const struct participant *p = &c->quotas.participant;
+    const struct participant *p = &c->pause;
     return a->inode == b->inode || (a->quota == b->quota && participant_trusts(p, a->quota_epoch) &&
                                     participant_trusts(p, b->quota_epoch));
 }
@@ -281,50 +267,17 @@ void credits_expect_space(struct client *c)
 
 /* ---- the session ---- */
 
-void credits_reset(struct client *c, uint64_t epoch)
+void credits_reset(struct client *c)
 {
     MAP_EACH(e, &c->quotas.credits) {
         struct credit *credit = e->value;
         credit->bytes = credit->files = credit->give_up_ms = 0;
     }
-    participant_hear(&c->quotas.participant, (struct pause_word){0}, epoch);
 }
 
-void credits_hear(struct client *c, const struct msg_session_alive_r *r)
+bool credits_expect_recall(const struct client *c)
 {
-    struct participant *p = &c->quotas.participant;
-    bool was_in_pause = participant_is_in_pause(p);
-    participant_hear(p, (struct pause_word){r->pause, r->phase}, r->quota_epoch);
-    if (r->recalls_credit && !c->session.is_leaving)
-        recall(c);
-    if (participant_is_blocked(p)) {
-        files_each(c, commit_growth, c);
-        queue_hurry(c);
-    } else if (was_in_pause) {
-        write_send_others(c->data); /* the buffer may be large again */
-        gate_retry_all(c, 0, 0);
-    }
-}
-
-static enum backlog backlog_of(const struct client *c)
-{
-    if (!write_buffer_is_small(c->data))
-        return BACKLOG_LARGE;
-    MAP_EACH(e, &c->files)
-        if (owed_by(e->value) != 0)
-            return BACKLOG_SMALL;
-    return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
-}
-
-struct pause_word credits_vote(struct client *c)
-{
-    struct participant *p = &c->quotas.participant;
-    return participant_is_in_pause(p) ? participant_vote(p, backlog_of(c)) : (struct pause_word){0};
-}
-
-bool credits_expect_news(const struct client *c)
-{
-    return participant_is_in_pause(&c->quotas.participant) || c->quotas.credits.count != 0;
+    return c->quotas.credits.count != 0;
 }
 
 void credits_init(struct client *c)

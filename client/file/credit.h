@@ -1,6 +1,6 @@
 /* Quotas in the client (docs/internals/quotas.md). The client acknowledges a larger size or a new
  * inode before the leader knows of it, so it pays for them first, from credit. This module gets and
- * returns credit, and drives client/pure/participant.h. On the client's loop. */
+ * returns credit. On the client's loop. */
 #ifndef CAIRN_CLIENT_FILE_CREDIT_H
 #define CAIRN_CLIENT_FILE_CREDIT_H
 
@@ -30,12 +30,12 @@ void credits_expect_space(struct client *c);
 
 /* ---- the session ---- */
 
-/* A session has begun in this epoch; or with 0, it is lost. All credit is gone. */
-void credits_reset(struct client *c, uint64_t epoch);
-void credits_hear(struct client *c, const struct msg_session_alive_r *r);
-/* What the next keep-alive says about a pause. */
-struct pause_word credits_vote(struct client *c);
-/* True if a keep-alive should always wait at the leader: for a recall, or for the next phase. */
-bool credits_expect_news(const struct client *c);
+/* A session has begun or is lost. All credit is gone. */
+void credits_reset(struct client *c);
+/* The client returns what it has not spent, and commits the rest. Then the leader can tell whether
+ * the quota is really used up. */
+void credits_recalled(struct client *c);
+/* True if a keep-alive should always wait at the leader, to bring a recall. */
+bool credits_expect_recall(const struct client *c);
 
 #endif

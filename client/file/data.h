@@ -254,6 +254,10 @@ uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms);
  * flush waits for it (B14). */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg);
+/* The bytes by which the client has let the file grow, and that are not committed. */
+uint64_t flush_owed_bytes(const struct client_file *f);
+/* Starts their commit, unless a flush or resize is under way. */
+void flush_growth(struct client_file *f);
 
 /* ---- gate.c ---- */
 

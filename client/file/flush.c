@@ -511,3 +511,22 @@ void flush_abandon(struct file_data *fd, int status)
             flush_free(flush);
     }
 }
+
+/* ---- growth that the leader does not know ---- */
+
+uint64_t flush_owed_bytes(const struct client_file *f)
+{
+    uint64_t bytes = f->growth - f->growth_told;
+    if (f->data)
+        LIST_EACH(node, &f->data->resizes)
+            bytes += CONTAINER_OF(node, struct resize, node)->growth;
+    return bytes;
+}
+
+/* Bypasses the gate: a call there may wait for the pause that waits for this commit (Q2). */
+void flush_growth(struct client_file *f)
+{
+    struct file_data *fd = f->data;
+    if (f->growth != f->growth_told && list_empty(&fd->flushes) && list_empty(&fd->resizes))
+        flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
+}

@@ -144,7 +144,7 @@ static bool reserves_beyond_end(const struct data_call *call)
 /* The leader counts on sizes that stand still while the client is prepared (Q1). */
 static int check_pause(const struct data_call *call)
 {
-    if (!participant_is_blocked(&call->f->c->quotas.participant))
+    if (!participant_is_blocked(&call->f->c->pause))
         return 0;
     return growth_by(call) != 0 || reserves_beyond_end(call) ? GATE_WAIT : 0;
 }

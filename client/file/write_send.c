@@ -44,8 +44,7 @@ struct room_waiter {
 
 static bool is_full(const struct client_data *data)
 {
-    if (participant_is_in_pause(&data->c->quotas.participant) &&
-        data->buffered_bytes > PAUSE_BUFFERED_MAX)
+    if (participant_is_in_pause(&data->c->pause) && data->buffered_bytes > PAUSE_BUFFERED_MAX)
         return true;
     return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
 }

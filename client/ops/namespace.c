@@ -223,7 +223,7 @@ void client_link(struct client *c, const struct client_caller *who, uint64_t ino
                                                              .parent = parent,
                                                              .name = name});
     struct client_file *f = file_find(c, inode);
-    if (f && f->attr.nlink == 0 && c->quotas.participant.epoch != 0)
+    if (f && f->attr.nlink == 0 && c->pause.epoch != 0)
         file_data_flush(f, FLUSH_CLOSE, client_deadline(c), send_link, op);
     else
         send_link(op, 0);

@@ -385,18 +385,21 @@ bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from,
     return true;
 }
 
-/* What credit.c calls below a quota, or in a pause. The fake metaserver has neither. */
+/* What the client calls below a quota, or in a pause. The fake metaserver has neither. */
 
 void gate_retry_all(struct client *c, uint64_t inode, int status)
 {
     (void)c, (void)inode, (void)status;
 }
 
-void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
-                 client_done_fn *done, void *arg)
+uint64_t flush_owed_bytes(const struct client_file *f)
 {
-    (void)deadline_ms, (void)done, (void)arg;
-    UNREACHABLE("file %p, flush %d", (void *)fd, kind);
+    UNREACHABLE("file %p", (const void *)f);
+}
+
+void flush_growth(struct client_file *f)
+{
+    UNREACHABLE("file %p", (void *)f);
 }
 
 void write_send_others(struct client_data *data)

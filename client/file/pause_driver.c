@@ -1,0 +1,47 @@
+/* The driver of a pause: sends the leader what the client has acknowledged, and then votes. */
+#include "client/file/pause_driver.h"
+
+#include "client/core/queue.h"
+#include "client/file/data.h"
+
+#include "common/base/banned.h"
+
+void pause_driver_reset(struct client *c, uint64_t epoch)
+{
+    participant_hear(&c->pause, (struct pause_word){0}, epoch);
+}
+
+static void commit_growth(struct client_file *f, void *arg)
+{
+    (void)arg;
+    flush_growth(f);
+}
+
+void pause_driver_hear(struct client *c, struct pause_word word, uint64_t epoch)
+{
+    bool was_in_pause = participant_is_in_pause(&c->pause);
+    participant_hear(&c->pause, word, epoch);
+    if (participant_is_blocked(&c->pause)) {
+        files_each(c, commit_growth, NULL);
+        queue_hurry(c);
+    } else if (was_in_pause) {
+        write_send_others(c->data); /* the buffer may be large again */
+        gate_retry_all(c, 0, 0);
+    }
+}
+
+static enum backlog backlog_of(const struct client *c)
+{
+    if (!write_buffer_is_small(c->data))
+        return BACKLOG_LARGE;
+    MAP_EACH(e, &c->files)
+        if (flush_owed_bytes(e->value) != 0)
+            return BACKLOG_SMALL;
+    return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
+}
+
+struct pause_word pause_driver_vote(struct client *c)
+{
+    struct participant *p = &c->pause;
+    return participant_is_in_pause(p) ? participant_vote(p, backlog_of(c)) : (struct pause_word){0};
+}
