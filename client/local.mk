@@ -27,6 +27,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/atime.c \
     %D%/file/attr.c %D%/file/attr.h \
     %D%/file/chunk_map.c %D%/file/chunk_map.h \
+    %D%/file/commit.c \
     %D%/file/credit.c %D%/file/credit.h \
     %D%/file/data.c %D%/file/data.h \
     %D%/file/deleg_driver.c %D%/file/deleg_driver.h \

@@ -2,10 +2,8 @@
 #include "client/file/chunk_map.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "client/core/meta_op.h"
-#include "client/core/queue.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -93,6 +91,13 @@ void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation)
 {
     CHECK(index < INDEX_END);
     map_put(&f->chunks, index, slot_pack(generation, 0, SLOT_MADE));
+}
+
+void file_chunk_committed(struct client_file *f, uint32_t index, uint32_t generation)
+{
+    const void *slot = map_get(&f->chunks, index);
+    if (slot && slot_generation(slot) == generation)
+        map_put(&f->chunks, index, slot_pack(generation, slot_length(slot), 0));
 }
 
 void file_chunk_unmade(struct client_file *f, uint32_t index)
@@ -344,92 +349,4 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
     encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = f->inode});
     op->call.deadline_ms = deadline_ms;
     meta_op_start(op, META_READ, MSG_meta_getattr);
-}
-
-/* ---- commit ---- */
-
-/* The slots of the commit stand in op->name, as client_slot each. */
-static void slots_are_known(struct client_file *f, struct slice slots)
-{
-    struct client_slot slot;
-    for (size_t at = 0; at < slots.size; at += sizeof slot) {
-        memcpy(&slot, slots.data + at, sizeof slot);
-        uint32_t generation;
-        if (f->chunks_loaded && file_chunk(f, slot.index, &generation) &&
-            generation == slot.generation)
-            map_put(&f->chunks, slot.index,
-                    slot_pack(generation, file_chunk_length(f, slot.index, generation), 0));
-    }
-}
-
-/* The commit was part of a batch, whose reply has no attributes, so the known ones apply. A reply
- * that was read earlier may still arrive; it is older than this log entry. */
-static void on_queued(void *arg, int status, uint64_t index)
-{
-    struct meta_op *op = arg;
-    struct client *c = op->c;
-    struct client_file *f = op->file;
-    if (status == 0) {
-        struct wire_attr attr = f->attr;
-        bool is_known = client_known_attr(c, f->inode) != NULL;
-        slots_are_known(f, op->name);
-        file_overlay(c, &attr);
-        attr.version = index;
-        attr.data_version = 0;
-        file_absorb(c, &attr, is_known ? c->cache.moment : 0);
-    }
-    op->fn.done(op->arg, status);
-    meta_op_free(op);
-}
-
-static void finish_commit(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    struct client_file *f = op->file;
-    struct msg_meta_entry_r entry;
-    status = meta_entry(reply, status, &entry);
-    if (status == 0) {
-        slots_are_known(f, op->name);
-        file_absorb(op->c, &entry.attr, op->leased_at);
-    }
-    op->fn.done(op->arg, status);
-}
-
-void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
-                 const struct client_slot *slots, unsigned count, uint64_t deadline_ms,
-                 client_done_fn *done, void *arg)
-{
-    /* Those that are named from the front, the others from the back. */
-    struct rec_chunk_slot *records = calloc(count + 1, sizeof *records);
-    unsigned named = 0, touched = count;
-    CHECK(records);
-    for (unsigned i = 0; i < count; i++)
-        records[slots[i].is_touched ? --touched : named++] =
-            (struct rec_chunk_slot){.index = slots[i].index,
-                                    .generation = slots[i].generation,
-                                    .blocks = slots[i].blocks,
-                                    .length = slots[i].length};
-    struct meta_op *op = meta_op_new_named(
-        f->c, finish_commit, arg, slice_of(slots, count * sizeof *slots), slice_of(NULL, 0));
-    op->fn.done = done;
-    op->file = file_hold(f);
-    op->inode = f->inode;
-    encode_meta_commit(&op->call.body,
-                       &(struct msg_meta_commit){
-                           .caller = {.uid = f->writer_uid, .gid = f->writer_gid},
-                           .inode = f->inode,
-                           .size_min = size_min,
-                           .mtime_ns = mtime_ns,
-                           .added = {.count = named, .items = records},
-                           .touched = {.count = count - named, .items = records + named},
-                           .generation = f->dirty ? f->dirty_generation : f->chunks_generation,
-                       });
-    free(records);
-    op->call.deadline_ms = deadline_ms;
-    if (f->place) {
-        struct wire_attr shown = f->attr;
-        file_overlay(f->c, &shown);
-        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body, on_queued, op);
-    } else {
-        meta_op_start(op, META_CHANGE, MSG_meta_commit);
-    }
 }

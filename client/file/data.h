@@ -171,8 +171,8 @@ enum slots_wanted {
     SLOTS_TOUCHED = 2,
     SLOTS_EARLIER = 4, /* no new chunk behind the committed size: it may not be stable (D36) */
 };
-/* The caller frees them. */
-struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count);
+/* The caller frees `items`. */
+struct commit_slots flush_slots(struct file_data *fd, unsigned wanted);
 
 /* ---- growth.c ---- */
 

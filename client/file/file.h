@@ -39,6 +39,8 @@ bool file_chunk_was_cut(const struct client_file *f, uint32_t index);
 /* The data path made the chunk: reads find it from now on. Its generation is attr.chunk_generation.
  */
 void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation);
+/* The leader knows the chunk now. */
+void file_chunk_committed(struct client_file *f, uint32_t index, uint32_t generation);
 /* A chunk that was made here is none of the file's: its generation is too old. No effect on one
  * that the metadata knows. */
 void file_chunk_unmade(struct client_file *f, uint32_t index);
@@ -73,20 +75,21 @@ void file_cleaned(struct client_file *f);
 /* Tells the mount to invalidate the file's cached pages. */
 void file_discard_pages(struct client_file *f);
 
-/* ---- chunk_map.c: requests to the leader ---- */
-struct client_slot {
-    uint32_t index, generation;
-    uint32_t blocks; /* that have data */
-    uint32_t length; /* file_chunk_length */
-    bool is_touched; /* nothing else is told of it */
+/* ---- commit.c ---- */
+struct commit_slots {
+    struct rec_chunk_slot *items; /* never NULL */
+    unsigned count;
+    unsigned added_count; /* the first ones are new; the others only update blocks and length */
 };
 /* Sends meta_commit in the name of the file's last writer. It raises the size to size_min (0 =
  * unchanged), sets mtime_ns (INT64_MIN = the leader's time), and lists the chunks created or
  * written. Call it after all replicas have acknowledged the data. `slots` are borrowed for the
  * call. Keeps a reference to the file until `done`. */
 void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
-                 const struct client_slot *slots, unsigned count, uint64_t deadline_ms,
-                 client_done_fn *done, void *arg);
+                 const struct commit_slots *slots, uint64_t deadline_ms, client_done_fn *done,
+                 void *arg);
+
+/* ---- chunk_map.c ---- */
 /* Fetches attributes and the whole chunk map again: for a file that was not opened (truncate by
  * path), or when a chunkserver says that a chunk is gone: it may have moved to another table. Slots
  * made here and not committed stay. Then chunks_loaded. */

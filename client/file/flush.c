@@ -41,11 +41,9 @@ struct flush {
     int64_t mtime_ns;
     struct list syncs;
     unsigned sync_count;
-    size_t cursor; /* over fd->chunks, in slots of `todo` */
     uint32_t *todo;
     unsigned todo_count, todo_next;
-    struct client_slot *slots;
-    unsigned slot_count;
+    struct commit_slots slots;
     client_done_fn *done;
     void *arg;
 };
@@ -63,7 +61,7 @@ static void flush_free(struct flush *flush)
     struct client_file *f = flush->f;
     loop_timer_stop(&flush->timer);
     free(flush->todo);
-    free(flush->slots);
+    free(flush->slots.items);
     free(flush);
     file_drop(f);
 }
@@ -77,23 +75,34 @@ static void flush_end(struct flush *flush, int status)
 
 /* ---- commit ---- */
 
-struct client_slot *flush_slots(struct file_data *fd, unsigned wanted, unsigned *ret_count)
+static void add_slot(const struct client_file *f, struct chunk_state *state, unsigned wanted,
+                     struct commit_slots *slots)
 {
-    unsigned count = 0;
-    struct client_slot *slots = xcalloc(fd->chunks.count + 1, sizeof *slots);
+    if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
+        return;
+    slots->items[slots->count++] = (struct rec_chunk_slot){
+        .index = state->index,
+        .generation = state->generation,
+        .blocks = state->blocks,
+        .length = file_chunk_length(f, state->index, state->generation),
+    };
+    state->blocks_new = false; /* so no chunk is in both parts */
+}
+
+struct commit_slots flush_slots(struct file_data *fd, unsigned wanted)
+{
+    struct commit_slots slots = {.items = xcalloc(fd->chunks.count + 1, sizeof *slots.items)};
     MAP_EACH(e, &fd->chunks) {
         struct chunk_state *state = e->value;
-        if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
-            continue;
-        bool is_named = state->made && (wanted & SLOTS_MADE);
-        if (!is_named && !(state->blocks_new && (wanted & SLOTS_TOUCHED)))
-            continue;
-        uint32_t length = file_chunk_length(fd->f, state->index, state->generation);
-        slots[count++] =
-            (struct client_slot){state->index, state->generation, state->blocks, length, !is_named};
-        state->blocks_new = false;
+        if (state->made && (wanted & SLOTS_MADE))
+            add_slot(fd->f, state, wanted, &slots);
     }
-    *ret_count = count;
+    slots.added_count = slots.count;
+    MAP_EACH(e, &fd->chunks) {
+        struct chunk_state *state = e->value;
+        if (state->blocks_new && (wanted & SLOTS_TOUCHED))
+            add_slot(fd->f, state, wanted, &slots);
+    }
     return slots;
 }
 
@@ -181,16 +190,17 @@ static void on_committed(void *arg, int status)
     }
     if (status == -ERR_STALE_HANDLE)
         file_data_forget_made(flush->f);
-    for (unsigned i = 0; i < flush->slot_count; i++) {
+    for (unsigned i = 0; i < flush->slots.count; i++) {
+        const struct rec_chunk_slot *slot = &flush->slots.items[i];
         /* After any other error the next commit tells of the chunk again: what is written to it
          * from now on must not be lost with what was (P1). */
-        struct chunk_state *state = chunk_state_get(fd, flush->slots[i].index);
-        if (status == 0 && state->generation == flush->slots[i].generation)
+        struct chunk_state *state = chunk_state_get(fd, slot->index);
+        if (status == 0 && state->generation == slot->generation)
             state->made = false;
         else if (status != 0 && status != -ERR_STALE_HANDLE)
             state->blocks_new = true;
         /* The leader takes no length beyond the size. */
-        if ((uint64_t)state->index * CHUNK_SIZE + flush->slots[i].length > flush->f->attr.size)
+        if ((uint64_t)state->index * CHUNK_SIZE + slot->length > flush->f->attr.size)
             state->blocks_new = true;
     }
     if (!is_put_off(status))
@@ -246,14 +256,14 @@ static void commit(struct flush *flush)
     unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
     if (fd->write_count != flush->write_count)
         wanted |= SLOTS_EARLIER;
-    flush->slots = flush_slots(fd, wanted, &flush->slot_count);
-    if (!has_news && flush->slot_count == 0) {
+    flush->slots = flush_slots(fd, wanted);
+    if (!has_news && flush->slots.count == 0) {
         finish(flush);
         return;
     }
     if (flush->f->place)
         fd->queued_count = flush->write_count;
-    file_commit(flush->f, flush->size, flush->mtime_ns, flush->slots, flush->slot_count,
+    file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots,
                 flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms, on_committed, flush);
 }
 

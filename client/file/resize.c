@@ -155,12 +155,10 @@ static void tell_leader(struct resize *r)
         r->at_leader = true;
         f->writer_uid = r->who.uid;
         f->writer_gid = r->who.gid;
-        unsigned count;
-        struct client_slot *slots =
-            flush_slots(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u), &count);
-        file_commit(f, r->size, client_time_ns(f->c), slots, count, r->deadline_ms, on_committed,
-                    r);
-        free(slots);
+        struct commit_slots slots =
+            flush_slots(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u));
+        file_commit(f, r->size, client_time_ns(f->c), &slots, r->deadline_ms, on_committed, r);
+        free(slots.items);
     } else {
         finish(r, 0, NULL);
     }

@@ -117,7 +117,8 @@ void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadl
     struct flushing *flushing = calloc(1, sizeof *flushing);
     CHECK(flushing);
     *flushing = (struct flushing){file_hold(f), f->dirty_end, done, arg};
-    file_commit(f, f->dirty_end, f->dirty_mtime_ns, NULL, 0, deadline_ms, on_commit, flushing);
+    struct commit_slots none = {.items = &(struct rec_chunk_slot){0}};
+    file_commit(f, f->dirty_end, f->dirty_mtime_ns, &none, deadline_ms, on_commit, flushing);
 }
 
 void file_data_truncate(struct client_file *f, const struct client_caller *who, uint64_t size,

@@ -1,0 +1,83 @@
+/* The commit: the request that gives the leader a file's new size, time and chunks. flush.c and
+ * resize.c decide when. It goes out alone, or at the file's place in the write-behind queue. */
+#include <string.h>
+
+#include "client/core/clock.h"
+#include "client/core/meta_op.h"
+#include "client/core/queue.h"
+#include "client/file/file.h"
+
+#include "common/base/banned.h"
+
+/* `slots` is the copy of the commit's records in op->name. It may be unaligned. */
+static void slots_are_known(struct client_file *f, struct slice slots)
+{
+    struct rec_chunk_slot slot;
+    for (size_t at = 0; at < slots.size; at += sizeof slot) {
+        memcpy(&slot, slots.data + at, sizeof slot);
+        file_chunk_committed(f, slot.index, slot.generation);
+    }
+}
+
+/* The commit was part of a batch, whose reply has no attributes, so the known ones apply. A reply
+ * that was read earlier may still arrive; it is older than this log entry. */
+static void on_queued(void *arg, int status, uint64_t index)
+{
+    struct meta_op *op = arg;
+    struct client *c = op->c;
+    struct client_file *f = op->file;
+    if (status == 0) {
+        struct wire_attr attr = f->attr;
+        bool is_known = client_known_attr(c, f->inode) != NULL;
+        slots_are_known(f, op->name);
+        file_overlay(c, &attr);
+        attr.version = index;
+        attr.data_version = 0;
+        file_absorb(c, &attr, is_known ? c->cache.moment : 0);
+    }
+    op->fn.done(op->arg, status);
+    meta_op_free(op);
+}
+
+static void finish_commit(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client_file *f = op->file;
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    if (status == 0) {
+        slots_are_known(f, op->name);
+        file_absorb(op->c, &entry.attr, op->leased_at);
+    }
+    op->fn.done(op->arg, status);
+}
+
+void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
+                 const struct commit_slots *slots, uint64_t deadline_ms, client_done_fn *done,
+                 void *arg)
+{
+    const struct rec_chunk_slot *records = slots->items;
+    unsigned count = slots->count, added = slots->added_count;
+    struct meta_op *op = meta_op_new_named(
+        f->c, finish_commit, arg, slice_of(records, count * sizeof *records), slice_of(NULL, 0));
+    op->fn.done = done;
+    op->file = file_hold(f);
+    op->inode = f->inode;
+    encode_meta_commit(&op->call.body,
+                       &(struct msg_meta_commit){
+                           .caller = {.uid = f->writer_uid, .gid = f->writer_gid},
+                           .inode = f->inode,
+                           .size_min = size_min,
+                           .mtime_ns = mtime_ns,
+                           .added = {.count = added, .items = records},
+                           .touched = {.count = count - added, .items = records + added},
+                           .generation = f->dirty ? f->dirty_generation : f->chunks_generation,
+                       });
+    op->call.deadline_ms = deadline_ms;
+    if (f->place) {
+        struct wire_attr shown = f->attr;
+        file_overlay(f->c, &shown);
+        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body, on_queued, op);
+    } else {
+        meta_op_start(op, META_CHANGE, MSG_meta_commit);
+    }
+}
