@@ -131,8 +131,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->copies = 1;
     prng_init(&c->prng, random_u64());
     attr_cache_init(&c->cache, ATTR_CACHE_ENTRIES, prng_next(&c->prng));
-    map_init(&c->files, prng_next(&c->prng));
-    map_init(&c->untold, prng_next(&c->prng));
+    client_inodes_init(c);
     meta_calls_init(c);
     list_init(&c->opens_waiting);
     list_init(&c->changes);
@@ -251,15 +250,14 @@ static void destroy(struct client *c)
     table_release(c);
     files_each(c, release_file, NULL);
     client_data_destroy(c);
-    CHECK(c->files.count == 0);
+    CHECK(c->inodes.file_count == 0);
     rpc_leader_destroy(c->leader);
     tls_destroy(c->identity.tls);
     read_times_release(c);
     delegs_release(c);
     credits_release(c);
     attr_cache_release(&c->cache);
-    map_release(&c->files);
-    map_release(&c->untold);
+    client_inodes_release(c);
     free(c->cluster_text);
     free(c->name);
     free(c->source);
@@ -304,11 +302,9 @@ static bool may_close_session(struct client *c)
 static void say_goodbye(struct client_end *closing)
 {
     struct client *c = closing->c;
-    size_t cursor = 0;
-    const struct map_entry *untold = map_next(&c->untold, &cursor);
     closing->said_goodbye = true;
-    if (closing->status == 0 && untold)
-        closing->status = (int)(intptr_t)untold->value;
+    if (closing->status == 0)
+        closing->status = client_inodes_any_error(c);
     if (closing->status == 0 && c->queue.losses != c->queue.losses_told)
         closing->status = -ERR_IO;
     bool closes = may_close_session(c);

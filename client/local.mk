@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
     %D%/chunk/chunk_peer.c \
     %D%/core/clock.c %D%/core/clock.h \
+    %D%/core/inode.c %D%/core/inode.h \
     %D%/core/load.c %D%/core/load.h \
     %D%/core/meta_call.c %D%/core/meta_call.h \
     %D%/core/meta_op.c %D%/core/meta_op.h \
@@ -26,7 +27,6 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/core/upcalls.h \
     %D%/file/atime.c \
     %D%/file/attr.c %D%/file/attr.h \
-    %D%/file/chunk_map.c %D%/file/chunk_map.h \
     %D%/file/commit.c \
     %D%/file/credit.c %D%/file/credit.h \
     %D%/file/data.c %D%/file/data.h \
@@ -35,6 +35,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/flush.c \
     %D%/file/gate.c \
     %D%/file/growth.c \
+    %D%/file/map_load.c %D%/file/map_load.h \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \
     %D%/file/read_ahead.c \
@@ -58,6 +59,8 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
     %D%/pure/busiest.c %D%/pure/busiest.h \
     %D%/pure/byte_set.c %D%/pure/byte_set.h \
+    %D%/pure/chunk_map.c %D%/pure/chunk_map.h \
+    %D%/pure/chunk_state.c %D%/pure/chunk_state.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
     %D%/pure/op.c %D%/pure/op.h \
     %D%/pure/participant.c %D%/pure/participant.h

@@ -106,7 +106,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     c->shard_count = r.shard_count;
     credits_reset(c);
     pause_driver_reset(c, r.quota_epoch);
-    s->reclaim_wanted = c->files.count != 0 || s->term_seen != 0;
+    s->reclaim_wanted = c->inodes.file_count != 0 || s->term_seen != 0;
     loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
     meta_calls_session_up(c);
     client_progress(c);
@@ -145,10 +145,9 @@ void session_stop(struct client *c)
  * would let it drop an orphan that is in use. */
 static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
 {
-    struct rec_inode_ref *set = xcalloc(c->files.count + 1, sizeof *set);
+    struct rec_inode_ref *set = xcalloc(c->inodes.file_count + 1, sizeof *set);
     uint32_t count = 0;
-    MAP_EACH(e, &c->files) {
-        const struct client_file *f = e->value;
+    LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node) {
         if (count == SET_MAX)
             break;
         set[count] = (struct rec_inode_ref){.inode = f->inode, .writers = file_may_write(f)};

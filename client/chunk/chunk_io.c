@@ -9,6 +9,7 @@
 #include "common/ring/shard_table.h"
 
 #include "client/core/clock.h"
+#include "client/core/inode.h"
 #include "client/core/table.h"
 #include "client/core/upcalls.h"
 
@@ -302,7 +303,7 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
     const struct client_file *f = file_find(io->c, io->id.inode);
     /* Read again for each try: more may have been acknowledged, and lost, since the last one. */
-    io->known_length = f ? file_chunk_length(f, io->id.index, io->id.generation) : 0;
+    io->known_length = f ? chunk_map_length(file_map(f), io->id.index, io->id.generation) : 0;
     encode(io, shard, &body, &options);
     options.body = bytes_slice(&body);
     if (io->tries++ > 0)

@@ -68,7 +68,7 @@ struct chunk_io {
     uint64_t table_version; /* that the present try is made with */
     uint64_t forgot_epoch;  /* of the chain in that table */
     uint32_t target;        /* asked now */
-    uint32_t known_length;  /* file_chunk_length when it was */
+    uint32_t known_length;  /* chunk_map_length when it was */
     struct table_wait *wait;
     int last_status;
     unsigned tries;

@@ -1,6 +1,8 @@
 /* Small functions on struct client that every room needs. */
 #include "client/core/state.h"
 
+#include "client/core/inode.h"
+
 #include "common/base/banned.h"
 
 bool client_is_squashed(const struct client *c)
@@ -30,7 +32,7 @@ void client_tell_route(const struct client *c, enum rpc_route_event event, const
 
 bool session_may_open(const struct client *c, uint64_t inode)
 {
-    return c->files.count < c->session.files_max || (inode != 0 && map_get(&c->files, inode));
+    return c->inodes.file_count < c->session.files_max || (inode != 0 && file_find(c, inode));
 }
 
 void session_hurry(struct client *c)
@@ -51,7 +53,8 @@ bool inode_is_private(const struct client *c, uint64_t inode)
     return number >= c->behind.from && number < c->behind.next;
 }
 
-struct client_file *file_find(struct client *c, uint64_t inode)
+struct client_file *file_find(const struct client *c, uint64_t inode)
 {
-    return map_get(&c->files, inode);
+    const struct client_inode *found = client_inode_find(c, inode);
+    return found ? found->file : NULL;
 }

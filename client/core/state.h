@@ -78,6 +78,14 @@ struct client_session {
     struct loop_timer timer; /* keep-alive, and the next try to open */
 };
 
+/* ---- core/inode.c ---- */
+struct client_inodes {
+    struct map table;  /* number -> struct client_inode */
+    struct list files; /* struct client_file; far fewer than inodes, and visited often */
+    struct list aging; /* struct inode_writes, the oldest first */
+    size_t file_count, deleg_count, aging_count, error_count; /* of inodes with such a part */
+};
+
 /* ---- core/load.c ---- */
 struct client_load {
     struct wire_load sum; /* of this session */
@@ -157,8 +165,7 @@ struct client_reads {
 
 /* ---- file/deleg_driver.c ---- */
 struct client_delegs {
-    struct map files; /* inode -> struct file_deleg */
-    struct list used; /* most recently used first */
+    struct list used; /* all struct file_deleg, most recently used first */
     struct list queued;
     struct loop_timer silence;
 };
@@ -222,8 +229,7 @@ struct client {
     int64_t clock_ns;          /* the leader's clock less our monotonic one */
     int64_t newest_ns;         /* no time that is given out is before it */
     struct attr_cache cache;
-    struct map files;  /* inode -> struct client_file */
-    struct map untold; /* inode -> the error of a file that no sync has reported */
+    struct client_inodes inodes;
     struct client_counters counters;
     struct chunk_peers *peers; /* chunk/: connections to chunkservers */
     struct client_data *data;  /* file/: buffers and their limits */
@@ -242,6 +248,8 @@ struct client_file {
     uint32_t magic;
     struct client *c;
     uint64_t inode;
+    struct client_inode *owner; /* has the chunk map, and all that outlives a close */
+    struct list node;           /* in inodes.files */
     unsigned references;
     struct list handles;
 
@@ -249,19 +257,8 @@ struct client_file {
     struct wire_attr attr;   /* the newest attributes from the leader */
     bool is_opened;          /* by a reply of the leader */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
-    uint64_t chunks_version; /* attr.data_version when the map was loaded */
-    bool chunks_loaded;      /* `chunks` is the whole map */
-    /* Another client may have written chunks shortly before the map was loaded. */
-    bool chunks_unsynced;
-    bool chunks_doubtful;  /* it is unknown whether the file was truncated */
-    uint8_t chunks_copies; /* whose table the chunks of the map are in: attr may know of a later
-                              change, and a map and its table belong together */
-    uint32_t chunks_generation; /* attr.chunk_generation when the map was loaded */
-    uint32_t dirty_generation;  /* of the map that the oldest uncommitted write was made with: what
-                                   commits say */
-    /* Index -> generation and length (file/chunk_map.c): the committed slots, and those that the
-     * data path has created and not committed yet. */
-    struct map chunks;
+    /* What commits say: the map's generation at the oldest uncommitted write. */
+    uint32_t dirty_generation;
     int error;            /* the last write-back error, sticky (D11, D28) */
     uint64_t error_count; /* raised with each error: a handle that saw fewer has one to report */
 
@@ -310,8 +307,8 @@ bool session_may_open(const struct client *c, uint64_t inode);
 void session_hurry(struct client *c);
 /* The next keep-alive carries the complete set of open files. */
 void session_want_reclaim(struct client *c);
-struct client_file *file_find(struct client *c,
-                              uint64_t inode); /* NULL when there is none; no reference */
+/* NULL if the file is not in use. Gives no reference. */
+struct client_file *file_find(const struct client *c, uint64_t inode);
 /* True for a private inode, which write-behind may change. */
 bool inode_is_private(const struct client *c, uint64_t inode);
 

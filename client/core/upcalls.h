@@ -26,9 +26,6 @@ void file_drop(struct client_file *f);
 /* Records the loss of acknowledged data or changes of the file. Every handle reports it until its
  * next sync. If none of them syncs, the file's next sync reports it. */
 void file_lost(struct client *c, uint64_t inode, int status);
-/* How long each copy of that chunk must be: the end of the last acknowledged write, committed or of
- * this client. 0 for a chunk that the map does not have. */
-uint32_t file_chunk_length(const struct client_file *f, uint32_t index, uint32_t generation);
 /* The leader recalls the delegation of this file. */
 void delegs_recalled(struct client *c, uint64_t inode);
 

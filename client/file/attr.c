@@ -21,12 +21,12 @@ static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *rep
     status = meta_entry(reply, status, &entry);
     if (status != 0) {
         if (op->file && (op->flags & SETATTR_SIZE) != 0)
-            op->file->chunks_doubtful = true;
+            file_map(op->file)->is_doubtful = true;
         op->fn.attr(op->arg, status, NULL);
         return;
     }
     if (op->file && (op->flags & SETATTR_SIZE) != 0)
-        file_chunks_cut(op->file, entry.attr.size);
+        chunk_map_cut(file_map(op->file), entry.attr.size);
     meta_answer_attr(op, &entry.attr);
 }
 

@@ -15,7 +15,7 @@ static void slots_are_known(struct client_file *f, struct slice slots)
     struct rec_chunk_slot slot;
     for (size_t at = 0; at < slots.size; at += sizeof slot) {
         memcpy(&slot, slots.data + at, sizeof slot);
-        file_chunk_committed(f, slot.index, slot.generation);
+        chunk_map_commit(file_map(f), slot.index, slot.generation);
     }
 }
 
@@ -70,7 +70,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                            .mtime_ns = mtime_ns,
                            .added = {.count = added, .items = records},
                            .touched = {.count = count - added, .items = records + added},
-                           .generation = f->dirty ? f->dirty_generation : f->chunks_generation,
+                           .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
                        });
     op->call.deadline_ms = deadline_ms;
     if (f->place) {

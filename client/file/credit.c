@@ -32,9 +32,9 @@ struct credit {
 static uint64_t owed_to(const struct client *c, uint64_t quota)
 {
     uint64_t bytes = 0;
-    MAP_EACH(e, &c->files)
-        if (((const struct client_file *)e->value)->quota == quota)
-            bytes += flush_owed_bytes(e->value);
+    LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node)
+        if (f->quota == quota)
+            bytes += flush_owed_bytes(f);
     return bytes;
 }
 

@@ -35,9 +35,7 @@ void client_data_create(struct client *c)
     list_init(&data->fetched);
     list_init(&data->retrying);
     loop_timer_init(&data->retry_timer, c->loop, on_retry_time, c);
-    list_init(&data->unsynced_order);
     data->unsynced_ms = CLIENT_UNSYNCED_MS;
-    map_init(&data->unsynced, prng_next(&c->prng));
     chunk_peers_create(c);
     data->zeros = buf_create(ZERO_SIZE);
     memset(data->zeros->data, 0, ZERO_SIZE);
@@ -59,7 +57,7 @@ void client_data_destroy(struct client *c)
           data->fetched_bytes == 0);
     CHECK(list_empty(&data->retrying));
     loop_timer_stop(&data->retry_timer);
-    unsynced_release(data);
+    unsynced_release(c);
     buf_unref(data->zeros);
     free(data);
     c->data = NULL;
@@ -108,7 +106,7 @@ struct file_data *file_data_get(struct client_file *f)
     fd->f = f;
     fd->fail_floor = UINT64_MAX;
     map_init(&fd->windows, prng_next(&f->c->prng));
-    map_init(&fd->chunks, prng_next(&f->c->prng));
+    fd->chunks = unsynced_open(f);
     struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
                             &fd->dirty_node,     &fd->flushes,      &fd->waiting,
                             &fd->resizes,        &fd->reads,        &fd->fetches,
@@ -118,7 +116,6 @@ struct file_data *file_data_get(struct client_file *f)
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
     loop_timer_init(&fd->commit_timer, f->c->loop, on_commit_time, fd);
     f->data = fd;
-    unsynced_restore(fd);
     return fd;
 }
 
@@ -130,13 +127,10 @@ void file_data_release(struct client_file *f)
     CHECK(!fd->held && fd->piece_count == 0 && fd->windows.count == 0 && list_empty(&fd->flushes) &&
           list_empty(&fd->waiting) && list_empty(&fd->reads));
     read_ahead_abandon(fd);
-    unsynced_keep(fd);
+    unsynced_close(f);
     list_remove(&fd->retry_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
-    MAP_EACH(e, &fd->chunks)
-        free(e->value);
-    map_release(&fd->chunks);
     map_release(&fd->windows);
     free(fd);
     f->data = NULL;
@@ -187,8 +181,8 @@ void file_data_forget_made(struct client_file *f)
 {
     if (!f->data)
         return;
-    MAP_EACH(e, &f->data->chunks)
-        chunk_state_unmake(f->data, e->value);
+    CHUNK_STATES_EACH(state, f->data->chunks)
+        chunk_state_unmake(f->data, state);
 }
 
 void file_data_abandon(struct client_file *f, int status)

@@ -6,7 +6,9 @@
  *   write.c       writes and appends
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
  *   write_send.c  pieces -> requests, limits in flight, replies
- *   flush.c       flush, fsync, commit
+ *   flush.c       flush and fsync
+ *   commit.c      gives the leader size, time and new chunks
+ *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
  *   resize.c      truncate, fallocate
  *   read.c        a read from buffered pieces, holes and fetches
@@ -58,8 +60,6 @@ struct client_data {
     struct buf *zeros;
     struct list retrying; /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
-    struct map unsynced; /* inode -> struct unsynced_file: see unsynced.c */
-    struct list unsynced_order;
     uint64_t unsynced_ms;              /* CLIENT_UNSYNCED_MS; tests shorten it */
     uint64_t heard_since_ms, heard_ms; /* the leader has answered keep-alives without a gap */
 };
@@ -92,22 +92,6 @@ struct write_request {
     struct chunk_io io;
 };
 
-/* What this client did to a chunk and has not finished: uncommitted or not stable yet. */
-struct chunk_state {
-    uint32_t index, generation;
-    unsigned creating; /* requests under way that carry CREATE */
-    bool made;         /* it exists, the metadata does not know yet: until a commit succeeds */
-    bool unsynced;     /* written since its last sync */
-    uint64_t unsynced_epoch; /* unsynced: the shard's epoch of the oldest such write */
-    uint8_t unsynced_copies; /* and whose table that epoch is of */
-    uint32_t blocks;         /* that have data, as its server said last */
-    bool blocks_new;         /* the metadata does not know: until a commit succeeds */
-    bool reserved_new;       /* it was made by a reservation that has not ended */
-    bool is_growing;         /* unsynced writes have made it longer, and no commit has said so */
-    uint32_t grown_from;     /* is_growing: its length before them */
-    uint64_t grown_epoch;    /* and the shard's epoch of the first */
-};
-
 /* ---- of a file ---- */
 
 struct file_data {
@@ -126,11 +110,11 @@ struct file_data {
     bool sync_next; /* the next request is the only one of an fsync: CHUNK_WRITE_SYNC */
     struct list sender_node, dirty_node;
     struct loop_timer idle_timer, commit_timer;
-    struct map chunks;    /* index -> struct chunk_state */
-    uint64_t fail_floor;  /* lowest offset of a write that failed; UINT64_MAX = none */
-    uint64_t write_count; /* writes accepted so far */
-    uint64_t moved_ms;    /* when one was acknowledged last */
-    uint64_t stalled_ms;  /* since when unsent data waits for a session; 0 = it does not */
+    struct chunk_states *chunks; /* of the inode's `writes`, which outlive this struct */
+    uint64_t fail_floor;         /* lowest offset of a write that failed; UINT64_MAX = none */
+    uint64_t write_count;        /* writes accepted so far */
+    uint64_t moved_ms;           /* when one was acknowledged last */
+    uint64_t stalled_ms;         /* since when unsent data waits for a session; 0 = it does not */
 
     /* flush.c */
     struct list flushes;      /* in order; the first may be beyond its data stage */
@@ -216,10 +200,6 @@ void write_buf_drop_all(struct file_data *fd);
 
 /* ---- write_send.c ---- */
 
-struct chunk_state *chunk_state_get(struct file_data *fd, uint32_t index);
-/* Something that took effect in that epoch of the chunk's shard, in the table of so many copies,
- * awaits a sync. */
-void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch);
 /* Removes the chunk from the file if it was created here and is not committed. */
 void chunk_state_unmake(struct file_data *fd, struct chunk_state *state);
 /* Sends what may be sent. */
@@ -234,11 +214,14 @@ void write_send_abandon(struct file_data *fd, int status);
 
 /* ---- unsynced.c ---- */
 
-void unsynced_keep(struct file_data *fd);    /* the file goes */
-void unsynced_restore(struct file_data *fd); /* it is back */
+/* The file gets a struct file_data. Its chunk states stop aging; the inode owns them. */
+struct chunk_states *unsynced_open(struct client_file *f);
+/* That struct goes. The states that wait for a sync begin to age. */
+void unsynced_close(struct client_file *f);
+/* True if a sync has work to do, although the file has no struct file_data. */
 bool unsynced_known(const struct client_file *f);
 void unsynced_of_others(struct file_data *fd); /* a sync begins: it is for their writes, too */
-void unsynced_release(struct client_data *data);
+void unsynced_release(struct client *c);
 
 /* ---- flush.c ---- */
 
@@ -408,10 +391,10 @@ struct fetch {
     struct chunk_io io;
 };
 /* Returns the cached or pending fetch that covers the start of [offset, end), which lies in one
- * window. Otherwise starts one, up to generous_end if that is further; it is then kept for later
- * reads. The caller drops its reference with fetch_unref. */
+ * window and in no hole. Otherwise starts one, up to generous_end if that is further; it is then
+ * kept for later reads. The caller drops its reference with fetch_unref. */
 struct fetch *read_ahead_fetch(struct file_data *fd, uint64_t offset, uint64_t end,
-                               uint64_t generous_end, uint32_t generation, uint64_t deadline_ms);
+                               uint64_t generous_end, uint64_t deadline_ms);
 void fetch_served(struct fetch *fetch, uint32_t size);
 void fetch_unref(struct fetch *fetch);
 /* A read of [offset, end) moves its stream on. True when it is sequential: fetch up to *ret_until.

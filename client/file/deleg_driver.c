@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "client/core/meta_op.h"
-#include "client/file/chunk_map.h"
+#include "client/file/map_load.h"
 #include "client/file/data.h"
 
 #include "client/core/clock.h"
@@ -38,8 +38,7 @@ struct file_deleg {
     bool is_unclean;      /* see delegs_is_unclean */
     bool is_busy;         /* in deleg_pump */
     bool is_writing;
-    bool is_counted;          /* the leader was told that it is open here */
-    struct kept_chunks *kept; /* of the file while it is closed; or NULL */
+    bool is_counted; /* the leader was told that it is open here */
 };
 
 /* Does what is due. May run calls, and may destroy it. */
@@ -47,7 +46,8 @@ static void deleg_pump(struct file_deleg *t);
 
 static struct file_deleg *deleg_find(const struct client *c, uint64_t inode)
 {
-    return map_get(&c->delegs.files, inode);
+    const struct client_inode *owner = client_inode_find(c, inode);
+    return owner ? owner->deleg : NULL;
 }
 
 static void on_timer(void *arg)
@@ -68,9 +68,10 @@ static struct file_deleg *deleg_get(struct client *c, uint64_t inode)
     t->inode = inode;
     list_init(&t->queued);
     loop_timer_init(&t->timer, c->loop, on_timer, t);
-    (void)map_put(&c->delegs.files, inode, t);
+    client_inode_get(c, inode)->deleg = t;
+    c->inodes.deleg_count++;
     list_prepend(&c->delegs.used, &t->node);
-    if (c->delegs.files.count > FILES_MAX) {
+    if (c->inodes.deleg_count > FILES_MAX) {
         struct file_deleg *oldest = CONTAINER_OF(c->delegs.used.previous, struct file_deleg, node);
         list_remove(&oldest->node); /* the next file that comes takes the place of another one */
         list_prepend(&c->delegs.used, &oldest->node);
@@ -80,13 +81,23 @@ static struct file_deleg *deleg_get(struct client *c, uint64_t inode)
     return t;
 }
 
+/* The delegation ends, so other mounts may change the chunks. */
+static void drop_parked_map(struct client_inode *owner)
+{
+    if (owner->map.state == CHUNK_MAP_PARKED)
+        chunk_map_release(&owner->map);
+}
+
 static void deleg_destroy(struct file_deleg *t)
 {
+    struct client_inode *owner = client_inode_find(t->c, t->inode);
     loop_timer_stop(&t->timer);
     list_remove(&t->node);
     list_remove(&t->queued);
-    (void)map_remove(&t->c->delegs.files, t->inode);
-    free(t->kept);
+    drop_parked_map(owner);
+    owner->deleg = NULL;
+    t->c->inodes.deleg_count--;
+    client_inode_tidy(t->c, owner);
     free(t);
 }
 
@@ -303,9 +314,9 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     }
     t->hold_loading = hold;
     if (r.chunk_total <= r.chunks.count)
-        on_map_loaded(t, chunk_map_install(f, &r.chunks, &r.attr));
+        on_map_loaded(t, file_map_install(f, &r.chunks, &r.attr));
     else
-        chunk_map_load(f, client_deadline(c), on_map_loaded, t);
+        file_map_load(f, client_deadline(c), on_map_loaded, t);
 }
 
 /* Returns the delegation now, and queues the request until there is capacity. A mount that this one
@@ -321,8 +332,7 @@ static void claim(struct file_deleg *t)
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
     uint8_t hold = t->deleg.mode_requested;
-    free(t->kept);
-    t->kept = NULL;
+    drop_parked_map(client_inode_find(c, t->inode));
     if (f) {
         file_data_forget_read(f);
         file_data_forget_made(f); /* what could not be committed is lost, and was told */
@@ -481,8 +491,7 @@ void delegs_recalled(struct client *c, uint64_t inode)
 
 void delegs_recall_all(struct client *c, bool was_silent)
 {
-    MAP_EACH(e, &c->delegs.files) {
-        struct file_deleg *t = e->value;
+    LIST_EACH_OF(struct file_deleg, t, &c->delegs.used, node) {
         t->was_silent = t->was_silent || was_silent;
         t->was_lost = t->was_lost || c->session.id == 0;
         ask_back(t);
@@ -493,8 +502,8 @@ void delegs_recall_all(struct client *c, bool was_silent)
 
 bool delegs_hold_nothing(const struct client *c)
 {
-    MAP_EACH(e, &c->delegs.files)
-        if (((const struct file_deleg *)e->value)->deleg.hold != DELEG_MODE_NONE)
+    LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node)
+        if (t->deleg.hold != DELEG_MODE_NONE)
             return false;
     return true;
 }
@@ -512,7 +521,6 @@ static void on_silence(void *arg)
 
 void delegs_init(struct client *c)
 {
-    map_init(&c->delegs.files, prng_next(&c->prng));
     list_init(&c->delegs.used);
     list_init(&c->delegs.queued);
     loop_timer_init(&c->delegs.silence, c->loop, on_silence, c);
@@ -523,7 +531,6 @@ void delegs_release(struct client *c)
     loop_timer_stop(&c->delegs.silence);
     while (!list_empty(&c->delegs.used))
         deleg_destroy(CONTAINER_OF(c->delegs.used.next, struct file_deleg, node));
-    map_release(&c->delegs.files);
 }
 
 /* ---- opens ---- */
@@ -553,10 +560,7 @@ bool delegs_reopen(struct client_file *f)
         t->was_silent || !delegs_are_sure(c) || client_is_squashed(c))
         return false;
     const struct wire_attr *attr = client_known_attr(c, f->inode);
-    if (!attr || attr->nlink == 0)
-        return false;
-    if (f->chunks_loaded ? f->chunks_doubtful || f->chunks_copies != attr->copies
-                         : !t->kept || !chunk_map_restore(f, t->kept, attr))
+    if (!attr || attr->nlink == 0 || !chunk_map_resume(file_map(f), attr))
         return false;
     if (f->attr.version < attr->version)
         f->attr = *attr;
@@ -571,8 +575,6 @@ void delegs_closed(const struct client_file *f)
         credits_expect_space(f->c);
     if (!t)
         return;
-    free(t->kept);
-    t->kept = t->deleg.hold != DELEG_MODE_NONE ? chunk_map_keep(f) : NULL;
     if (f->attr.nlink == 0 && f->attr.inode != 0) /* no recall will come */
         deleg_recalled(&t->deleg);
     deleg_pump(t);
@@ -614,7 +616,7 @@ bool delegs_is_doubtful(const struct client *c, uint64_t inode)
 bool delegs_may_show(const struct client *c, uint64_t inode)
 {
     struct file_deleg *t = deleg_find(c, inode);
-    if (!client_is_mount(c) || !map_get(&c->files, inode))
+    if (!client_is_mount(c) || !file_find(c, inode))
         return true;
     bool is_ours = t && t->deleg.hold != DELEG_MODE_NONE &&
                    (t->deleg.phase == DELEG_STEADY || t->deleg.phase == DELEG_LINGERING);

@@ -36,7 +36,8 @@ bool delegs_reopen(struct client_file *f);
 /* `hold`: the mode in the reply to an open or create. `is_counted`: the leader still knows that the
  * file is open here. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t hold, bool is_counted);
-/* This mount no longer uses the file. Tells the leader if no recall would come. */
+/* This mount no longer uses the file, which has left its inode. Tells the leader if no recall would
+ * come. */
 void delegs_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */

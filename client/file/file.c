@@ -1,4 +1,5 @@
-/* The table of files in use and their handles. */
+/* Files in use and their handles: references, attributes and errors. A file is a part of its
+ * struct client_inode (client/core/inode.h). */
 #include <stdlib.h>
 
 #include "client/core/queue.h"
@@ -11,8 +12,6 @@
 
 #include "common/base/banned.h"
 
-enum { UNTOLD_MAX = 65536 }; /* files; of more only the log tells */
-
 struct client_file *file_hold(struct client_file *f)
 {
     CHECK_OBJ(f, CLIENT_FILE_MAGIC);
@@ -22,18 +21,20 @@ struct client_file *file_hold(struct client_file *f)
 
 struct client_file *file_get(struct client *c, uint64_t inode)
 {
-    struct client_file *f = file_find(c, inode);
-    if (f)
-        return file_hold(f);
-    f = xcalloc(1, sizeof *f);
+    struct client_inode *owner = client_inode_get(c, inode);
+    if (owner->file)
+        return file_hold(owner->file);
+    struct client_file *f = xcalloc(1, sizeof *f);
     f->magic = CLIENT_FILE_MAGIC;
     f->c = c;
     f->inode = inode;
     f->references = 1;
     list_init(&f->handles);
     list_init(&f->lockers);
-    map_init(&f->chunks, prng_next(&c->prng));
-    CHECK(map_put(&c->files, inode, f) == NULL);
+    f->owner = owner;
+    owner->file = f;
+    list_append(&c->inodes.files, &f->node);
+    c->inodes.file_count++;
     return f;
 }
 
@@ -42,11 +43,32 @@ static void finish_closed(struct meta_op *op, int status, struct rpc_reply *repl
     (void)op, (void)status, (void)reply; /* else it is closed when the session ends */
 }
 
+static bool has_session(const struct client *c)
+{
+    return !c->closing && c->session.state == SESSION_UP;
+}
+
+/* The map stays true under the delegation, so the next open needs no message. */
+static void leave_inode(struct client_file *f)
+{
+    struct client *c = f->c;
+    struct client_inode *owner = f->owner;
+    if (has_session(c) && owner->deleg && client_has_deleg(c, f->inode))
+        chunk_map_park(&owner->map, &f->attr);
+    else
+        chunk_map_release(&owner->map);
+    list_remove(&f->node);
+    c->inodes.file_count--;
+    owner->file = NULL;
+    f->owner = NULL;
+    client_inode_tidy(c, owner);
+}
+
 /* Tells the leader of a close. A client without delegations gets no recall that would ask. */
 static void file_closed(const struct client_file *f)
 {
     struct client *c = f->c;
-    if (c->closing || c->session.state != SESSION_UP) {
+    if (!has_session(c)) {
         return;
     } else if (client_is_mount(c)) {
         delegs_closed(f);
@@ -66,21 +88,20 @@ void file_drop(struct client_file *f)
     struct client *c = f->c;
     CHECK(!f->dirty && list_empty(&f->handles));
     file_data_release(f);
-    CHECK(map_remove(&c->files, f->inode) == f);
+    leave_inode(f);
     file_closed(f);
     if (f->attr.nlink == 0 && f->attr.inode != 0)
         attr_cache_drop(&c->cache, f->inode); /* the last opener of an orphan lets go */
-    map_release(&f->chunks);
     f->magic = 0;
     free(f);
 }
 
 void files_each(struct client *c, void (*visit)(struct client_file *f, void *arg), void *arg)
 {
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;)
-        files[count++] = file_hold(e->value);
+    size_t count = 0;
+    struct client_file **files = xcalloc(c->inodes.file_count + 1, sizeof(struct client_file *));
+    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
+        files[count++] = file_hold(f);
     for (size_t i = 0; i < count; i++) {
         visit(files[i], arg);
         file_drop(files[i]);
@@ -135,7 +156,7 @@ void file_discard_pages(struct client_file *f)
 void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t offset, uint64_t end)
 {
     if (!f->dirty)
-        f->dirty_generation = f->chunks_generation;
+        f->dirty_generation = file_map(f)->generation;
     f->dirty = true;
     f->is_promised = false; /* the new writer learns of failures */
     if (end > file_size(f))
@@ -168,13 +189,11 @@ void file_tell_dropped(const struct client_file *f, int status)
 void file_lost(struct client *c, uint64_t inode, int status)
 {
     struct client_file *f = file_find(c, inode);
-    CHECK(status < 0);
     if (f) {
         f->error = status;
         f->error_count++;
     }
-    if (c->untold.count < UNTOLD_MAX)
-        map_put(&c->untold, inode, (void *)(intptr_t)status);
+    client_inode_keep_error(c, inode, status);
 }
 
 void file_fail(struct client_file *f, int status)
@@ -193,11 +212,11 @@ int file_take_error(struct client_handle *h, bool is_sync)
     bool is_news = h->errors_told != f->error_count;
     if (!is_sync && !(is_news && f->c->no_cache && (h->flags & OPEN_WRITE)))
         return is_news ? f->error : 0;
-    int untold = (int)(intptr_t)map_remove(&f->c->untold, f->inode);
-    if (untold != 0)
-        f->error = untold;
+    int unreported = client_inode_take_error(f);
+    if (unreported != 0)
+        f->error = unreported;
     h->errors_told = f->error_count;
-    return is_news || untold != 0 ? f->error : 0;
+    return is_news || unreported != 0 ? f->error : 0;
 }
 
 /* ---- all files ---- */
@@ -223,11 +242,10 @@ static void on_written_out(void *arg, int status)
 /* The queue alone is not enough: metadata goes ahead of slow data. */
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
 {
-    size_t count = 0, cursor = 0;
-    struct client_file **files = xcalloc(c->files.count + 1, sizeof(struct client_file *));
+    size_t count = 0;
+    struct client_file **files = xcalloc(c->inodes.file_count + 1, sizeof(struct client_file *));
     struct write_out *w = xmalloc(sizeof *w);
-    for (struct map_entry *e; (e = map_next(&c->files, &cursor)) != NULL;) {
-        struct client_file *f = e->value;
+    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node) {
         if (f->dirty && (with_open || f->is_promised || !file_has_writer(f)))
             files[count++] = file_hold(f); /* callbacks close files */
     }

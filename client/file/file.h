@@ -3,10 +3,10 @@
 #ifndef CAIRN_CLIENT_FILE_FILE_H
 #define CAIRN_CLIENT_FILE_FILE_H
 
-#include "client/core/state.h"
+#include "client/core/inode.h"
 #include "client/core/upcalls.h"
 
-/* ---- file.c, chunk_map.c ---- */
+/* ---- file.c ---- */
 
 /* Finds or makes; both give a reference that file_drop returns. */
 struct client_file *file_get(struct client *c, uint64_t inode);
@@ -24,28 +24,16 @@ static inline uint64_t file_size(const struct client_file *f)
 void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased_at);
 /* Applies this client's unflushed size and time to `attr`. */
 void file_overlay(struct client *c, struct wire_attr *attr);
-/* The slot of a chunk. True and its generation when it exists (committed, or made here); false = a
- * hole: it reads as zeros without asking anyone (D8). Only when chunks_loaded. */
-bool file_chunk(const struct client_file *f, uint32_t index, uint32_t *ret_generation);
-/* A write up to `end` of the chunk was acknowledged. */
-void file_chunk_written(struct client_file *f, uint32_t index, uint32_t generation, uint32_t end);
-/* Bytes beyond `length` of the chunk are lost, and the leader has not heard of them. */
-void file_chunk_shortened(struct client_file *f, uint32_t index, uint32_t length);
+/* Which chunk to ask for the bytes from `offset` on. The map must be loaded. */
+static inline struct chunk_place file_locate(const struct client_file *f, uint64_t offset)
+{
+    return chunk_map_locate(file_map(f), f->inode, offset);
+}
 /* A client without delegations can hear of a change before it knows the new chunks. */
-bool file_map_is_old(const struct client_file *f);
-/* It exists, and a truncate or a dead writer may have left bytes in it behind the file's end. A
- * chunk of the file's present generation has only what was written since. */
-bool file_chunk_was_cut(const struct client_file *f, uint32_t index);
-/* The data path made the chunk: reads find it from now on. Its generation is attr.chunk_generation.
- */
-void file_chunk_made(struct client_file *f, uint32_t index, uint32_t generation);
-/* The leader knows the chunk now. */
-void file_chunk_committed(struct client_file *f, uint32_t index, uint32_t generation);
-/* A chunk that was made here is none of the file's: its generation is too old. No effect on one
- * that the metadata knows. */
-void file_chunk_unmade(struct client_file *f, uint32_t index);
-/* Forgets the slots and lengths beyond `size`, after a truncate by this client. */
-void file_chunks_cut(struct client_file *f, uint64_t size);
+static inline bool file_map_is_old(const struct client_file *f)
+{
+    return !client_is_mount(f->c) && file_map(f)->data_version != f->attr.data_version;
+}
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
                                          uint32_t flags);
 /* 0 when it was opened for one of these; -ERR_BAD_HANDLE, or -ERR_IO when it is lost. */
@@ -89,10 +77,10 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                  const struct commit_slots *slots, uint64_t deadline_ms, client_done_fn *done,
                  void *arg);
 
-/* ---- chunk_map.c ---- */
+/* ---- map_load.c ---- */
 /* Fetches attributes and the whole chunk map again: for a file that was not opened (truncate by
  * path), or when a chunkserver says that a chunk is gone: it may have moved to another table. Slots
- * made here and not committed stay. Then chunks_loaded. */
+ * made here and not committed stay. The map is then loaded. */
 void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg);
 
 /* ---- data.c ---- */

@@ -84,32 +84,28 @@ static void add_slot(const struct client_file *f, struct chunk_state *state, uns
         .index = state->index,
         .generation = state->generation,
         .blocks = state->blocks,
-        .length = file_chunk_length(f, state->index, state->generation),
+        .length = chunk_map_length(file_map(f), state->index, state->generation),
     };
     state->blocks_new = false; /* so no chunk is in both parts */
 }
 
 struct commit_slots flush_slots(struct file_data *fd, unsigned wanted)
 {
-    struct commit_slots slots = {.items = xcalloc(fd->chunks.count + 1, sizeof *slots.items)};
-    MAP_EACH(e, &fd->chunks) {
-        struct chunk_state *state = e->value;
+    struct commit_slots slots = {.items = xcalloc(fd->chunks->count + 1, sizeof *slots.items)};
+    CHUNK_STATES_EACH(state, fd->chunks)
         if (state->made && (wanted & SLOTS_MADE))
             add_slot(fd->f, state, wanted, &slots);
-    }
     slots.added_count = slots.count;
-    MAP_EACH(e, &fd->chunks) {
-        struct chunk_state *state = e->value;
+    CHUNK_STATES_EACH(state, fd->chunks)
         if (state->blocks_new && (wanted & SLOTS_TOUCHED))
             add_slot(fd->f, state, wanted, &slots);
-    }
     return slots;
 }
 
 static bool has_made(const struct file_data *fd)
 {
-    MAP_EACH(e, &fd->chunks)
-        if (((const struct chunk_state *)e->value)->made)
+    CHUNK_STATES_EACH(state, fd->chunks)
+        if (state->made)
             return true;
     return false;
 }
@@ -194,7 +190,7 @@ static void on_committed(void *arg, int status)
         const struct rec_chunk_slot *slot = &flush->slots.items[i];
         /* After any other error the next commit tells of the chunk again: what is written to it
          * from now on must not be lost with what was (P1). */
-        struct chunk_state *state = chunk_state_get(fd, slot->index);
+        struct chunk_state *state = chunk_state_get(fd->chunks, slot->index);
         if (status == 0 && state->generation == slot->generation)
             state->made = false;
         else if (status != 0 && status != -ERR_STALE_HANDLE)
@@ -287,7 +283,7 @@ void flush_end_file(struct file_data *fd, uint64_t end)
 
 static void sync_failed(struct flush *flush, const struct chunk_io *io, int status)
 {
-    struct chunk_state *state = chunk_state_get(flush->fd, io->id.index);
+    struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
     bool is_forgotten = status == -ERR_FORGOTTEN;
     bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
                                                              : status == -ERR_LOST_CHUNK);
@@ -322,10 +318,10 @@ static void on_synced(struct chunk_io *io, int status)
 static void sync_chunk(struct flush *flush, uint32_t index)
 {
     struct client_file *f = flush->f;
-    struct chunk_state *state = chunk_state_get(flush->fd, index);
-    uint32_t generation;
+    struct chunk_state *state = chunk_state_get(flush->fd->chunks, index);
+    struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
     state->unsynced = false;
-    if (!file_chunk(f, index, &generation))
+    if (!place.exists)
         return;
     struct chunk_sync *sync = xcalloc(1, sizeof *sync);
     sync->flush = flush;
@@ -333,10 +329,10 @@ static void sync_chunk(struct flush *flush, uint32_t index)
         .c = f->c,
         .kind = CHUNK_IO_CHANGE,
         .change = CHANGE_SYNC,
-        .id = {.inode = f->inode, .index = index, .generation = generation},
-        .copies = f->chunks_copies,
+        .id = place.id,
+        .copies = place.copies,
         /* What was copied into another table since was synced there. */
-        .since_epoch = state->unsynced_copies == f->chunks_copies ? state->unsynced_epoch : 0,
+        .since_epoch = state->unsynced_copies == place.copies ? state->unsynced_epoch : 0,
         .deadline_ms = flush->deadline_ms,
         .done = on_synced,
     };
@@ -358,7 +354,7 @@ static void cancel_syncs(struct flush *flush)
     while (!list_empty(&flush->syncs)) {
         struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
         chunk_io_cancel(&sync->io);
-        chunk_state_unsynced(chunk_state_get(flush->fd, sync->io.id.index), sync->io.copies,
+        chunk_state_unsynced(chunk_state_get(flush->fd->chunks, sync->io.id.index), sync->io.copies,
                              sync->io.since_epoch);
         list_remove(&sync->node);
         free(sync);
@@ -385,12 +381,10 @@ static void sync_all(struct flush *flush)
         unsynced_of_others(fd);
     else
         loop_timer_start_ms(&flush->timer, RECALL_MS);
-    flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
-    MAP_EACH(e, &fd->chunks) {
-        const struct chunk_state *state = e->value;
+    flush->todo = xcalloc(fd->chunks->count + 1, sizeof *flush->todo);
+    CHUNK_STATES_EACH(state, fd->chunks)
         if (state->unsynced && (state->is_growing || is_fsync(flush->kind)))
             flush->todo[flush->todo_count++] = state->index;
-    }
     sync_more(flush);
 }
 

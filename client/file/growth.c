@@ -20,7 +20,7 @@ static uint64_t start_of(const struct chunk_state *state)
 
 static uint32_t length_of(const struct file_data *fd, const struct chunk_state *state)
 {
-    return file_chunk_length(fd->f, state->index, state->generation);
+    return chunk_map_length(file_map(fd->f), state->index, state->generation);
 }
 
 void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write)
@@ -36,11 +36,9 @@ void growth_note(struct file_data *fd, struct chunk_state *state, const struct c
 uint64_t growth_bytes(const struct file_data *fd)
 {
     uint64_t bytes = 0;
-    MAP_EACH(e, &fd->chunks) {
-        const struct chunk_state *state = e->value;
+    CHUNK_STATES_EACH(state, fd->chunks)
         if (state->is_growing && length_of(fd, state) > state->grown_from)
             bytes += length_of(fd, state) - state->grown_from;
-    }
     return bytes;
 }
 
@@ -51,8 +49,7 @@ bool growth_is_ordered(const struct file_data *fd)
 
 void growth_committed(struct file_data *fd, uint64_t size)
 {
-    MAP_EACH(e, &fd->chunks) {
-        struct chunk_state *state = e->value;
+    CHUNK_STATES_EACH(state, fd->chunks) {
         if (!state->is_growing)
             continue;
         if (start_of(state) + length_of(fd, state) <= size)
@@ -75,6 +72,6 @@ uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state)
     }
     if (!was_growing)
         return UINT64_MAX;
-    file_chunk_shortened(fd->f, state->index, state->grown_from);
+    chunk_map_shorten(file_map(fd->f), state->index, state->grown_from);
     return start_of(state) + state->grown_from;
 }

@@ -34,8 +34,8 @@ static enum backlog backlog_of(const struct client *c)
 {
     if (!write_buffer_is_small(c->data))
         return BACKLOG_LARGE;
-    MAP_EACH(e, &c->files)
-        if (flush_owed_bytes(e->value) != 0)
+    LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node)
+        if (flush_owed_bytes(f) != 0)
             return BACKLOG_SMALL;
     return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
 }

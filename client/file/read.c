@@ -34,7 +34,7 @@ struct read {
     bool is_short;     /* the file ends before all that was asked for */
     struct loop_timer timer;
     bool is_map_old;        /* a hole, in a map from before the last change that was heard of */
-    uint64_t tried_version; /* f->chunks_version before the last refresh */
+    uint64_t tried_version; /* the map's data_version before the last refresh */
     uint64_t deadline_ms;
     client_read_fn *done;
     void *arg;
@@ -192,13 +192,13 @@ static void on_refreshed(void *arg, int status)
 
 static void finish(struct read *r)
 {
-    bool is_again = r->refreshed && r->f->chunks_version == r->tried_version;
+    bool is_again = r->refreshed && file_map(r->f)->data_version == r->tried_version;
     if ((r->status == -ERR_LOST_CHUNK && !is_again) ||
         (r->status == 0 && r->is_map_old && !r->refreshed)) {
         /* The chunks may have moved to another table, perhaps once more since. If not, it stays an
          * error: never zeros. */
         r->refreshed = r->refreshing = true;
-        r->tried_version = r->f->chunks_version;
+        r->tried_version = file_map(r->f)->data_version;
         drop_segments(r);
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;
@@ -240,15 +240,14 @@ static struct segment *segment_new(struct read *r, uint64_t offset, uint64_t siz
 /* [offset, end) is not buffered here and lies in one window. */
 static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t generous_end)
 {
-    uint32_t generation;
-    if (!file_chunk(r->f, (uint32_t)(offset / CHUNK_SIZE), &generation)) {
+    if (!file_locate(r->f, offset).exists) {
         r->is_map_old = r->is_map_old || file_map_is_old(r->f);
         (void)segment_new(r, offset, end - offset);
         return;
     }
     while (offset < end) {
         struct fetch *fetch =
-            read_ahead_fetch(r->f->data, offset, end, generous_end, generation, r->deadline_ms);
+            read_ahead_fetch(r->f->data, offset, end, generous_end, r->deadline_ms);
         uint64_t stop = fetch->offset + fetch->size < end ? fetch->offset + fetch->size : end;
         struct segment *s = segment_new(r, offset, stop - offset);
         s->fetch = fetch;

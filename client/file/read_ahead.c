@@ -91,9 +91,9 @@ static void on_fetched(struct chunk_io *io, int status)
 
 /* ---- finding and starting ---- */
 
-static struct fetch *find(struct file_data *fd, uint64_t offset, uint32_t generation,
-                          uint64_t *ret_next)
+static struct fetch *find(struct file_data *fd, uint64_t offset, uint64_t *ret_next)
 {
+    uint32_t generation = file_locate(fd->f, offset).id.generation;
     LIST_EACH_OF(struct fetch, fetch, &fd->fetches, node) {
         if (!fetch->cached || fetch->io.id.generation != generation)
             continue;
@@ -116,9 +116,11 @@ static uint64_t block_up(uint64_t at)
 }
 
 static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, bool keep,
-                           uint32_t generation, uint64_t deadline_ms)
+                           uint64_t deadline_ms)
 {
     struct client_file *f = fd->f;
+    struct chunk_place place = file_locate(f, offset);
+    CHECK(place.exists);
     uint64_t stop = block_up(end);
     struct fetch *fetch = xcalloc(1, sizeof *fetch);
     fetch->fd = fd;
@@ -137,11 +139,9 @@ static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, 
     fetch->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_READ,
-        .id = {.inode = f->inode,
-               .index = (uint32_t)(offset / CHUNK_SIZE),
-               .generation = generation},
-        .copies = f->chunks_copies,
-        .offset = (uint32_t)(offset % CHUNK_SIZE),
+        .id = place.id,
+        .copies = place.copies,
+        .offset = place.offset,
         .length = fetch->size,
         .unwanted = (uint32_t)(stop - end),
         .deadline_ms = deadline_ms,
@@ -157,15 +157,15 @@ static uint64_t window_end(uint64_t at)
 }
 
 struct fetch *read_ahead_fetch(struct file_data *fd, uint64_t offset, uint64_t end,
-                               uint64_t generous_end, uint32_t generation, uint64_t deadline_ms)
+                               uint64_t generous_end, uint64_t deadline_ms)
 {
     uint64_t stop = window_end(offset);
-    struct fetch *fetch = find(fd, offset, generation, &stop);
+    struct fetch *fetch = find(fd, offset, &stop);
     if (!fetch) {
         bool keep = generous_end > end;
         uint64_t from = offset / BLOCK_SIZE * BLOCK_SIZE;
         uint64_t wanted = keep ? block_up(generous_end) : end;
-        fetch = start(fd, from, wanted < stop ? wanted : stop, keep, generation, deadline_ms);
+        fetch = start(fd, from, wanted < stop ? wanted : stop, keep, deadline_ms);
     }
     fetch->readers++;
     return fetch;
@@ -178,13 +178,13 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
     uint64_t end = block_up(until) < size ? block_up(until) : size;
     bool is_long = until - from >= WINDOW_SIZE;
     while (at < end && fd->fetch_count < FETCHES_MAX) {
-        uint32_t generation, index = (uint32_t)(at / CHUNK_SIZE);
-        if (!file_chunk(fd->f, index, &generation)) {
-            at = ((uint64_t)index + 1) * CHUNK_SIZE;
+        struct chunk_place place = file_locate(fd->f, at);
+        if (!place.exists) {
+            at += place.length;
             continue;
         }
         uint64_t stop = window_end(at);
-        const struct fetch *fetch = find(fd, at, generation, &stop);
+        const struct fetch *fetch = find(fd, at, &stop);
         if (fetch) {
             at = fetch->offset + fetch->size;
             continue;
@@ -197,7 +197,7 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
         }
         if (!make_room(fd, (uint32_t)(stop - at)) || c->closing)
             break;
-        (void)start(fd, at, stop, true, generation, client_deadline(c));
+        (void)start(fd, at, stop, true, client_deadline(c));
         at = stop;
     }
 }

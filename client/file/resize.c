@@ -103,16 +103,14 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0) {
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
-        MAP_EACH(e, &r->fd->chunks) {
-            struct chunk_state *state = e->value;
+        CHUNK_STATES_EACH(state, r->fd->chunks)
             if (state->index >= cut)
                 state->unsynced = state->made = false;
-        }
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
     if (status == 0 && attr->size == 0) /* a program that rewrites the file misses nothing */
-        (void)map_remove(&r->f->c->untold, r->f->inode);
+        (void)client_inode_take_error(r->f);
     if (status != 0 || !trim_begin(r, attr))
         finish(r, status, attr);
 }
@@ -134,8 +132,8 @@ static void on_committed(void *arg, int status)
         return;
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
-        MAP_EACH(e, &r->fd->chunks)
-            ((struct chunk_state *)e->value)->made = false;
+        CHUNK_STATES_EACH(state, r->fd->chunks)
+            state->made = false;
     finish(r, status, NULL);
 }
 
@@ -166,15 +164,15 @@ static void tell_leader(struct resize *r)
 
 /* ---- reservations ---- */
 
-static struct chunk_change *change_new(struct resize *r, uint32_t index, uint32_t generation,
+static struct chunk_change *change_new(struct resize *r, struct chunk_place place,
                                        chunk_io_fn *done)
 {
     struct chunk_change *change = xcalloc(1, sizeof *change);
     change->resize = r;
     change->io = (struct chunk_io){
         .c = r->f->c,
-        .id = {.inode = r->f->inode, .index = index, .generation = generation},
-        .copies = r->f->chunks_copies,
+        .id = place.id,
+        .copies = place.copies,
         .deadline_ms = r->deadline_ms,
         .done = done,
     };
@@ -204,13 +202,14 @@ static void on_released(struct chunk_io *io, int status)
  * Older chunks keep what they got. */
 static void release(struct resize *r)
 {
-    MAP_EACH(e, &r->fd->chunks) {
-        struct chunk_state *state = e->value;
+    CHUNK_STATES_EACH(state, r->fd->chunks) {
         if (!state->reserved_new)
             continue;
         state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
-        file_chunk_unmade(r->f, state->index);
-        struct chunk_change *change = change_new(r, state->index, state->generation, on_released);
+        chunk_map_unmake(file_map(r->f), state->index);
+        struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
+        place.id.generation = state->generation;
+        struct chunk_change *change = change_new(r, place, on_released);
         change->io.kind = CHUNK_IO_WRITE;
         change->io.flags = CHUNK_WRITE_RESERVE;
         chunk_io_start(&change->io);
@@ -225,12 +224,13 @@ static void on_reserved(struct chunk_io *io, int status);
 static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
 {
     uint64_t start = (uint64_t)index * CHUNK_SIZE;
-    uint32_t generation = r->f->attr.chunk_generation;
-    bool exists = file_chunk(r->f, index, &generation);
-    struct chunk_change *change = change_new(r, index, generation, on_reserved);
+    struct chunk_place place = file_locate(r->f, start);
+    if (!place.exists)
+        place.id.generation = r->f->attr.chunk_generation;
+    struct chunk_change *change = change_new(r, place, on_reserved);
     change->is_again = is_again;
     change->io.kind = CHUNK_IO_WRITE;
-    change->io.flags = CHUNK_WRITE_RESERVE | (exists ? 0u : CHUNK_WRITE_CREATE);
+    change->io.flags = CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE);
     uint64_t from = offset_clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
     uint64_t end = offset_clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
     change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
@@ -242,7 +242,7 @@ static void on_reserved(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
-    struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+    struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
     bool is_unsure = status == 0 && !io->reserved;
     if (status == 0) {
         chunk_state_unsynced(state, io->copies, io->version_epoch);
@@ -252,7 +252,7 @@ static void on_reserved(struct chunk_io *io, int status)
     }
     if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
         state->made = state->reserved_new = true;
-        file_chunk_made(r->f, state->index, state->generation);
+        chunk_map_make(file_map(r->f), state->index, state->generation);
     }
     bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
     change_free(change);
@@ -282,7 +282,7 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
     struct resize *r = arg;
     if (is_abandoned(r))
         return;
-    uint64_t room = status == 0 ? statfs->bytes_free * r->f->c->copies / r->f->chunks_copies : 0;
+    uint64_t room = status == 0 ? statfs->bytes_free * r->f->c->copies / file_map(r->f)->copies : 0;
     bool fits = status || r->reserve_end - r->reserve_from <= room + r->f->attr.blocks * BLOCK_SIZE;
     if (!fits && ++r->room_looks < ROOM_LOOKS) {
         loop_timer_start_ms(&r->room_timer, ROOM_AGAIN_MS);
@@ -302,8 +302,8 @@ static void ask_room(void *arg)
 
 static void reserve_begin(struct resize *r)
 {
-    MAP_EACH(e, &r->fd->chunks)
-        ((struct chunk_state *)e->value)->reserved_new = false; /* of one that was broken off */
+    CHUNK_STATES_EACH(state, r->fd->chunks)
+        state->reserved_new = false; /* of one that was broken off */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
     if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
@@ -320,7 +320,7 @@ static void on_trimmed(struct chunk_io *io, int status)
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
     if (status == 0 && io->kind == CHUNK_IO_CHANGE) {
-        struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+        struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;
@@ -343,7 +343,8 @@ static void on_version_known(struct chunk_io *io, int status)
         on_trimmed(io, status);
         return;
     }
-    struct chunk_change *trim = change_new(r, io->id.index, io->id.generation, on_trimmed);
+    struct chunk_change *trim = change_new(r, file_locate(r->f, r->size), on_trimmed);
+    trim->io.id = io->id; /* the version is of this chunk, even if the map has changed */
     trim->io.kind = CHUNK_IO_CHANGE;
     trim->io.change = has_bytes ? CHANGE_TRUNCATE : CHANGE_ZERO; /* else there are reservations */
     trim->io.offset = has_bytes ? 0 : end;
@@ -357,16 +358,15 @@ static void on_version_known(struct chunk_io *io, int status)
  * do. A tool does not trim, because it has no delegation. */
 static bool trim_begin(struct resize *r, const struct wire_attr *attr)
 {
-    uint32_t generation, index = (uint32_t)(r->size / CHUNK_SIZE);
+    struct chunk_place place = file_locate(r->f, r->size);
     uint64_t end = (r->size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     bool has_shrunk =
         r->attr.size > end || (r->attr.size >= r->size && r->attr.blocks > attr->blocks);
-    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 ||
-        !file_chunk(r->f, index, &generation))
+    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 || !place.exists)
         return false;
     r->attr = *attr;
     r->deadline_ms = loop_now_ms() + TRIM_MS;
-    struct chunk_change *ask = change_new(r, index, generation, on_version_known);
+    struct chunk_change *ask = change_new(r, place, on_version_known);
     ask->io.kind = CHUNK_IO_READ;
     ask->io.flags = CHUNK_READ_CRCS;
     ask->io.length = BLOCK_SIZE;
@@ -387,7 +387,7 @@ static void on_zeroed(struct chunk_io *io, int status)
     else if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
         r->status = status;
     if (status == 0) {
-        struct chunk_state *state = chunk_state_get(r->fd, io->id.index);
+        struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
         chunk_state_unsynced(state, io->copies, io->version_epoch);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
@@ -397,21 +397,28 @@ static void on_zeroed(struct chunk_io *io, int status)
     zero_more(r);
 }
 
+/* True if a truncate or a dead writer may have left bytes in the chunk beyond the file's end. A
+ * chunk of the file's present generation has only what was written since. */
+static bool was_cut(const struct client_file *f, struct chunk_place place)
+{
+    return place.exists && place.id.generation != f->attr.chunk_generation;
+}
+
 /* Zeroes the chunk's part of the requested range. In a truncated chunk it also zeroes the gap up to
  * the new size. */
-static void zero_chunk(struct resize *r, uint32_t index, uint32_t generation)
+static void zero_chunk(struct resize *r, uint64_t start)
 {
-    uint64_t start = (uint64_t)index * CHUNK_SIZE;
+    struct chunk_place place = file_locate(r->f, start);
     uint64_t from = offset_clamp(r->zero_from, start, start + CHUNK_SIZE);
     uint64_t end = offset_clamp(r->zero_end, start, start + CHUNK_SIZE);
-    if (r->gap_from != UINT64_MAX && file_chunk_was_cut(r->f, index)) {
+    if (r->gap_from != UINT64_MAX && was_cut(r->f, place)) {
         uint64_t gap = offset_clamp(r->gap_from, start, start + CHUNK_SIZE);
         from = end <= from || gap < from ? gap : from;
         end = offset_clamp(r->size, start, start + CHUNK_SIZE);
     }
-    if (end <= from)
+    if (!place.exists || end <= from)
         return;
-    struct chunk_change *zero = change_new(r, index, generation, on_zeroed);
+    struct chunk_change *zero = change_new(r, place, on_zeroed);
     zero->io.kind = CHUNK_IO_CHANGE;
     zero->io.change = CHANGE_ZERO;
     zero->io.offset = (uint32_t)(from - start);
@@ -435,11 +442,8 @@ static void zero_more(struct resize *r)
 {
     if (r->status == 0 && has_lost_deleg(r))
         r->status = -ERR_ASK_AGAIN;
-    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX) {
-        uint32_t generation, index = r->next_chunk++;
-        if (file_chunk(r->f, index, &generation))
-            zero_chunk(r, index, generation);
-    }
+    while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
+        zero_chunk(r, (uint64_t)r->next_chunk++ * CHUNK_SIZE);
     if (r->change_count != 0)
         return;
     if (r->is_map_old && r->status == 0) {
@@ -459,7 +463,7 @@ bool resize_meets_old_bytes(const struct client_file *f, uint64_t size)
     if (size <= old)
         return false;
     for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < size; index++)
-        if (file_chunk_was_cut(f, (uint32_t)index))
+        if (was_cut(f, file_locate(f, index * CHUNK_SIZE)))
             return true;
     return false;
 }
@@ -471,7 +475,7 @@ static void zero_begin(struct resize *r)
 {
     uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
     r->gap_from = UINT64_MAX;
-    if (!r->f->chunks_loaded) { /* truncate by name: it need not be open */
+    if (!chunk_map_is_loaded(file_map(r->f))) { /* truncate by name: it need not be open */
         r->at_leader = true;
         file_refresh(r->f, r->deadline_ms, on_map_loaded, r);
         return;

@@ -21,7 +21,7 @@ struct seek {
     uint32_t span;
     uint64_t abandons; /* of the file's data, at the start */
     bool refreshed, refreshing, abandoned;
-    uint64_t tried_version; /* f->chunks_version before the last refresh */
+    uint64_t tried_version; /* the map's data_version before the last refresh */
     uint64_t deadline_ms;
     struct chunk_io io;
     client_seek_fn *done;
@@ -60,7 +60,7 @@ static void on_refreshed(void *arg, int status)
 static void refresh(struct seek *seek)
 {
     seek->refreshed = seek->refreshing = true;
-    seek->tried_version = seek->f->chunks_version;
+    seek->tried_version = file_map(seek->f)->data_version;
     file_refresh(seek->f, seek->deadline_ms, on_refreshed, seek);
 }
 
@@ -83,7 +83,7 @@ static void on_crcs(struct chunk_io *io, int status)
 {
     struct seek *seek = CONTAINER_OF(io, struct seek, io);
     uint64_t from = (uint64_t)io->id.index * CHUNK_SIZE + io->offset;
-    bool is_again = seek->refreshed && seek->f->chunks_version == seek->tried_version;
+    bool is_again = seek->refreshed && file_map(seek->f)->data_version == seek->tried_version;
     if (status == -ERR_LOST_CHUNK && !is_again) {
         refresh(seek);
         return;
@@ -103,19 +103,18 @@ static void on_crcs(struct chunk_io *io, int status)
         go_on(seek);
 }
 
-static void ask_chunk(struct seek *seek, uint32_t index, uint32_t generation)
+static void ask_chunk(struct seek *seek)
 {
     struct client_file *f = seek->f;
-    uint32_t from = (uint32_t)(seek->offset % CHUNK_SIZE) / BLOCK_SIZE * BLOCK_SIZE;
-    uint32_t rest = CHUNK_SIZE - from;
+    struct chunk_place place = file_locate(f, seek->offset / BLOCK_SIZE * BLOCK_SIZE);
     seek->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_READ,
         .flags = CHUNK_READ_CRCS,
-        .id = {.inode = f->inode, .index = index, .generation = generation},
-        .copies = f->chunks_copies,
-        .offset = from,
-        .length = rest < seek->span ? rest : seek->span,
+        .id = place.id,
+        .copies = place.copies,
+        .offset = place.offset,
+        .length = place.length < seek->span ? place.length : seek->span,
         .deadline_ms = seek->deadline_ms,
         .done = on_crcs,
     };
@@ -129,7 +128,6 @@ static void go_on(struct seek *seek)
     struct client_file *f = seek->f;
     uint64_t size = file_size(f);
     bool wants_data = seek->what == CLIENT_SEEK_DATA;
-    uint32_t generation;
     if (file_map_is_old(f) && !seek->refreshed) {
         refresh(seek);
         return;
@@ -139,16 +137,14 @@ static void go_on(struct seek *seek)
         return;
     }
     /* No slot: a hole of a whole chunk. */
-    while (seek->offset < size && wants_data &&
-           !file_chunk(f, (uint32_t)(seek->offset / CHUNK_SIZE), &generation))
-        seek->offset = (seek->offset / CHUNK_SIZE + 1) * CHUNK_SIZE;
-    uint32_t index = (uint32_t)(seek->offset / CHUNK_SIZE);
+    while (seek->offset < size && wants_data && !file_locate(f, seek->offset).exists)
+        seek->offset += file_locate(f, seek->offset).length;
     if (seek->offset >= size)
         finish(seek, wants_data ? -ERR_NO_ADDRESS : 0, size);
-    else if (!file_chunk(f, index, &generation))
+    else if (!file_locate(f, seek->offset).exists)
         finish(seek, 0, seek->offset);
     else
-        ask_chunk(seek, index, generation);
+        ask_chunk(seek);
 }
 
 /* An error of the flush is kept with the file. */

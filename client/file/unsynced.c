@@ -5,43 +5,53 @@
 
 #include "client/core/table.h"
 #include "client/file/data.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
 
 #include "common/base/banned.h"
 
-enum {
-    FILES_MAX = 65536, /* more: the oldest are forgotten, and only that background flush is left */
-    GAP_MS = 3000,     /* between two keep-alives: beyond it, our shard table may be old */
-};
+enum { GAP_MS = 3000 }; /* between two keep-alives: beyond it, our shard table may be old */
 
-struct unsynced_file {
-    struct list node; /* data->unsynced_order, oldest first */
-    uint64_t inode, until_ms;
-    unsigned count;
-    struct {
-        uint32_t index;
-        uint8_t copies;
-        uint64_t epoch;
-    } chunk[];
-};
-
-static void forget(struct client_data *data, struct unsynced_file *u)
+static void stop_aging(struct client *c, struct inode_writes *w)
 {
-    map_remove(&data->unsynced, u->inode);
-    list_remove(&u->node);
-    free(u);
+    c->inodes.aging_count -= !list_empty(&w->node);
+    list_remove(&w->node);
+}
+
+static void start_aging(struct client *c, struct inode_writes *w)
+{
+    stop_aging(c, w);
+    w->until_ms = loop_now_ms() + c->data->unsynced_ms;
+    list_append(&c->inodes.aging, &w->node);
+    c->inodes.aging_count++;
+}
+
+static struct inode_writes *oldest(const struct client *c)
+{
+    return CONTAINER_OF(c->inodes.aging.next, struct inode_writes, node);
+}
+
+static void forget(struct client *c, struct inode_writes *w)
+{
+    stop_aging(c, w);
+    chunk_states_release(&w->chunks);
+    w->owner->writes = NULL;
+    client_inode_tidy(c, w->owner);
+    free(w);
 }
 
 /* D33: time alone proves no flush. The servers may have lost power, or may still be down. */
-static bool has_outlived(const struct shard_table *table, const struct unsynced_file *u)
+static bool has_outlived(const struct shard_table *table, const struct inode_writes *w)
 {
-    for (unsigned i = 0; i < u->count && table->version != 0; i++) {
-        uint32_t shard = ring_shard_of_chunk(u->inode, u->chunk[i].index, table->shard_count);
-        struct chain_view chain = shard_table_chain(table, u->chunk[i].copies, shard);
+    if (table->version == 0)
+        return true;
+    CHUNK_STATES_EACH(state, &w->chunks) {
+        uint32_t shard = ring_shard_of_chunk(w->owner->number, state->index, table->shard_count);
+        struct chain_view chain = shard_table_chain(table, state->unsynced_copies, shard);
         if (chain.insync_count == 0) /* its table is gone: the file was copied, and synced */
             continue;
-        if (u->chunk[i].epoch < chain.forgot_epoch ||
+        if (state->unsynced_epoch < chain.forgot_epoch ||
             shard_table_target(table, chain.member[0])->state != TARGET_UP)
             return false;
     }
@@ -55,83 +65,61 @@ void unsynced_heard(struct client *c)
     if (now_ms > data->heard_ms + GAP_MS)
         data->heard_since_ms = now_ms;
     data->heard_ms = now_ms;
-    while (now_ms >= data->heard_since_ms + data->unsynced_ms &&
-           !list_empty(&data->unsynced_order)) {
-        struct unsynced_file *u =
-            CONTAINER_OF(data->unsynced_order.next, struct unsynced_file, node);
-        if (u->until_ms > now_ms)
+    while (now_ms >= data->heard_since_ms + data->unsynced_ms && c->inodes.aging_count != 0) {
+        struct inode_writes *w = oldest(c);
+        if (w->until_ms > now_ms)
             return;
-        if (has_outlived(client_shard_table(c), u)) {
-            forget(data, u);
-            continue;
-        }
-        u->until_ms = now_ms + data->unsynced_ms;
-        list_remove(&u->node);
-        list_append(&data->unsynced_order, &u->node);
+        if (has_outlived(client_shard_table(c), w))
+            forget(c, w);
+        else
+            start_aging(c, w);
     }
 }
 
-void unsynced_keep(struct file_data *fd)
+struct chunk_states *unsynced_open(struct client_file *f)
 {
-    struct client_data *data = fd->f->c->data;
-    struct unsynced_file *u = calloc(1, sizeof *u + fd->chunks.count * sizeof u->chunk[0]);
-    CHECK(u);
-    MAP_EACH(e, &fd->chunks) {
-        const struct chunk_state *state = e->value;
-        if (!state->unsynced)
-            continue;
-        u->chunk[u->count].index = state->index;
-        u->chunk[u->count].copies = state->unsynced_copies;
-        u->chunk[u->count++].epoch = state->unsynced_epoch;
+    struct inode_writes *w = f->owner->writes;
+    if (!w) {
+        w = f->owner->writes = xcalloc(1, sizeof *w);
+        w->owner = f->owner;
+        list_init(&w->node);
     }
-    if (u->count == 0) {
-        free(u);
-        return;
-    }
-    u->inode = fd->f->inode;
-    u->until_ms = loop_now_ms() + data->unsynced_ms;
-    struct unsynced_file *before = map_get(&data->unsynced, u->inode);
-    if (before)
-        forget(data, before);
-    map_put(&data->unsynced, u->inode, u);
-    list_append(&data->unsynced_order, &u->node);
-    if (data->unsynced.count > FILES_MAX)
-        forget(data, CONTAINER_OF(data->unsynced_order.next, struct unsynced_file, node));
+    stop_aging(f->c, w);
+    return &w->chunks;
+}
+
+void unsynced_close(struct client_file *f)
+{
+    struct client *c = f->c;
+    struct inode_writes *w = f->owner->writes;
+    chunk_states_close(&w->chunks);
+    if (w->chunks.count == 0)
+        forget(c, w);
+    else
+        start_aging(c, w);
+    if (c->inodes.aging_count > INODES_AGING_MAX)
+        forget(c, oldest(c));
 }
 
 bool unsynced_known(const struct client_file *f)
 {
-    return f->chunks_unsynced || map_get(&f->c->data->unsynced, f->inode) != NULL;
+    return file_map(f)->may_be_unsynced || f->owner->writes;
 }
 
 /* The client cannot know which chunks another mount has written, nor in which epoch. */
 void unsynced_of_others(struct file_data *fd)
 {
-    struct client_file *f = fd->f;
-    size_t cursor = 0;
-    for (struct map_entry *e; f->chunks_unsynced && (e = map_next(&f->chunks, &cursor)) != NULL;) {
-        struct chunk_state *state = chunk_state_get(fd, (uint32_t)e->key);
+    struct chunk_map *map = file_map(fd->f);
+    for (uint32_t i = 0; map->may_be_unsynced && i < map->count; i++) {
+        struct chunk_state *state = chunk_state_get(fd->chunks, map->slots[i].index);
         if (!state->unsynced)
-            chunk_state_unsynced(state, f->chunks_copies, UINT64_MAX);
+            chunk_state_unsynced(state, map->copies, UINT64_MAX);
     }
-    f->chunks_unsynced = false;
+    map->may_be_unsynced = false;
 }
 
-void unsynced_restore(struct file_data *fd)
+void unsynced_release(struct client *c)
 {
-    struct client_data *data = fd->f->c->data;
-    struct unsynced_file *u = map_get(&data->unsynced, fd->f->inode);
-    if (!u)
-        return;
-    for (unsigned i = 0; i < u->count; i++)
-        chunk_state_unsynced(chunk_state_get(fd, u->chunk[i].index), u->chunk[i].copies,
-                             u->chunk[i].epoch);
-    forget(data, u);
-}
-
-void unsynced_release(struct client_data *data)
-{
-    while (!list_empty(&data->unsynced_order))
-        forget(data, CONTAINER_OF(data->unsynced_order.next, struct unsynced_file, node));
-    map_release(&data->unsynced);
+    while (c->inodes.aging_count != 0)
+        forget(c, oldest(c));
 }

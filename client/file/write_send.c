@@ -7,29 +7,10 @@
 
 #include "common/base/banned.h"
 
-struct chunk_state *chunk_state_get(struct file_data *fd, uint32_t index)
-{
-    struct chunk_state *state = map_get(&fd->chunks, index);
-    if (state)
-        return state;
-    state = xcalloc(1, sizeof *state);
-    state->index = index;
-    map_put(&fd->chunks, index, state);
-    return state;
-}
-
-void chunk_state_unsynced(struct chunk_state *state, uint8_t copies, uint64_t epoch)
-{
-    if (!state->unsynced || copies != state->unsynced_copies || epoch < state->unsynced_epoch)
-        state->unsynced_epoch = epoch;
-    state->unsynced_copies = copies;
-    state->unsynced = true;
-}
-
 void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
 {
     if (state->made)
-        file_chunk_unmade(fd->f, state->index);
+        chunk_map_unmake(file_map(fd->f), state->index);
     state->made = false;
 }
 
@@ -129,7 +110,7 @@ static void account(struct write_request *r, bool begins)
     struct file_data *fd = r->window->fd;
     struct client_data *data = fd->f->c->data;
     uint64_t bytes = r->io.length;
-    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
     if (begins) {
         fd->flying_bytes += bytes;
         data->flying_bytes += bytes;
@@ -141,11 +122,17 @@ static void account(struct write_request *r, bool begins)
     }
 }
 
+static uint64_t file_offset(const struct write_request *r)
+{
+    return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
+}
+
 static void written(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
-    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
-    uint32_t generation;
+    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    struct chunk_map *map = file_map(fd->f);
+    uint32_t end = r->io.offset + r->io.length;
     fd->moved_ms = loop_now_ms();
     state->blocks = r->io.blocks;
     state->blocks_new = true;
@@ -156,15 +143,12 @@ static void written(struct write_request *r)
     }
     if (r->io.flags & CHUNK_WRITE_CREATE) {
         state->made = true;
-        if (!file_chunk(fd->f, r->io.id.index, &generation))
-            file_chunk_made(fd->f, r->io.id.index, r->io.id.generation);
+        if (!file_locate(fd->f, file_offset(r)).exists)
+            chunk_map_make(map, state->index, state->generation);
     }
-    file_chunk_written(fd->f, r->io.id.index, r->io.id.generation, r->io.offset + r->io.length);
-}
-
-static uint64_t file_offset(const struct write_request *r)
-{
-    return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
+    if (end > chunk_map_length(map, state->index, state->generation))
+        fd->f->dirty_has_grown = true;
+    chunk_map_extend(map, state->index, state->generation, end);
 }
 
 static void request_end(struct write_request *r, int status)
@@ -174,7 +158,7 @@ static void request_end(struct write_request *r, int status)
     struct client_file *f = file_hold(fd->f);
     struct client_data *data = f->c->data;
     uint64_t offset = file_offset(r), lost_from = offset;
-    struct chunk_state *state = chunk_state_get(fd, r->io.id.index);
+    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
     bool is_news = fd->fail_floor == UINT64_MAX && offset < f->dirty_end;
     if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
         uint64_t end = growth_take_back(fd, state); /* earlier writes are lost, too */
@@ -229,24 +213,22 @@ static void start_request(struct write_request *r)
     struct client_file *f = fd->f;
     const struct piece *first = CONTAINER_OF(r->pieces.next, struct piece, node);
     const struct piece *last = CONTAINER_OF(r->pieces.previous, struct piece, node);
-    uint32_t index = (uint32_t)(first->offset / CHUNK_SIZE);
-    struct chunk_state *state = chunk_state_get(fd, index);
-    uint32_t generation, offset = (uint32_t)(first->offset % CHUNK_SIZE);
-    bool exists = file_chunk(f, index, &generation);
-    if (!exists)
-        generation = state->creating ? state->generation : f->attr.chunk_generation;
-    state->generation = generation;
+    struct chunk_place place = file_locate(f, first->offset);
+    struct chunk_state *state = chunk_state_get(fd->chunks, place.id.index);
+    if (!place.exists)
+        place.id.generation = state->creating ? state->generation : f->attr.chunk_generation;
+    state->generation = place.id.generation;
     r->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_WRITE,
-        .id = {.inode = f->inode, .index = index, .generation = generation},
-        .copies = f->chunks_copies,
-        .offset = offset,
+        .id = place.id,
+        .copies = place.copies,
+        .offset = place.offset,
         .length = (uint32_t)(last->offset + last->size - first->offset),
         .deadline_ms = f->is_promised ? queue_deadline() : 0,
         .done = on_written,
     };
-    r->io.flags = exists ? 0 : CHUNK_WRITE_CREATE;
+    r->io.flags = place.exists ? 0 : CHUNK_WRITE_CREATE;
     if (fd->sync_next)
         r->io.flags |= CHUNK_WRITE_SYNC;
     fill_slices(r);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "client/file/chunk_map.h"
+#include "client/file/map_load.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "client/ops/open_ahead.h"
@@ -113,17 +113,18 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     o->opened.created = r->created != 0;
     file_absorb(o->c, &r->attr, leased_at);
     bool is_whole = r->chunk_total <= r->chunks.count;
-    int status = is_whole ? chunk_map_install(o->file, &r->chunks, &r->attr) : 0;
+    int status = is_whole ? file_map_install(o->file, &r->chunks, &r->attr) : 0;
     if (r->is_unclean)
         delegs_set_unclean(o->c, r->attr.inode, true);
     delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? hold : DELEG_MODE_NONE,
                   o->is_counted);
     if (is_whole)
         opening_end(o, status);
-    else if (o->file->chunks_loaded && o->file->chunks_version == r->attr.data_version)
+    else if (chunk_map_is_loaded(file_map(o->file)) &&
+             file_map(o->file)->data_version == r->attr.data_version)
         opening_end(o, 0);
     else
-        chunk_map_load(o->file, o->deadline_ms, on_map_loaded, o);
+        file_map_load(o->file, o->deadline_ms, on_map_loaded, o);
 }
 
 static int decode_open(const struct rpc_reply *reply, int status, struct msg_meta_open_r *ret)

@@ -228,8 +228,9 @@ static void add_name(struct client_places *p, const struct target *t)
 static unsigned count_chunk(const struct client_file *f, uint32_t index, struct client_places *p)
 {
     const struct shard_table *table = client_shard_table(f->c);
-    uint32_t shard = ring_shard_of_chunk(f->inode, index, table->shard_count);
-    struct chain_view chain = shard_table_chain(table, f->chunks_copies, shard);
+    struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
+    uint32_t shard = ring_shard_of_chunk(place.id.inode, place.id.index, table->shard_count);
+    struct chain_view chain = shard_table_chain(table, place.copies, shard);
     unsigned good = 0;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         const struct target *t = shard_table_target(table, chain.member[i]);
@@ -244,11 +245,11 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
 void client_places(const struct client_handle *h, struct client_places *ret_places)
 {
     const struct client_file *f = h->file;
-    struct client_places p = {.copies = f->chunks_copies,
-                              .copies_now = f->chunks_copies,
-                              .chunk_count = (uint32_t)f->chunks.count};
-    MAP_EACH(e, &f->chunks) {
-        unsigned good = count_chunk(f, (uint32_t)e->key, &p);
+    const struct chunk_map *map = file_map(f);
+    struct client_places p = {
+        .copies = map->copies, .copies_now = map->copies, .chunk_count = map->count};
+    for (uint32_t i = 0; i < map->count; i++) {
+        unsigned good = count_chunk(f, map->slots[i].index, &p);
         if (good < p.copies_now)
             p.copies_now = (uint8_t)good;
     }

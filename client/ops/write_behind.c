@@ -6,7 +6,7 @@
 
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
-#include "client/file/chunk_map.h"
+#include "client/file/map_load.h"
 #include "client/file/credit.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
@@ -234,7 +234,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
         make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
     struct client_file *f = file_get(c, attr.inode);
     f->attr = attr;
-    CHECK(chunk_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
+    CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
     delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);
     struct client_opened opened = {
         .created = true, .handle = file_handle_create(f, who, flags), .attr = attr};

@@ -134,6 +134,7 @@ void mount_begin(unsigned mount);
 void mount_kill(unsigned mount);
 void mount_close(unsigned mount);
 unsigned mounts_open(void); /* clients that are not gone yet, killed ones, too */
+void mounts_check(void);    /* the invariants of each living client */
 bool mount_is_up(unsigned mount);
 uint64_t mount_session(unsigned mount);
 void mount_run(unsigned mount, const struct task *task);

@@ -49,6 +49,7 @@ bool loop_next(void)
         list_remove(&defer->node);
         defer->fn(defer->arg);
     }
+    mounts_check();
     return true;
 }
 

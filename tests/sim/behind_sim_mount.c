@@ -5,6 +5,7 @@
 
 #include "client/api/client.h"
 #include "client/api/page_cache.h"
+#include "client/core/inode.h"
 
 enum { CLOSE_MS = 60000 };
 
@@ -371,6 +372,13 @@ void mount_kill(unsigned mount)
 unsigned mounts_open(void)
 {
     return open_count;
+}
+
+void mounts_check(void)
+{
+    for (unsigned i = 0; i < MOUNTS; i++)
+        if (lives[i] && lives[i]->client)
+            client_inodes_check(lives[i]->client);
 }
 
 bool mount_is_up(unsigned mount)

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/inode.h"
+
 struct data_fixture df;
 static const struct client_caller root;
 
@@ -29,13 +31,26 @@ static void on_late(void *arg)
     abort();
 }
 
+static void check_client(void)
+{
+    if (df.client)
+        client_inodes_check(df.client);
+}
+
+static void run_loop(void)
+{
+    loop_run(df.loop);
+    check_client();
+}
+
 int data_wait(void)
 {
     struct loop_timer late;
     loop_timer_init(&late, df.loop, on_late, NULL);
     loop_timer_start_ms(&late, 40000);
+    check_client();
     while (df.pending != 0)
-        loop_run(df.loop);
+        run_loop();
     loop_timer_stop(&late);
     return df.status;
 }
@@ -54,7 +69,7 @@ void data_sleep_ms(unsigned ms)
     loop_timer_start_ms(&timer, ms);
     data_begin();
     while (loop_timer_is_running(&timer))
-        loop_run(df.loop);
+        run_loop();
 }
 
 static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/core/inode.h"
 #include "tests/unit/client/fake_data.h"
 
 struct fixture fx;
@@ -18,13 +19,22 @@ static void on_late(void *arg)
     loop_stop(fx.loop);
 }
 
+static void check_client(void)
+{
+    if (fx.client)
+        client_inodes_check(fx.client);
+}
+
 int fx_wait(void)
 {
     struct loop_timer late;
     loop_timer_init(&late, fx.loop, on_late, NULL);
     loop_timer_start_ms(&late, 20000);
-    while (!fx.done) /* a callback before loop_run left a stop behind */
+    check_client();
+    while (!fx.done) { /* a callback before loop_run left a stop behind */
         loop_run(fx.loop);
+        check_client();
+    }
     loop_timer_stop(&late);
     fx.done = false;
     return fx.status;
@@ -164,6 +174,7 @@ void client_teardown(void)
 {
     if (fx.client) {
         client_close(fx.client, fx_on_done, NULL);
+        fx.client = NULL;
         (void)fx_wait();
     }
     fake_meta_destroy(fx.meta);
@@ -176,6 +187,7 @@ int main(int argc, char **argv)
     CU_SuiteInfo suites[] = {
         {"client/op", NULL, NULL, NULL, NULL, tests_op},
         {"client/deleg", NULL, NULL, NULL, NULL, tests_deleg},
+        {"client/chunk_map", NULL, NULL, NULL, NULL, tests_chunk_map},
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},
         {"client/write_behind", NULL, NULL, client_setup, client_teardown, tests_write_behind},

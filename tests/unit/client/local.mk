@@ -5,6 +5,7 @@ check_PROGRAMS += %D%/test-client
     %D%/fake_meta.c %D%/fake_meta.h %D%/fake_meta_private.h \
     %D%/fake_names.c \
     %D%/fixture.c %D%/fixture.h \
+    %D%/test_chunk_map.c \
     %D%/test_client.h \
     %D%/test_lock.c \
     %D%/test_meta.c \

@@ -88,7 +88,7 @@ static void tables_go_behind_a_reader(void)
         struct client_file *f = df.handle->file;
         CU_ASSERT_EQUAL(data_read(0, 4096), 0); /* it has the chunk map */
         CU_ASSERT_EQUAL(set_copies(2, copies), 0);
-        f->chunks_copies = 5 - copies; /* as another client, which nobody has told */
+        file_map(f)->copies = 5 - copies; /* as another client, which nobody has told */
         CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
         client_heard_table(df.client, df.cluster->table.version);
         data_sleep_ms(100);

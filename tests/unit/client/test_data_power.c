@@ -50,7 +50,7 @@ static void late_sync_after_a_power_cut(void)
 {
     write_one();
     close_and_age();
-    CU_ASSERT_EQUAL(df.client->data->unsynced.count, 0);
+    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 0);
     data_open(2);
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);

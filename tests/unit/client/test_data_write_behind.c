@@ -134,7 +134,7 @@ static void who_syncs_hears_of_lost_contents(void)
 {
     close_one(8000, -ERR_NO_SPACE, 1);
     client_release(df.handle);
-    while (df.client->files.count != 0)
+    while (df.client->inodes.file_count != 0)
         data_sleep_ms(WAIT_MS);
     data_open_for(2, OPEN_READ);
     CU_ASSERT_EQUAL(data_flush(), 0);

@@ -104,7 +104,7 @@ static void create_write_flush_release(void)
     client_release(h);
     while (fx.meta->inodes[inode].opens != 0)
         fx_sleep_ms(5);
-    CU_ASSERT_EQUAL(fx.client->files.count, 0);
+    CU_ASSERT_EQUAL(fx.client->inodes.file_count, 0);
 }
 
 /* A long chunk map is fetched in pieces before the open is answered. */
@@ -115,11 +115,11 @@ static void long_chunk_maps(void)
     fx.meta->chunks_first_max = 16;
     CU_ASSERT_EQUAL(fx_open(inode, OPEN_READ), 0);
     struct client_file *f = file_find(fx.client, inode);
-    uint32_t generation = 0;
-    CU_ASSERT_EQUAL(f->chunks.count, 500);
-    CU_ASSERT_TRUE(file_chunk(f, 499, &generation));
-    CU_ASSERT_EQUAL(generation, 1);
-    CU_ASSERT_FALSE(file_chunk(f, 500, &generation));
+    struct chunk_place last = file_locate(f, (uint64_t)499 * CHUNK_SIZE);
+    CU_ASSERT_EQUAL(file_map(f)->count, 500);
+    CU_ASSERT_TRUE(last.exists);
+    CU_ASSERT_EQUAL(last.id.generation, 1);
+    CU_ASSERT_FALSE(file_locate(f, (uint64_t)500 * CHUNK_SIZE).exists);
     CU_ASSERT(fx.meta->calls[MSG_meta_chunks] >= 8);
     unsigned calls = fx.meta->calls[MSG_meta_chunks];
     struct client_handle *h = fx.opened.handle;
@@ -277,7 +277,7 @@ static void truncate_by_path(void)
     CU_ASSERT_EQUAL(fx.attr.size, 40);
     CU_ASSERT_EQUAL(fx.attr.mode, S_IFREG | 0600);
     CU_ASSERT_EQUAL(fx.meta->inodes[inode].attr.size, 40);
-    CU_ASSERT_EQUAL(fx.client->files.count, 0);
+    CU_ASSERT_EQUAL(fx.client->inodes.file_count, 0);
 }
 
 static unsigned xattr_count;

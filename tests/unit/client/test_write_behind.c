@@ -394,7 +394,7 @@ static void what_is_gone_is_not_remembered(void)
     fake_meta_expire(fx.meta);
     while (fx.meta->sessions_opened != 2)
         fx_sleep_ms(1);
-    CU_ASSERT_EQUAL(fx.client->untold.count, 0);
+    CU_ASSERT_EQUAL(fx.client->inodes.error_count, 0);
     fx.meta->fail_count = 0;
 }
 

@@ -14,6 +14,11 @@ static struct rpc_leader *ways[2]; /* of the mounts, and of a tool */
 static struct answer the_answer;
 static uint8_t the_hold; /* that the last answer gave */
 
+/* The mounts of this test have no client. */
+void mounts_check(void)
+{
+}
+
 bool pauses_happen(void)
 {
     return false;

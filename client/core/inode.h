@@ -1,0 +1,68 @@
+/* The table of inodes: all that a client must remember of a file, open or closed. The client's
+ * other tables by inode number hold only caches and hints. The client owns each struct, and the
+ * modules of client/file own its parts. On the client's loop. No function fails. */
+#ifndef CAIRN_CLIENT_CORE_INODE_H
+#define CAIRN_CLIENT_CORE_INODE_H
+
+#include "client/core/state.h"
+#include "client/pure/chunk_map.h"
+#include "client/pure/chunk_state.h"
+
+enum {
+    INODES_ERRORS_MAX = 65536, /* of further errors only open handles and the log tell */
+    INODES_AGING_MAX = 65536,  /* more: the oldest are left to their servers' background flush */
+};
+
+/* The chunks that this client has changed. They *age* while the file has no struct file_data: the
+ * client forgets them when their servers must have flushed them. */
+struct inode_writes {
+    struct client_inode *owner;
+    struct chunk_states chunks;
+    struct list node;  /* in inodes.aging, while they age */
+    uint64_t until_ms; /* they age at least so long */
+};
+
+/* The invariants hold between two events of the loop, and client_inodes_check checks them:
+ *   - An inode has a file, a delegation, writes or an error. Else it is freed.
+ *   - The file has a reference, points back to the inode, and is in inodes.files.
+ *   - A loaded map needs the file. A file with a handle or dirty data needs a loaded map.
+ *   - A parked map needs the delegation: without it, another mount may change the chunks.
+ *   - An unknown map has no slots.
+ *   - A file with a struct file_data has `writes`. All other `writes` age. They have at least one
+ *     chunk, and each chunk only waits for a sync.
+ *   - The counts of struct client_inodes are exact, and within the two limits above. */
+struct client_inode {
+    uint64_t number;
+    struct client_file *file;    /* file/file.c; NULL while the file is not in use */
+    struct file_deleg *deleg;    /* file/deleg_driver.c; or NULL */
+    struct inode_writes *writes; /* file/unsynced.c; or NULL */
+    struct chunk_map map;
+    int error; /* a loss that no sync has reported; or 0 */
+};
+
+void client_inodes_init(struct client *c);
+/* Only errors may be left. */
+void client_inodes_release(struct client *c);
+/* Ends the process if an invariant is broken. For tests: it visits every inode. */
+void client_inodes_check(const struct client *c);
+
+/* NULL if there is none. */
+struct client_inode *client_inode_find(const struct client *c, uint64_t number);
+/* Finds or creates it. The caller must give it a part. */
+struct client_inode *client_inode_get(struct client *c, uint64_t number);
+/* Frees the inode if it has no part left. Call it after removing one. */
+void client_inode_tidy(struct client *c, struct client_inode *inode);
+
+/* Keeps an error for the file's next sync. */
+void client_inode_keep_error(struct client *c, uint64_t number, int status);
+/* Returns that error or 0, and forgets it. */
+int client_inode_take_error(struct client_file *f);
+/* Returns the error of any inode, or 0. */
+int client_inodes_any_error(const struct client *c);
+
+static inline struct chunk_map *file_map(const struct client_file *f)
+{
+    return &f->owner->map;
+}
+
+#endif

@@ -1,0 +1,152 @@
+/* Requests for the chunk map of a file: at an open, with a delegation, or when a chunk is gone. */
+#include "client/file/map_load.h"
+
+#include <stdlib.h>
+
+#include "client/core/meta_op.h"
+#include "common/base/xalloc.h"
+
+#include "client/core/clock.h"
+#include "client/file/file.h"
+
+#include "common/base/banned.h"
+
+enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
+
+static void install(struct client_file *f, struct chunk_map *take_whole,
+                    const struct wire_attr *as_of)
+{
+    struct chunk_map *map = file_map(f);
+    chunk_map_replace(map, take_whole, as_of, f->dirty);
+    bool is_recent = client_time_ns(f->c) - as_of->ctime_ns < (int64_t)CLIENT_UNSYNCED_MS * 1000000;
+    if (is_recent && map->count > 0 && !client_is_read_only(f->c))
+        map->may_be_unsynced = true;
+}
+
+int file_map_install(struct client_file *f, const struct wire_list *slots,
+                     const struct wire_attr *attr)
+{
+    struct chunk_map whole = {0};
+    int status = chunk_map_add(&whole, slots);
+    if (status == 0)
+        install(f, &whole, attr);
+    else
+        chunk_map_release(&whole);
+    return status;
+}
+
+/* ---- loading in pieces ---- */
+
+struct map_load {
+    struct client_file *file; /* a reference */
+    struct chunk_map map;
+    uint32_t next;
+    struct wire_attr as_of; /* data_version: when it began, what came later is found by the next
+                               open; copies and chunk_generation: of the first piece */
+    uint64_t deadline_ms;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void load_piece(struct map_load *load);
+
+static void load_end(struct map_load *load, int status)
+{
+    if (status == 0) {
+        load->as_of.ctime_ns = load->file->attr.ctime_ns;
+        install(load->file, &load->map, &load->as_of);
+    } else {
+        chunk_map_release(&load->map);
+    }
+    load->done(load->arg, status);
+    file_drop(load->file);
+    free(load);
+}
+
+static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct map_load *load = op->arg;
+    struct msg_meta_chunks_r r = {0};
+    if (status == 0 && reply->code != MSG_meta_chunks_r)
+        status = -ERR_PROTOCOL;
+    if (status == 0)
+        status = decode_meta_chunks_r(reply->body, &r);
+    if (status == 0 && (r.copies == 0 || r.copies > COPIES_MAX))
+        status = -ERR_PROTOCOL;
+    if (status == 0 && load->next == 0) {
+        load->as_of.copies = r.copies;
+        load->as_of.chunk_generation = r.generation;
+    } else if (status == 0 && load->as_of.copies != r.copies) { /* it moved in between */
+        chunk_map_release(&load->map);
+        load->next = 0;
+        load_piece(load);
+        return;
+    }
+    if (status == 0)
+        status = chunk_map_add(&load->map, &r.chunks);
+    uint32_t next = load->map.count != 0 ? load->map.slots[load->map.count - 1].index + 1 : 0;
+    if (status == 0 && !r.end && next <= load->next)
+        status = -ERR_PROTOCOL; /* no progress */
+    load->next = next;
+    if (status == 0 && !r.end)
+        load_piece(load);
+    else
+        load_end(load, status);
+}
+
+/* Runs in the name of the mount: a caller that may open a file may also see its map. */
+static void load_piece(struct map_load *load)
+{
+    struct meta_op *op = meta_op_new(load->file->c, finish_piece, load);
+    encode_meta_chunks(&op->call.body, &(struct msg_meta_chunks){.inode = load->file->inode,
+                                                                 .first_index = load->next,
+                                                                 .count_max = PAGE_SLOTS});
+    op->call.deadline_ms = load->deadline_ms;
+    meta_op_start(op, META_READ, MSG_meta_chunks);
+}
+
+void file_map_load(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg)
+{
+    struct map_load *load = xcalloc(1, sizeof *load);
+    load->file = file_hold(f);
+    load->as_of.data_version = f->attr.data_version;
+    load->deadline_ms = deadline_ms;
+    load->done = done;
+    load->arg = arg;
+    load_piece(load);
+}
+
+/* ---- refresh: attributes, then the map ---- */
+
+struct refresh {
+    struct client_file *file; /* a reference */
+    uint64_t deadline_ms;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void finish_refresh(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct refresh *refresh = op->arg;
+    struct msg_meta_entry_r entry;
+    status = meta_entry(reply, status, &entry);
+    if (status == 0) {
+        file_absorb(op->c, &entry.attr, op->leased_at);
+        file_map_load(refresh->file, refresh->deadline_ms, refresh->done, refresh->arg);
+    } else {
+        refresh->done(refresh->arg, status);
+    }
+    file_drop(refresh->file);
+    free(refresh);
+}
+
+void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *done, void *arg)
+{
+    struct refresh *refresh = xcalloc(1, sizeof *refresh);
+    *refresh = (struct refresh){
+        .file = file_hold(f), .deadline_ms = deadline_ms, .done = done, .arg = arg};
+    struct meta_op *op = meta_op_new(f->c, finish_refresh, refresh);
+    encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = f->inode});
+    op->call.deadline_ms = deadline_ms;
+    meta_op_start(op, META_READ, MSG_meta_getattr);
+}
