@@ -88,7 +88,7 @@ static bool all_know(struct metaserver *m, const struct job *empty)
         if (t->targets[i].state == TARGET_UP && (!h || h->table_version < j->empty_version))
             return false;
     }
-    for (unsigned i = 0; i < empty->target_count && targets_have_losses(m); i++) {
+    for (unsigned i = 0; i < empty->target_count && targets_may_have_losses(m); i++) {
         const struct target *drained = shard_table_target(t, empty->targets[i]);
         if (drained && drained->state == TARGET_UP &&
             targets_report(m, drained->id)->stray_worth == STRAYS_UNASKED)
@@ -381,7 +381,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
                                                     : "ends by itself: wait for that");
         const struct target *t = shard_table_target(fs_shard_table(m->fs), ref.target);
         if (status == 0 && t && t->state != TARGET_OUT && !ask.data_loss &&
-            targets_have_losses(m) && targets_may_have_lost(m, t))
+            targets_may_have_losses(m) && targets_may_have_lost(m, t))
             status = err_set(ERR_REFUSED, &why,
                              "%s may have bytes that the cluster has lost: keep it running until "
                              "cairn damage ls lists no file, or forget it with --data-loss",

@@ -10,6 +10,7 @@
 #include "metaserver/chunkservers/allowlist.h"
 #include "metaserver/chunkservers/copies.h"
 #include "metaserver/chunkservers/jobs.h"
+#include "metaserver/cluster/summary.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/chunkservers/expiry.h"
 #include "metaserver/chunkservers/garbage.h"
@@ -36,7 +37,7 @@ const struct target_report *targets_report(const struct metaserver *m, uint32_t 
     return map_get(&m->target_reports, target);
 }
 
-bool targets_have_losses(const struct metaserver *m)
+bool targets_may_have_losses(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     for (unsigned i = 0; i < table->target_count; i++) {
@@ -44,7 +45,7 @@ bool targets_have_losses(const struct metaserver *m)
         if (table->targets[i].state == TARGET_UP && h && h->figures.lost_chunks > 0)
             return true;
     }
-    return false;
+    return cluster_summarize(table, fs_copies_unused(m->fs)).unavailable > 0;
 }
 
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)

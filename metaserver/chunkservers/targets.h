@@ -53,8 +53,9 @@ const char *targets_name(const struct metaserver *m, uint32_t target);
 /* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead
  * target stays up until its lease expires. */
 bool targets_is_heard(const struct metaserver *m, const struct target *t);
-/* True if a target that is up reports chunks with lost blocks. */
-bool targets_have_losses(const struct metaserver *m);
+/* True if a target that is up reports chunks with lost blocks. Also true while a shard is
+ * unavailable: no member can then report its losses. */
+bool targets_may_have_losses(const struct metaserver *m);
 /* While there are losses: true if the target's strays may have the lost bytes, so that removing it
  * would destroy the only good copy (D32). A target that is up reports this itself. For one that is
  * down it is assumed, unless it last reported no chunks. */
