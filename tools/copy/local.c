@@ -318,7 +318,7 @@ static int add_value(const char *path, const char *name, bool is_root, struct xa
 {
     for (;;) {
         ssize_t size = getxattr(path, name, NULL, 0);
-        char *value = size < 0 ? NULL : malloc((size_t)size + 1);
+        char *value = size < 0 ? NULL : xmalloc((size_t)size + 1);
         ssize_t got = value ? getxattr(path, name, value, (size_t)size + 1) : size;
         int error = got < 0 ? errno : 0;
         if (got >= 0)
