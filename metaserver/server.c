@@ -78,7 +78,7 @@ static void on_leader_ready(void *arg, int status)
     sessions_start(m);
     targets_start(m);
     jobs_begin(m);
-    copies_begin(m);
+    copies_start(m);
     log_info("leader.ready", "term=%llu applied=%llu", (unsigned long long)m->leader_term,
              (unsigned long long)meta_applied(m));
 }

@@ -216,7 +216,7 @@ static void check_done(struct work *work)
     }
 }
 
-/* True if a retry here is useless. The leader may give the task to another member. */
+/* True if a retry here is useless. The leader's next try may choose another member. */
 static bool is_final_read(int status)
 {
     return err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK ||

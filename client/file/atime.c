@@ -100,8 +100,8 @@ void client_note_read(struct client *c, uint64_t inode)
 {
     const struct client_file *f = file_find(c, inode);
     const struct wire_attr *last = attr_cache_last(&c->cache, inode);
-    /* The commit of local writes may have a later time. The commit of a write-behind close has the
-     * known time. */
+    /* Uncommitted writes may get an mtime after this read, so relatime cannot decide yet. But a
+     * close that has returned before its commit (`is_promised`) has fixed the mtime. */
     bool is_changing = f && f->dirty && !f->is_promised;
     if (!last || !S_ISREG(last->mode) || is_changing || c->reads.times.count >= FILES_MAX)
         return;

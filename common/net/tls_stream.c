@@ -1,4 +1,7 @@
-/* The bytes of one encrypted connection, between the caller, OpenSSL and the socket. */
+/* The bytes of one encrypted connection, between the caller, OpenSSL and the socket.
+ *
+ * After the TLS handshake both ends exchange Cairn's `hello`. It settles whether the connection
+ * stays encrypted: the option `encrypt` may let it go on in clear. */
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,15 +27,16 @@ struct tls_stream {
     SSL *ssl; /* NULL once both directions are in clear */
     struct tls *tls;
     struct loop *loop;
-    bool is_server, is_settled, is_ended;
+    bool is_server, is_ended;
+    bool is_settled; /* the hellos are exchanged */
     bool reads_clear, writes_clear;
     uint64_t until_clear; /* with will_clear: bytes still to be encrypted */
     bool will_clear;
     uint64_t records; /* with the present sending key */
     const char *why;
     struct uuid client;
-    bool calls_second;
-    unsigned key; /* tls_key.number of the handshake's key; 0 = not known yet */
+    bool calls_second; /* it connects with the second key of a key change */
+    unsigned key;      /* tls_key.number of the handshake's key; 0 = not known yet */
 
     struct slice in; /* received, and not yet seen by OpenSSL; in `received` or the loop's block */
     struct backlog received, unsent;
@@ -471,6 +475,7 @@ static bool tls_wants_room(const struct transport *t, bool has_data)
 
 /* ---- life ---- */
 
+/* The hellos are exchanged. `queued`: bytes of the caller that must still leave encrypted. */
 static void tls_settle(struct transport *t, bool in_clear, uint64_t queued)
 {
     struct tls_stream *s = t->state;

@@ -83,6 +83,7 @@ int shard_table_form(struct shard_table *t, uint64_t version, unsigned copies)
             for (unsigned slot = 0; slot < copies; slot++)
                 t->shards[copies][i].slot[slot] =
                     (struct slot){.target = ids[(size_t)i * copies + slot], .state = SLOT_INSYNC};
+            /* Above all epochs of an earlier table, or targets would take the new ones for old. */
             t->shards[copies][i].epoch = t->unformed[copies];
             shard_changed(t, &t->shards[copies][i], version);
         }
@@ -96,6 +97,8 @@ bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies
 {
     if (copies < 1 || copies > COPIES_MAX || !t->shards[copies])
         return false;
+    /* One number serves twice: as the version from which the table is gone, and as the floor of a
+     * later table's epochs. */
     uint64_t above = version;
     for (uint32_t i = 0; i < t->shard_count; i++) {
         uint64_t last = t->shards[copies][i].epoch + 1; /* the epoch in which its members leave */

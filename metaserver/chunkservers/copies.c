@@ -1,9 +1,12 @@
 /* Replica jobs at the leader (copies.h): one walk of the tree for each job.
  *
- * For a file with chunks, the leader takes a pin to keep writers out (delegs_pin). The log entry
- * copies_begin reserves a generation for the new chunks, chunkservers copy them (copy_tasks.c), and
- * copies_end switches the file to all of them at once. After any failure the file keeps its old
- * chunks, and is tried again later.
+ * The leader pins a file that has chunks (metaserver/sessions/delegs.h). A writer waits only while
+ * a log entry about the file is under way. During the copy the writer wins: the pin ends, and the
+ * move is given up.
+ *
+ * The log entry copies_begin reserves a generation for the new chunks, chunkservers copy them
+ * (copy_tasks.c), and copies_end switches the file to all of them at once. After any failure the
+ * file keeps its old chunks, and is tried again later.
  *
  * Directories and files without chunks need no copy, so one entry changes many. A job ends when a
  * whole walk has found nothing to do. */
@@ -398,7 +401,7 @@ void copies_tick(struct metaserver *m)
     moving_feed(m);
 }
 
-void copies_begin(struct metaserver *m)
+void copies_start(struct metaserver *m)
 {
     struct copies *c = m->copies;
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)

@@ -79,7 +79,7 @@ int copies_check_jobs(struct metaserver *m, const struct job_copies *wanted, str
 
 struct copies *copies_create(struct metaserver *m);
 void copies_destroy(struct metaserver *m); /* no proposal may be pending */
-void copies_begin(struct metaserver *m);   /* a new term as leader */
+void copies_start(struct metaserver *m);   /* a new term as leader */
 void copies_tick(struct metaserver *m);
 /* Takes the results of tasks from the heartbeat of a target that is up. */
 void copies_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);

@@ -9,7 +9,8 @@ void plan_note_blocked(const struct planning *p, uint32_t target, enum job_reaso
     struct plan *plan = p->plan;
     struct plan_blocked *b = plan->blocked, *end = b + plan->blocked_count;
     bool is_full = plan->blocked_count == PLAN_BLOCKED_MAX;
-    /* When there is no row left it is counted with another one of its reason. */
+    /* If the list is full, a row of the same target and reason takes the slots. Without one they
+     * are not shown. */
     while (b < end &&
            (b->target != target || b->reason != reason || (b->waits_for != waits_for && !is_full)))
         b++;
@@ -27,6 +28,7 @@ static bool is_in_sync(const struct slot *slot)
     return slot->state == SLOT_INSYNC || slot->state == SLOT_LEAVING;
 }
 
+/* A target that was set aside for being slow still runs, and can be the source of a copy. */
 bool plan_is_there(const struct planning *p, uint32_t target)
 {
     const struct standing_of *s = standing_of(p, target);

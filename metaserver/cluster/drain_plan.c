@@ -276,7 +276,8 @@ static unsigned count_hosts(const struct drain *d, bool afterwards)
     return count;
 }
 
-/* Servers that stay, for a table with so many copies. */
+/* The failure domains that stay: hosts, or targets if the cluster has fewer hosts than copies
+ * anyway. */
 static unsigned servers_for(const struct drain *d, unsigned copies)
 {
     unsigned targets = 0;
@@ -285,7 +286,8 @@ static unsigned servers_for(const struct drain *d, unsigned copies)
     return count_hosts(d, false) >= copies ? count_hosts(d, true) : targets;
 }
 
-/* Also a table that is to be formed: what is written to its files waits for that. */
+/* True if the table for so many copies is in use. One that is wanted and not formed yet counts,
+ * because writers wait for it; unless its last file has gone again (`unused`). */
 static bool needs_servers(const struct drain *d, unsigned copies)
 {
     return plan_counts_table(d->view, copies) ||
@@ -388,7 +390,8 @@ static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsi
     for (unsigned i = 0; s->epoch > 0 && i < copies; i++) {
         const struct slot *slot = &s->slot[i];
         const struct place *p = place_of(d, slot->target);
-        /* An authority that went back is in sync, but its witnesses have the good copies. */
+        /* An authority whose disk was rolled back counts as in sync, but its witnesses have the
+         * good copies. */
         if (went_back ? !(slot->marks & SLOT_WITNESS)
                       : slot->state != SLOT_INSYNC && slot->state != SLOT_LEAVING)
             continue;

@@ -127,7 +127,8 @@ int op_copies_begin(struct op *o, const struct msg_copies_begin *m)
         return -ERR_FILE_TOO_BIG;
     if (m->generation != i.chunk_generation || m->data_version != i.data_version)
         return -ERR_FILE_OPEN;
-    if (fence_index(o->view, i.number) != UINT32_MAX) /* its dropped chunks are in the old table */
+    /* A truncate is not swept yet (leftover.h), and its dropped chunks are in the old table. */
+    if (fence_index(o->view, i.number) != UINT32_MAX)
         return -ERR_FILE_OPEN;
     /* copies_end rewrites all slots in one entry, which must not outlast the watchdog (S35). Only a
      * forged file has more chunks than this. */
@@ -189,7 +190,7 @@ int op_copies_end(struct op *o, const struct msg_copies_end *m)
         return 0;
     chunks_replace(o, &i, m->generation); /* before copies_set: garbage of the old table */
     copies_set(o->fs, &i, j->of_copies.copies);
-    i.chunk_generation += FS_MOVE_STEP - 1;
+    i.chunk_generation += FS_MOVE_STEP - 1; /* inode_relocated adds the last one */
     inode_relocated(o, &i);
     inode_put(o->fs, &i);
     j->slots_done++;

@@ -110,6 +110,8 @@ int server_reaches(const struct key *key, const char *address, uint8_t role, uin
     return q.status;
 }
 
+/* `is_first`: the first round of a key change. Only the clients that are connected then get new
+ * keys, because a later one could be using the stolen key (S15). */
 int server_take_keys(const struct key *key, const char *address, uint8_t role, const char *text,
                      bool is_first, struct err_text *why)
 {
@@ -183,7 +185,7 @@ static void take_space(struct member *one)
         if (row.node == one->node) {
             one->space_level = row.space_level;
             one->space_free = row.space_free;
-            one->space_place = row.space_place;
+            one->space_place = row.space_place; /* the directory to free space in */
         }
 }
 

@@ -1,4 +1,5 @@
-/* Makes and parses temporary names and marks. See temporary.h. */
+/* Makes and parses the names of what `cairn cp` has not finished: temporary files, and the mark by
+ * which a repeated command recognizes its half-copied directory. See temporary.h. */
 #include "tools/cluster/temporary.h"
 
 #include <inttypes.h>

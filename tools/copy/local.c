@@ -79,7 +79,8 @@ static int open_same(struct dir *d, const char *name, const struct entry *entry)
     return -ERR_STALE_HANDLE;
 }
 
-/* Returns a descriptor for close_node, or a negated err. The task must not wait in between. */
+/* Returns a descriptor for close_node, or a negated err. The task must not yield before that:
+ * another task may close a directory's cached descriptor. */
 static int open_node(const struct node *node)
 {
     return node->file   ? node->file->fd
@@ -404,6 +405,7 @@ static const struct side_ops ops = {
     .next_data = local_next_data,
     .finish = local_finish,
     .close = local_close,
+    /* To settle is to make durable. A local disk does that faster for many files at once. */
     .settle = local_settle,
     .settle_names = local_settle_names,
 };
