@@ -240,20 +240,23 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
     if (is_trash && !rows->with_trash)
         return 0;
     int status = row_seek(v, from, 1, &key, &value);
-    while (status == 0) {
-        if (is_left_out(v, key, rows)) { /* a removed file may have millions of rows */
-            status =
-                row_seek(v, key_of_u64((char)key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
-            continue;
-        }
-        int added = is_trash ? add_removed(v, key, value, rows) : fs_dump_add_row(key, value, rows);
+    for (unsigned seen = 1; status == 0; seen++) {
+        bool is_skipped = is_left_out(v, key, rows);
+        int added = 0;
+        if (!is_skipped)
+            added = is_trash ? add_removed(v, key, value, rows) : fs_dump_add_row(key, value, rows);
         if (added < 0)
             return added;
-        if (is_full(rows)) {
+        /* Rows that are left out count, too. A full trash would else block the leader's loop. */
+        if (is_full(rows) || seen == PIECE_ROWS) {
             bytes_append(ret_last, key.data, key.size);
             return 0;
         }
-        status = row_next(v, from, 1, &key, &value);
+        if (is_skipped) /* a removed file may have millions of rows */
+            status =
+                row_seek(v, key_of_u64((char)key.data[0], fs_dump_owner(key) + 1), 1, &key, &value);
+        else
+            status = row_next(v, from, 1, &key, &value);
     }
     return status == -ERR_NO_ENTRY ? 0 : status;
 }

@@ -38,8 +38,8 @@ uint64_t fs_dump_owner(struct slice key);
 uint32_t fs_dump_fence(struct slice key, struct slice value, uint64_t *ret_inode);
 uint32_t fs_dump_chunk_index(struct slice key); /* 0: the row is no chunk */
 
-/* The rows behind the key `after` (at first of size 0), at most some megabytes. *ret_last is the
- * `after` of the next piece. 0 or a negated err. */
+/* The rows behind the key `after` (at first of size 0), at most some megabytes, and perhaps none.
+ * *ret_last is the `after` of the next piece. 0 or a negated err. */
 int fs_dump_next(struct fs_view *view, struct slice after, struct fs_dump_rows *rows,
                  struct bytes *ret_last, bool *ret_end);
 

@@ -1,6 +1,7 @@
 /* The trash: removed names come back as they were, only for those who may see them, and what leaves
  * it is freed (T1 to T5, T7, T10, T11, T14, T16). */
 #include "common/base/prng.h"
+#include "metaserver/fs/dump.h"
 #include "metaserver/fs/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -421,6 +422,26 @@ static void a_purge_during_a_removal_is_remembered(void)
     end();
 }
 
+/* The leader builds each piece on its loop, and the trash may have ten million files. */
+static void a_dump_passes_the_trash_in_pieces(void)
+{
+    struct fs_dump_rows rows = {.with_trash = false};
+    struct bytes last = {0};
+    unsigned pieces = 0;
+    begin();
+    for (unsigned i = 0; i < 5000; i++) {
+        CU_ASSERT_EQUAL(write_block(make_file(0, ROOT_INODE, "f"), 1), 0);
+        (void)remove_name(0, ROOT_INODE, "f");
+    }
+    CU_ASSERT_EQUAL(write_block(make_file(0, ROOT_INODE, "kept"), 1), 0);
+    for (bool is_over = false; !is_over; pieces++)
+        CU_ASSERT_EQUAL_FATAL(fs_dump_next(m.view, bytes_slice(&last), &rows, &last, &is_over), 0);
+    CU_ASSERT(pieces == 3 && rows.inode_count == 2 && rows.chunk_count == 1);
+    fs_dump_rows_release(&rows);
+    bytes_release(&last);
+    end();
+}
+
 static int evict(uint64_t number, bool purges)
 {
     struct rec_trash_ref ref = {number};
@@ -553,6 +574,7 @@ static void random_histories_keep_the_counts(void)
     T(the_way_up_is_bounded)                  \
     T(a_removal_counts_what_has_gone)         \
     T(a_purge_during_a_removal_is_remembered) \
+    T(a_dump_passes_the_trash_in_pieces)      \
     T(an_evicted_file_leaves_its_name)        \
     T(level_1_has_no_trash)                   \
     T(random_histories_keep_the_counts)
