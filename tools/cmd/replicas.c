@@ -142,7 +142,7 @@ struct view {
 static int find_origin(struct blocking_client *b, const char *path, uint8_t copies,
                        char ret_origin[PATH_MAX])
 {
-    struct wire_attr attr;
+    struct wire_attr attr = {.copies = 0};
     int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
     size_t at = 0, origin = attr.copies == copies ? 0 : SIZE_MAX;
     while (status == 0) {
