@@ -39,7 +39,7 @@ static int check(struct metaserver *m, struct slice body, struct err_text *why)
         const struct target *t = &table->targets[i];
         const struct target_report *h = targets_report(m, t->id);
         bool is_heard =
-            h && h->is_told && h->incarnation == t->incarnation && targets_is_heard(m, t);
+            h && h->has_figures && h->incarnation == t->incarnation && targets_is_heard(m, t);
         status = judge(t->name, is_heard, slice_str(h ? h->program.release : ""),
                        h ? h->program.level_max : 0, ask.level, why);
     }

@@ -2,8 +2,8 @@
  *
  * Clients first: while clients are active, the resyncs of slots that merely move send one run of
  * blocks at a time. So a request finds at most one more job at the disk. After each run they rest
- * for as long as it took, because the disk still has to write it out. A seal flushes, and counts as
- * a run.
+ * for as long as it took, up to REST_MS_MAX, because the disk still has to write it out. A seal,
+ * which makes the copied chunks durable, counts as a run.
  *
  * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
  * that a small chunk does not wait for all of a large one. */
@@ -11,7 +11,10 @@
 
 #include "common/base/banned.h"
 
-enum { GIVING_WAY_MAX = 1, REST_MS_MAX = 100 };
+enum {
+    GIVING_WAY_MAX = 1, /* runs in flight, of all resyncs that give way to clients */
+    REST_MS_MAX = 100,
+};
 
 void pace_set(struct chain *c, uint64_t rate)
 {

@@ -27,7 +27,7 @@ int edit_begin(struct store *s, const struct chunk_id *id, struct chunk **ret_ch
         return status;
     status = chunk_usable(c, ret_fault);
     if (status == 0)
-        status = intent_cover(s, c, true);
+        status = intent_cover(s, c, true); /* durable before the first byte changes */
     if (status != 0)
         chunk_let_go(s, c, false);
     else
@@ -51,7 +51,7 @@ static int zero_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t t
         return 0;
     int status = chunk_read_block(s, c, block, data, ret_fault);
     if (status != 0 && lost_leave(c, block))
-        return 0;
+        return 0; /* the block was lost already, and stays so */
     if (status != 0)
         return status;
     memset(data + from % BLOCK_SIZE, 0, to - from);
@@ -152,8 +152,8 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     int status = edit_begin(s, id, &c, ret_fault);
     if (status != 0)
         return status;
-    /* A truncate within a lost block would drop its CRC, which proves a returning copy right
-     * (D34). */
+    /* A truncate within a lost block would drop its CRC. If a copy returns, only that CRC can prove
+     * its bytes right (D34). */
     bool is_lost = length < CHUNK_SIZE && header_is_lost(&c->header, length / BLOCK_SIZE);
     struct chunk_version none = {0};
     c->header.lost_version = lost_version;
@@ -215,7 +215,7 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
     if (c->header.flags & HEADER_SUSPECT)
         punch_holes(c);
     c->header.flags &= ~(uint32_t)HEADER_SUSPECT;
-    /* All of the CRC table: what lay behind the length goes with it. */
+    /* Writes the whole CRC table, so that stale CRCs beyond the length leave the disk, too. */
     struct block_range all = {0, CHUNK_BLOCK_COUNT - 1};
     if (c->tail)
         header_seal(&c->id, c->page, c->tail, all.first, all.last);
@@ -379,6 +379,8 @@ int store_quarantine(struct store *s, const char *name)
     return move_to_trash(s, "", name);
 }
 
+/* FINAL unlinks the file. QUARANTINE moves it to trash/ for a while. KEPT leaves it there until the
+ * operator removes it, because it may be the last copy. */
 enum removal { REMOVAL_FINAL, REMOVAL_QUARANTINE, REMOVAL_KEPT };
 
 static int remove_file(struct store *s, const struct chunk *c, enum removal how)

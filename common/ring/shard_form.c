@@ -97,8 +97,7 @@ bool shard_table_unform(struct shard_table *t, uint64_t version, unsigned copies
 {
     if (copies < 1 || copies > COPIES_MAX || !t->shards[copies])
         return false;
-    /* One number serves twice: as the version from which the table is gone, and as the floor of a
-     * later table's epochs. */
+    /* The floor of a later table's epochs. It is never 0, which would mean "never given up". */
     uint64_t above = version;
     for (uint32_t i = 0; i < t->shard_count; i++) {
         uint64_t last = t->shards[copies][i].epoch + 1; /* the epoch in which its members leave */

@@ -13,6 +13,7 @@ void frame_pack(const struct frame_header *h, uint8_t b[FRAME_HEADER_SIZE])
     memset(b, 0, FRAME_HEADER_SIZE);
     memcpy(b, magic, sizeof magic);
     b[4] = FRAME_FORMAT;
+    /* What a reply grants: a metadata lease, and the mode of a delegation. */
     b[5] = (uint8_t)((h->is_leased ? 1 : 0) | h->hold << 1);
     store_u16(b + 6, h->code);
     store_u64(b + 8, h->request_id);

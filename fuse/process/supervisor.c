@@ -33,7 +33,8 @@ static bool is_crash(int status)
            number == SIGFPE || number == SIGTRAP || number == SIGSYS;
 }
 
-/* Returns if the child shall have a successor. `oldest_ms`: the restart RESTARTS_MAX ago, or 0. */
+/* Exits, unless the child shall have a successor. `oldest_ms`: the restart RESTARTS_MAX ago, or 0.
+ */
 static void await_crash(pid_t child, const struct supervised *supervised, const char *path,
                         uint64_t oldest_ms)
 {

@@ -1,4 +1,8 @@
-/* Expiry of the trash: from the leader's figures to the command. */
+/* Expiry of the trash: from the leader's figures to the command.
+ *
+ * Old entries are purged. When disks are short of space, or the trash has too many names, a round
+ * walks the trash twice (metaserver/cluster/trash_round.h). The first walk adds up what each user's
+ * account takes. The second chooses entries of the largest accounts, until it has enough. */
 #include "metaserver/chunkservers/expiry.h"
 
 #include <stdlib.h>
@@ -86,7 +90,7 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
     bytes_clear(&m->expiry->disks);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (!h || !h->is_told || t->targets[i].state != TARGET_UP)
+        if (!h || !h->has_figures || t->targets[i].state != TARGET_UP)
             continue;
         struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};
         bytes_append(&m->expiry->disks, &disk, sizeof disk);
@@ -102,7 +106,7 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
 static int64_t old_before_ns(struct metaserver *m)
 {
     uint64_t keep_ms = fs_trash_keep_ms(m->fs);
-    int64_t now_ns = space_agreed_time_ns(m); /* T13 */
+    int64_t now_ns = space_agreed_time_ns(m); /* T13: one wrong clock must not empty the trash */
     if (keep_ms == 0)
         return INT64_MAX;
     return keep_ms < (uint64_t)now_ns / 1000000 ? now_ns - (int64_t)keep_ms * 1000000 : INT64_MIN;
@@ -215,7 +219,7 @@ static bool walk_on(struct metaserver *m, struct chosen *chosen)
     struct trash_round *round = &e->plan.round;
     struct fs_trashed file;
     for (size_t reads = 0; reads < STEP_READS && chosen->count < FS_EVICTIONS_MAX;) {
-        if ((trash_round_is_content(round) && e->linked.count == 0) ||
+        if ((trash_round_has_enough(round) && e->linked.count == 0) ||
             fs_next_trashed(meta_view(m), e->row, &file) != 0 || file.row > e->last_row)
             return false;
         struct trash_candidate entry = candidate_of(m, &file);

@@ -262,7 +262,7 @@ static int may_reckon(const struct metaserver *m, struct err_text *why)
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (t->targets[i].state == TARGET_UP && (!h || !h->is_told))
+        if (t->targets[i].state == TARGET_UP && (!h || !h->has_figures))
             return err_set(ERR_BUSY, why, "a new leader has not heard of %s yet",
                            t->targets[i].name);
     }

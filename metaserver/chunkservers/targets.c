@@ -51,7 +51,7 @@ bool targets_may_have_losses(const struct metaserver *m)
 bool targets_may_have_lost(const struct metaserver *m, const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);
-    return !h || !h->is_told || h->stray_worth != STRAYS_SPARE ||
+    return !h || !h->has_figures || h->stray_worth != STRAYS_SPARE ||
            (t->state != TARGET_UP && h->figures.chunks > 0);
 }
 
@@ -150,7 +150,7 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
         decode_target_register(request->body, &ask) != 0)
         return;
     struct target_report *h = report_of(m, done.target);
-    h->is_told = h->is_told && h->incarnation == ask.incarnation;
+    h->has_figures = h->has_figures && h->incarnation == ask.incarnation;
     h->incarnation = ask.incarnation;
     h->heard_ms = h->up_since_ms = loop_now_ms();
     h->figures.bytes_total = ask.bytes_total;
@@ -183,12 +183,12 @@ static uint32_t next_beat(const struct metaserver *m)
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
-    if (h->is_told && h->incarnation == ask->incarnation &&
+    if (h->has_figures && h->incarnation == ask->incarnation &&
         ask->figures.resync_bytes > h->figures.resync_bytes) {
         jobs_sent(m, h->target, ask->figures.resync_bytes - h->figures.resync_bytes);
         m->moving_until_ms = loop_now_ms() + MOVING_MS;
     }
-    h->is_told = true;
+    h->has_figures = true;
     h->incarnation = ask->incarnation;
     h->heard_ms = loop_now_ms();
     h->figures = ask->figures;
@@ -412,7 +412,7 @@ static struct target_view view_of(const struct target_report *h)
         .heard = h->heard_ms != 0,
         .heard_ms = h->heard_ms,
         .failed = h->failed,
-        .is_told = h->is_told,
+        .has_figures = h->has_figures,
         .up_since_ms = h->up_since_ms,
         .pace = h->pace,
         .aside_ms = h->aside_ms,
@@ -490,7 +490,7 @@ static bool have_ample_room(const struct metaserver *m)
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
         if (t->targets[i].state == TARGET_UP &&
-            (!h || !h->is_told || t->targets[i].full ||
+            (!h || !h->has_figures || t->targets[i].full ||
              figures_inodes_free(&h->figures) < wanted / BYTES_PER_INODE ||
              h->figures.bytes_total < h->figures.bytes_used + h->figures.bytes_reserve + wanted))
             return false;

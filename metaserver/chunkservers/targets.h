@@ -39,11 +39,11 @@ struct target_report {
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t
-        kept_index;  /* it came back with all that was written before this entry; 0 = not known */
-    bool lacked;     /* DISK_LACKED is to be logged */
-    bool rotted;     /* the same for DISK_ROTTED */
-    bool has_waited; /* none of its slots has SLOT_EARLY */
-    bool is_told;    /* this process sent a heartbeat: the figures are its own */
+        kept_index;   /* it came back with all that was written before this entry; 0 = not known */
+    bool lacked;      /* DISK_LACKED is to be logged */
+    bool rotted;      /* the same for DISK_ROTTED */
+    bool has_waited;  /* none of its slots has SLOT_EARLY */
+    bool has_figures; /* this process sent a heartbeat: the figures are its own */
     bool failed;
     enum stray_worth stray_worth; /* of the last heartbeat */
 };

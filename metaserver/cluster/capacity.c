@@ -134,7 +134,7 @@ static void mark_full(struct planning *p)
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         const struct target_view *v = plan_view_of(p->view, t->id);
-        if (p->standings[i].standing != STANDING_WELL || !v || !v->is_told)
+        if (p->standings[i].standing != STANDING_WELL || !v || !v->has_figures)
             continue;
         if (is_fuller(&v->figures, t->full ? PERCENT_FULL : PERCENT_OVERFULL) != t->full)
             plan_weight_of(p, t)->full = !t->full;

@@ -102,7 +102,7 @@ static void describe(const struct drain *d, const struct target *t, const uint32
     bool has_weight = target_ring_weight(t) > 0, is_up = t->state == TARGET_UP;
     bool returns = t->admin == TARGET_MAINTENANCE && t->state == TARGET_DOWN;
     struct placement_domain domain;
-    *ret = (struct place){.target = t, .seen = seen && seen->is_told && is_up ? seen : NULL};
+    *ret = (struct place){.target = t, .seen = seen && seen->has_figures && is_up ? seen : NULL};
     if (placement_domain_parse(t->host, &domain) == 0)
         memcpy(ret->zone, domain.zone, sizeof domain.zone);
     for (unsigned i = 0; i < target_count; i++)

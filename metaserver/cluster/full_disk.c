@@ -12,7 +12,7 @@ enum { FULL_BYTES = 4 * CHUNK_SIZE }; /* or a hundredth of the disk: with less f
 bool plan_is_full(const struct planning *p, uint32_t target)
 {
     const struct target_view *seen = plan_view_of(p->view, target);
-    if (standing_of(p, target)->standing != STANDING_WELL || !seen || !seen->is_told ||
+    if (standing_of(p, target)->standing != STANDING_WELL || !seen || !seen->has_figures ||
         seen->figures.bytes_total == 0)
         return false;
     uint64_t least = seen->figures.bytes_total / 100;

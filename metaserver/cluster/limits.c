@@ -61,9 +61,9 @@ void plan_set_pace(struct planning *p)
         struct standing_of *s = &p->standings[i];
         const struct target_view *seen = plan_view_of(p->view, s->target);
         s->bytes_free = UINT64_MAX;
-        if (seen && seen->is_told && seen->figures.bytes_total > 0)
+        if (seen && seen->has_figures && seen->figures.bytes_total > 0)
             s->bytes_free = target_view_free(seen);
-        if (!seen || !seen->is_told || s->slots == 0)
+        if (!seen || !seen->has_figures || s->slots == 0)
             continue;
         bytes += seen->figures.chunk_bytes;
         slots += s->slots;

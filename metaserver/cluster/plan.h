@@ -17,7 +17,7 @@ struct target_view {
     uint64_t heard_ms;   /* when the last heartbeat that counts was received */
     uint32_t receptions; /* shards it says it is still receiving */
     bool failed;         /* its last heartbeat said that its disk has failed */
-    bool is_told;        /* `figures` is valid: this incarnation has reported them */
+    bool has_figures;    /* `figures` is valid: this incarnation has reported them */
     struct wire_figures figures;
     uint64_t up_since_ms;  /* when it registered with this leader; 0: before that */
     enum target_pace pace; /* result of the leader's probe; UNKNOWN = no change */

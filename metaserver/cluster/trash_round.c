@@ -186,7 +186,7 @@ bool trash_round_choose(struct trash_round *r, const struct trash_candidate *ent
     return helps;
 }
 
-bool trash_round_is_content(const struct trash_round *r)
+bool trash_round_has_enough(const struct trash_round *r)
 {
     return r->shortages.count == 0;
 }

@@ -53,7 +53,7 @@ enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all);
 /* True if the entry shall go. */
 bool trash_round_choose(struct trash_round *r, const struct trash_candidate *entry);
 /* True when no further entry will be chosen. */
-bool trash_round_is_content(const struct trash_round *r);
+bool trash_round_has_enough(const struct trash_round *r);
 /* Leaves it all zero. */
 void trash_round_release(struct trash_round *r);
 

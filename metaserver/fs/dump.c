@@ -8,6 +8,7 @@
 
 enum { PIECE_ROWS = 4096, PIECE_BYTES = 1 << 20 };
 
+/* Entries, xattrs, chunk slots, link targets, the trash and inodes, in key order (state.h). */
 static const char tables[] = "DEKLVi";
 
 void fs_dump_rows_clear(struct fs_dump_rows *rows)

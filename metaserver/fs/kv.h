@@ -18,7 +18,7 @@
 
 enum { KV_KEY_SIZE_MAX = 64, KV_VALUE_SIZE_MAX = 1 << 20 };
 
-struct kv_view;   /* opaque: defined by each implementation */
+struct kv_view;   /* each implementation embeds it in a struct of its own */
 struct kv_cursor; /* the same */
 struct kv;
 

@@ -8,7 +8,8 @@
  * WHAT IS DURABLE. log_store_append only gathers (it copies, the caller's entries may go at once);
  * log_store_sync writes all that was gathered as ONE batch and returns after its fdatasync. What
  * was not synced is either wholly there or wholly gone after a crash, never in part. A truncation
- * is part of the batch: old entries and their replacements change places in one step.
+ * is part of the batch: old entries and their replacements change places in one step. Only beyond
+ * LOG_BATCH_SIZE_MAX does an append write a batch by itself.
  *
  * DAMAGE (R17). Every 4 KiB block starts and ends with a stamp that names its place and batch, so
  * recovery can tell a write that never completed (never acknowledged: cut off) from acknowledged
@@ -179,7 +180,7 @@ typedef int log_visit(void *arg, const struct log_entry *entry);
 int log_store_read(struct log_store *store, uint64_t first, uint64_t last, size_t bytes_max,
                    log_visit *visit, void *arg);
 
-/* Allows entries up to `index` to go (a checkpoint at or behind it is durable). Works in whole
+/* Allows entries up to `index` to go (a checkpoint at or after it is durable). Works in whole
  * segments, which become spares: first_index moves to at most index + 1. Does nothing while the log
  * is faulty, and stops at a segment that is being read. -ERR_IO. */
 int log_store_trim(struct log_store *store, uint64_t index);
@@ -207,8 +208,9 @@ bool log_store_space_low(const struct log_store *store);
 int log_store_failure(const struct log_store *store);
 const char *log_store_dir(const struct log_store *store); /* borrowed */
 
-/* Gives the ballast file's space back to the file system / takes it again. Restore: -ERR_NO_SPACE,
- * -ERR_IO as above; one thread at a time, and it takes tens of ms of writing. */
+/* The ballast is a file that only reserves space, so that a full disk can still take the removals
+ * that free it. These give its space back, and take it again. Restore: -ERR_NO_SPACE, -ERR_IO as
+ * above; one thread at a time, and it takes tens of ms of writing. */
 int log_store_ballast_release(struct log_store *store);
 int log_store_ballast_restore(struct log_store *store);
 

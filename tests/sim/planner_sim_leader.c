@@ -196,7 +196,7 @@ void leader_check(struct world *w)
             views[count].heard_ms = (uint64_t)p->seen[i].heard_ms;
             views[count].failed = p->seen[i].failed;
             views[count].up_since_ms = (uint64_t)p->seen[i].up_since_ms;
-            views[count].is_told = p->seen[i].heard;
+            views[count].has_figures = p->seen[i].heard;
             views[count].figures.bytes_total = p->capacity[i];
             views[count].figures.bytes_used = leader_thinks_full(w, i) ? p->capacity[i] : 0;
             views[count++].receptions = receptions_of(w, i + 1);

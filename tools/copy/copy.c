@@ -145,13 +145,15 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
         return status;
     }
     uint32_t mode = top->from ? from.mode : to.mode;
-    if (top->mode != 0 && mode != 0 && S_ISDIR(mode) != S_ISDIR(top->mode)) { /* `rm` without -r */
+    if (top->mode != 0 && mode != 0 && S_ISDIR(mode) != S_ISDIR(top->mode)) {
+        /* The type has changed since the command checked it. An `rm` without -r must not take a
+         * tree. */
         copy_fail(c, top->from ? top->from : top->to, top->from ? top->name : top->target,
                   -ERR_STALE_HANDLE);
         return -ERR_STALE_HANDLE;
     }
     struct copy_job *j = job_new(p, top->from ? top->name : top->target, top->target, &from, &to);
-    if (top->mark) {
+    if (top->mark) { /* by it a repeated command finds the half-copied directory */
         j->mark = xstrdup(top->mark);
     }
     if (top->from)
@@ -204,7 +206,7 @@ bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name)
 }
 
 /* True if source `i` may merge with an earlier one: both have the same target name, or one is
- * written as "DIRECTORY/.". */
+ * written as "DIRECTORY/.", which gives it another target directory than the rest. */
 static bool is_second(const struct copy_top *tops, size_t i)
 {
     for (size_t other = 0; other < i; other++)
@@ -252,7 +254,7 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
     over_quota_again(c, c->counts.removed > 0);
     if (!c->source_failed)
         tell_missing(c, tops);
-    int worse = settle_end(c);
+    int worse = settle_end(c); /* makes the last files and names durable */
     if (worse != 0 && count > 0)
         copy_fail(c, tops[0].to, NULL, worse);
     for (size_t i = 0; i < count; i++)
