@@ -29,6 +29,9 @@ refuse "his own files have gone, and a restore says so" 6 "not whole: lost for l
 check "hers are all there" as $ann cairn trash restore --dry-run "$M/ann/thesis"
 
 "$cairn" trash purge "$M/bob" --yes > /dev/null && head -c 80M /dev/zero > "$M/kept" && sync "$M/kept"
+# The mount judges a reservation by df, whose figures come with heartbeats.
+is_counted() { [ "$(status_value deletes_pending)" = 0 ] && df -BM --output=used "$M" | awk 'END { print; exit !($1 + 0 >= 78 && $1 + 0 < 120) }'; }
+check "df has counted the purge and the new file" wait_for 60 is_counted
 size=$(df -BM --output=size "$M" | tail -1 | tr -dc 0-9)
 refuse "a reservation that is too large fails" 1 "No space" fallocate -l $((size - 40))M "$M/reserved"
 check "the deletes are done" wait_for 60 eval '"$cairn" status | grep "deletes pending 0"'
