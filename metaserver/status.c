@@ -213,7 +213,7 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     const struct shard_table *t = fs_shard_table(m->fs);
     struct fs_status counts;
     uint64_t kept = 0, left = 0; /* without other programs' data on these disks */
-    uint64_t inodes = 0;
+    uint64_t inodes = 0, now_ms = loop_now_ms(), oldest_ms = now_ms;
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
@@ -224,6 +224,8 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
         kept += h->figures.chunk_bytes + h->figures.stray_bytes;
         uint64_t its = figures_inodes_free(&h->figures);
         inodes += its < UINT32_MAX ? its : UINT32_MAX;
+        if (h->heard_ms != 0 && h->heard_ms < oldest_ms)
+            oldest_ms = h->heard_ms;
     }
     unsigned copies = counts.copies ? counts.copies : 1;
     inodes /= copies;                             /* a file with contents needs one for each copy */
@@ -236,7 +238,8 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     struct msg_meta_statfs_r r = {.bytes_total = (kept + left) / copies,
                                   .bytes_free = left / copies,
                                   .file_count = counts.file_count + counts.directory_count,
-                                  .files_free = inodes < UINT32_MAX ? inodes : UINT32_MAX};
+                                  .files_free = inodes < UINT32_MAX ? inodes : UINT32_MAX,
+                                  .age_ms = (uint32_t)(now_ms - oldest_ms)};
     struct msg_meta_statfs ask;
     if (decode_meta_statfs(take_request->body, &ask) == 0 && ask.inode != 0)
         fs_quota_statfs(meta_view(m), ask.inode, &r);

@@ -185,6 +185,7 @@ static void finish_statfs(struct meta_op *op, int status, struct rpc_reply *repl
         .bytes_free = r.bytes_free,
         .file_count = r.file_count,
         .files_free = r.files_free,
+        .age_ms = r.age_ms,
     };
     op->fn.statfs(op->arg, status, status == 0 ? &answer : NULL);
 }

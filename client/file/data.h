@@ -330,13 +330,13 @@ struct resize {
     enum resize_kind kind;
     struct client_caller who;
     bool by_handle;
-    bool commits;                 /* ZERO: tells the leader that contents changed */
-    struct loop_timer room_timer; /* a reservation waits for newer figures of free space */
-    unsigned room_looks;
-    uint64_t size;                      /* TRUNCATE: the new size; GROW: its lower bound */
-    uint64_t growth;                    /* GROW: the bytes that were paid for */
-    uint64_t zero_from, zero_end;       /* asked for: reads as zeros afterwards */
-    uint64_t reserve_from, reserve_end; /* gets disk space; both 0 = nothing */
+    bool commits;                          /* ZERO: tells the leader that contents changed */
+    struct loop_timer room_timer;          /* a reservation waits for newer figures of free space */
+    uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
+    uint64_t size;                         /* TRUNCATE: the new size; GROW: its lower bound */
+    uint64_t growth;                       /* GROW: the bytes that were paid for */
+    uint64_t zero_from, zero_end;          /* asked for: reads as zeros afterwards */
+    uint64_t reserve_from, reserve_end;    /* gets disk space; both 0 = nothing */
     uint64_t gap_from;    /* the end moves from here to `size`; UINT64_MAX = it does not */
     client_attr_fn *done; /* or done_plain */
     client_done_fn *done_plain;

@@ -15,9 +15,11 @@
 enum {
     CHANGES_MAX = 16, /* chunk operations under way */
     TRIM_MS = 2000,   /* the truncate is done: servers that are away do not hold it up for long */
-    ROOM_LOOKS = 8,   /* free space shows in the figures within a few seconds */
-    ROOM_AGAIN_MS = 500,
+    ROOM_WAIT_MS = 4000, /* freed space shows in the figures within a few seconds */
+    ROOM_AGAIN_MS = 250,
+    MEASURED_MS = 300, /* a heartbeat carries a measurement of about this age */
 };
+#define ROOM_MARGIN ((uint64_t)4 << 30)
 
 struct chunk_change {
     struct list node; /* resize->changes */
@@ -275,6 +277,14 @@ static void reserve_more(struct resize *r)
         tell_leader(r);
 }
 
+/* Free space is known from heartbeats, so it may not count the latest writes. True if it does, or
+ * if `spare` is more than they can have taken. */
+static bool is_room_sure(const struct resize *r, const struct client_statfs *statfs, uint64_t spare)
+{
+    return r->room_asked_ms >= r->room_first_ms + statfs->age_ms + MEASURED_MS ||
+           spare > ROOM_MARGIN + statfs->bytes_total / 1000;
+}
+
 /* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
  * and push out the trash. The blocks that the file has may lie in the range. */
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
@@ -282,9 +292,16 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
     struct resize *r = arg;
     if (is_abandoned(r))
         return;
-    uint64_t room = status == 0 ? statfs->bytes_free * r->f->c->copies / file_map(r->f)->copies : 0;
-    bool fits = status || r->reserve_end - r->reserve_from <= room + r->f->attr.blocks * BLOCK_SIZE;
-    if (!fits && ++r->room_looks < ROOM_LOOKS) {
+    if (status != 0) {
+        finish(r, status, NULL);
+        return;
+    }
+    uint64_t wanted = r->reserve_end - r->reserve_from;
+    uint64_t room = statfs->bytes_free * r->f->c->copies / file_map(r->f)->copies +
+                    r->f->attr.blocks * BLOCK_SIZE;
+    bool fits = wanted <= room;
+    if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
+        r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {
         loop_timer_start_ms(&r->room_timer, ROOM_AGAIN_MS);
         return;
     }
@@ -297,6 +314,7 @@ static void ask_room(void *arg)
 {
     struct resize *r = arg;
     r->at_leader = true;
+    r->room_asked_ms = loop_now_ms();
     client_statfs(r->f->c, 0, on_room, r);
 }
 
@@ -306,6 +324,7 @@ static void reserve_begin(struct resize *r)
         state->reserved_new = false; /* of one that was broken off */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
+    r->room_first_ms = loop_now_ms();
     if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
         reserve_more(r);
     else

@@ -14,6 +14,8 @@ export CAIRN_CLUSTER=$D
 chmod 755 "$work" && install -m 755 "$cairn" "$work/cairn"
 as() { setpriv --reuid "$1" --regid "$1" --clear-groups env -i PATH="$work:/usr/bin:/bin" "${@:2}"; }
 ann=1001 bob=1002
+df_mib() { df -BM --output="$1" "$M" | tail -1 | tr -dc 0-9; }
+size=$(df_mib size)
 install -d -o $ann "$M/ann" && install -d -o $bob "$M/bob"
 check "two quotas" "$cairn" quota set "$M/ann" "$M/bob" --size 18M
 as $ann sh -c "mkdir '$M/ann/thesis' && head -c 4M /dev/urandom | split -b 100K - '$M/ann/thesis/' && sync '$M'/ann/thesis/* && rm -r '$M/ann/thesis'"
@@ -28,12 +30,11 @@ check "none of her writes has failed" wait $writer
 refuse "his own files have gone, and a restore says so" 6 "not whole: lost for lack of space" "$cairn" trash restore "$M/bob/first"
 check "hers are all there" as $ann cairn trash restore --dry-run "$M/ann/thesis"
 
-"$cairn" trash purge "$M/bob" --yes > /dev/null && head -c 80M /dev/zero > "$M/kept" && sync "$M/kept"
-# The mount judges a reservation by df, whose figures come with heartbeats.
-is_counted() { [ "$(status_value deletes_pending)" = 0 ] && df -BM --output=used "$M" | awk 'END { print; exit !($1 + 0 >= 78 && $1 + 0 < 120) }'; }
-check "df has counted the purge and the new file" wait_for 60 is_counted
-size=$(df -BM --output=size "$M" | tail -1 | tr -dc 0-9)
-refuse "a reservation that is too large fails" 1 "No space" fallocate -l $((size - 40))M "$M/reserved"
+"$cairn" trash purge "$M/bob" --yes > /dev/null
+check "his space is free again" wait_for 60 eval '[ "$(status_value deletes_pending)" = 0 ] && [ "$(df_mib used)" -lt 40 ]'
+# df has not heard of the small reservations when the large one begins: its figures come with heartbeats.
+check "small reservations fit" eval 'fallocate -l 40M "$M/kept" && fallocate -o 64M -l 40M "$M/kept"'
+refuse "one that is too large now fails" 1 "No space" fallocate -l $((size - 70))M "$M/reserved"
 check "the deletes are done" wait_for 60 eval '"$cairn" status | grep "deletes pending 0"'
 fallocate -l $(($(df -B1 --output=avail "$D/c1/data" | tail -1) - (1 << 20))) "$D/c1/data/foreign"
 check "the leader sees the full disk" wait_for 30 eval '"$cairn" health | grep NEARLY_FULL'

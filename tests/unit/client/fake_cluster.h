@@ -49,6 +49,8 @@ struct fake_cluster {
     uint32_t recall_count;
     struct pause_word pause, vote; /* in the answers to keep-alives, and in the last one */
     uint64_t credit_bytes;         /* of each grant; 0: -ERR_BUSY */
+    unsigned stale_figures;        /* so many statfs show a GiB that a write has taken since */
+    bool shows_no_space;           /* all others */
     bool recalls_early;            /* the next claim is asked back before the chunks are told */
     struct {
         uint64_t session, op;

@@ -357,7 +357,12 @@ static void dispatch(void *arg, struct rpc_request *req)
         encode_meta_credit_r(&body, &(struct msg_meta_credit_r){.bytes = k->credit_bytes});
         reply(req, MSG_meta_credit_r, &body);
     } else if (req->code == MSG_meta_statfs) {
-        encode_meta_statfs_r(&body, &(struct msg_meta_statfs_r){.bytes_free = (uint64_t)1 << 40});
+        struct msg_meta_statfs_r r = {.bytes_free = k->shows_no_space ? 0 : (uint64_t)1 << 40};
+        if (k->stale_figures > 0) {
+            k->stale_figures--;
+            r = (struct msg_meta_statfs_r){.bytes_free = 1 << 30, .age_ms = 60000};
+        }
+        encode_meta_statfs_r(&body, &r);
         reply(req, MSG_meta_statfs_r, &body);
     } else if (req->code == MSG_meta_member) {
         rpc_reply_error(req, -ERR_NOT_SUPPORTED, NULL, NULL); /* the list of metaservers */

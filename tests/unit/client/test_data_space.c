@@ -220,6 +220,17 @@ static void nothing_is_promised_without_room(void)
     client_release(df.handle);
 }
 
+/* T17: it would push out the trash. */
+static void old_figures_start_no_reservation(void)
+{
+    data_create("a");
+    df.cluster->stale_figures = 3;
+    df.cluster->shows_no_space = true;
+    CU_ASSERT_EQUAL(allocate(CLIENT_ALLOCATE, 0, 4 * CHUNK), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(df.cluster->reserves, 0);
+    client_release(df.handle);
+}
+
 static unsigned commits_of_fdatasync(uint64_t offset)
 {
     unsigned before = df.cluster->commits, syncs = df.cluster->syncs;
@@ -252,6 +263,7 @@ static void fdatasync_commits_what_has_grown(void)
     T(fdatasync_commits_what_has_grown)        \
     T(reservations_reach_the_servers)          \
     T(nothing_is_promised_without_room)        \
+    T(old_figures_start_no_reservation)        \
     T(blocks_are_counted)                      \
     T(solid_files_are_as_long_as_their_blocks) \
     T(holes_are_found)                         \
