@@ -51,6 +51,7 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
     struct client *c = op->c;
     struct slice cursor = r->entries.raw;
     struct rec_dirent record;
+    uint64_t with_xattrs = 0;
     for (unsigned i = 0; i < r->entries.count; i++) {
         if (!rec_dirent_next(&cursor, &record) || record.attr.inode == 0 ||
             !is_one_name(record.name))
@@ -61,6 +62,10 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
         else if ((newer = attr_cache_last(&c->cache, record.attr.inode)) != NULL)
             record.attr = *newer;
         attr_cache_name_put(&c->cache, op->parent, record.name, record.attr.inode, op->leased_at);
+        if (record.attr.extras != 0) {
+            (void)attr_cache_swap_next(&c->cache, with_xattrs, record.attr.inode);
+            with_xattrs = record.attr.inode;
+        }
         entries[i] = (struct client_dirent){
             .cookie = record.cookie,
             .name = record.name,

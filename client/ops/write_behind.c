@@ -2,6 +2,7 @@
 #include "client/ops/write_behind.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "client/core/meta_op.h"
@@ -86,13 +87,19 @@ static bool is_somebody_else(const struct client *c, const struct client_caller 
     return client_is_squashed(c) && (who->uid == 0 || who->gid == 0);
 }
 
+/* ACLs and capabilities change with other attributes, by rules that only the leader has. */
+static bool has_special_xattrs(const struct wire_attr *attr)
+{
+    return (attr->extras & ~ATTR_HAS_XATTRS) != 0;
+}
+
 /* NULL: the leader must decide. */
 static const struct wire_attr *dir_of(struct client *c, const struct client_caller *who,
                                       uint64_t parent)
 {
     const struct wire_attr *dir =
         queue_may_add(c) && inode_is_private(c, parent) ? client_known_attr(c, parent) : NULL;
-    bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && dir->extras == 0;
+    bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && !has_special_xattrs(dir);
     if (!is_plain || is_somebody_else(c, who))
         return NULL;
     bool is_owner = who->uid == dir->uid && (dir->mode & 0300) == 0300;
@@ -352,7 +359,7 @@ static bool may_set(const struct wire_attr *attr, const struct client_caller *wh
 {
     bool has_rights =
         !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
-    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || attr->extras != 0 || has_rights)
+    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || has_special_xattrs(attr) || has_rights)
         return false;
     if (who->uid == 0)
         return true;
@@ -455,6 +462,56 @@ bool write_behind_set_acl(struct client *c, const struct client_caller *who, uin
         set.mode |= known->mode & (S_ISUID | S_ISVTX | (flags ? 0 : S_ISGID));
     }
     return write_behind_setattr(c, who, inode, &set, on_acl_set, NULL);
+}
+
+static bool is_below(struct slice name, const char *space)
+{
+    return name.size > strlen(space) && memcmp(name.data, space, strlen(space)) == 0;
+}
+
+/* Builds the list as the leader will. False if that would refuse the change. */
+static bool list_with(struct slice list, struct rec_xattr new, uint32_t flags,
+                      struct bytes *ret_list)
+{
+    bool exists = false;
+    for (struct rec_xattr x; rec_xattr_next(&list, &x);) {
+        if (slice_equal(x.name, new.name))
+            exists = true;
+        else
+            put_rec_xattr(ret_list, &x);
+    }
+    put_rec_xattr(ret_list, &new);
+    return ret_list->size <= XATTRS_SMALL &&
+           (flags == 0 || flags == (exists ? XATTR_REPLACE_ONLY : XATTR_CREATE_ONLY));
+}
+
+bool write_behind_set_xattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                            struct slice name, struct slice value, uint32_t flags)
+{
+    const struct wire_attr *known =
+        queue_may_add(c) && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
+    struct bytes list = {0}, body = {0};
+    struct slice old;
+    if (!known || known->nlink == 0 || has_special_xattrs(known) ||
+        !(S_ISREG(known->mode) || S_ISDIR(known->mode)))
+        return false;
+    bool may = c->session.level >= LEVEL_XATTRS_BEHIND && (who->flags & CALLER_CHECKED) &&
+               is_below(name, "user.") && !is_below(name, "user.cairn.") &&
+               attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &old) &&
+               list_with(old, (struct rec_xattr){.name = name, .value = value}, flags, &list);
+    if (may) {
+        struct wire_attr attr = *known;
+        attr.ctime_ns = client_time_ns(c);
+        attr.extras = ATTR_HAS_XATTRS;
+        know(c, &attr);
+        attr_cache_xattrs_put(&c->cache, inode, bytes_slice(&list), c->cache.moment);
+        encode_meta_set_xattr(
+            &body, &(struct msg_meta_set_xattr){
+                       .caller = meta_caller(who), .inode = inode, .name = name, .value = value});
+        queue_add(c, MSG_meta_set_xattr, &body, file_of(&attr), 0);
+    }
+    bytes_release(&list);
+    return may;
 }
 
 /* ---- recalls ---- */

@@ -35,6 +35,10 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
 bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
                           struct slice name, struct slice value, uint32_t flags);
 
+/* The same for a small attribute in user.: Samba gives one to each file. */
+bool write_behind_set_xattr(struct client *c, const struct client_caller *who, uint64_t inode,
+                            struct slice name, struct slice value, uint32_t flags);
+
 /* ---- the session ---- */
 
 /* Call it for each keep-alive reply. Requests inode numbers if none are left. */

@@ -1,4 +1,5 @@
-/* Extended attributes. A file's attributes say which kinds it has, so most queries need no rpc. */
+/* Extended attributes. A file's attributes say which kinds it has, and the metadata lease covers
+ * their values. So most queries need no rpc. */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -11,42 +12,80 @@
 
 #include "common/base/banned.h"
 
+enum { AHEAD_MAX = 64 }; /* files of a listing whose attributes are fetched together */
+
 /* ---- reading ---- */
+
+static void tell_list(struct slice encoded, client_xattrs_fn *done, void *arg)
+{
+    struct rec_xattr x;
+    unsigned count = 0;
+    for (struct slice rest = encoded; rec_xattr_next(&rest, &x);)
+        count++;
+    struct client_xattr *list = xcalloc(count + 1, sizeof *list);
+    for (unsigned i = 0; rec_xattr_next(&encoded, &x); i++)
+        list[i] = (struct client_xattr){.name = x.name, .value = x.value};
+    done(arg, 0, list, count);
+    free(list);
+}
 
 static void finish_xattrs(struct meta_op *op, int status, struct rpc_reply *reply)
 {
-    struct msg_meta_xattrs_r r = {.xattrs = {.count = 0}};
-    struct client_xattr *list = NULL;
-    struct rec_xattr x;
-    unsigned count = 0;
+    struct msg_meta_xattrs_r r;
     if (status == 0 && reply->code != MSG_meta_xattrs_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_xattrs_r(reply->body, &r);
-    if (status == 0 && r.xattrs.count != 0) {
-        list = xcalloc(r.xattrs.count, sizeof *list);
-        while (rec_xattr_next(&r.xattrs.raw, &x))
-            list[count++] = (struct client_xattr){.name = x.name, .value = x.value};
-    }
-    op->fn.xattrs(op->arg, status, list, count);
-    free(list);
+    if (status == 0 && (op->flags & CALLER_CHECKED))
+        attr_cache_xattrs_put(&op->c->cache, op->inode, r.xattrs.raw, op->leased_at);
+    if (op->fn.xattrs && status == 0)
+        tell_list(r.xattrs.raw, op->fn.xattrs, op->arg);
+    else if (op->fn.xattrs)
+        op->fn.xattrs(op->arg, status, NULL, 0);
 }
 
-void client_xattrs(struct client *c, const struct client_caller *who, uint64_t inode,
-                   client_xattrs_fn *done, void *arg)
+/* `done` NULL: only for the cache. */
+static void fetch(struct client *c, const struct client_caller *who, uint64_t inode,
+                  client_xattrs_fn *done, void *arg)
 {
-    const struct wire_attr *known = client_known_attr(c, inode);
-    if (known && known->extras == 0) {
-        c->counters.attr_hits++;
-        done(arg, 0, NULL, 0);
-        return;
-    }
     struct meta_op *op = meta_op_new(c, finish_xattrs, arg);
     op->fn.xattrs = done;
     op->inode = inode;
+    op->flags = who->flags;
     encode_meta_xattrs(&op->call.body,
                        &(struct msg_meta_xattrs){.caller = meta_caller(who), .inode = inode});
     meta_op_start(op, META_READ, MSG_meta_xattrs);
+}
+
+/* Samba reads an attribute of each listed name, one after the other. */
+static void fetch_ahead(struct client *c, const struct client_caller *who, uint64_t inode)
+{
+    struct slice known;
+    for (unsigned n = 0; n < AHEAD_MAX; n++) {
+        inode = attr_cache_swap_next(&c->cache, inode, 0);
+        if (!client_known_attr(c, inode))
+            return;
+        if (!attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &known))
+            fetch(c, who, inode, NULL, NULL);
+    }
+}
+
+/* The cache has whole lists. So it serves only callers that the kernel has checked: from the others
+ * the leader hides what they may not read. */
+void client_xattrs(struct client *c, const struct client_caller *who, uint64_t inode,
+                   client_xattrs_fn *done, void *arg)
+{
+    struct slice known;
+    bool sees_all = (who->flags & CALLER_CHECKED) != 0;
+    if (attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &known) &&
+        (sees_all || known.size == 0)) {
+        c->counters.attr_hits++;
+        tell_list(known, done, arg);
+        return;
+    }
+    if (sees_all)
+        fetch_ahead(c, who, inode);
+    fetch(c, who, inode, done, arg);
 }
 
 /* ---- setting ---- */
@@ -55,6 +94,7 @@ static void finish_set(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
+    attr_cache_xattrs_put(&op->c->cache, op->inode, slice_of(NULL, 0), 0);
     if (status == 0)
         file_absorb(op->c, &entry.attr, op->leased_at);
     op->fn.done(op->arg, status);
@@ -76,10 +116,12 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
         done(arg, -ERR_RANGE);
         return;
     }
-    if (write_behind_set_acl(c, who, inode, name, value, flags)) {
+    if (write_behind_set_acl(c, who, inode, name, value, flags) ||
+        write_behind_set_xattr(c, who, inode, name, value, flags)) {
         done(arg, 0);
         return;
     }
+    attr_cache_xattrs_put(&c->cache, inode, slice_of(NULL, 0), 0);
     struct client_file *f = file_find(c, inode);
     struct meta_op *op = meta_op_new(c, finish_set, arg);
     op->fn.done = done;

@@ -24,6 +24,9 @@ struct attr_entry {
     /* Under this lease: the lookups that the leader has served, and the prefetches. */
     uint32_t found, guesses;
     uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */
+    uint8_t *xattrs; /* owned; NULL = not known under this lease */
+    size_t xattrs_size;
+    uint64_t next_listed; /* see attr_cache_swap_next */
 };
 
 #define LISTED UINT64_MAX
@@ -52,12 +55,19 @@ void attr_cache_init(struct attr_cache *cache, unsigned entries_max, uint64_t se
     list_init(&cache->names_used);
 }
 
+static void forget_xattrs(struct attr_entry *e)
+{
+    free(e->xattrs);
+    e->xattrs = NULL;
+}
+
 static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
 {
     if (e->shown_ms > cache->dropped_ms)
         cache->dropped_ms = e->shown_ms;
     list_remove(&e->node);
     CHECK(map_remove(&cache->attrs, e->attr.inode) == e);
+    forget_xattrs(e);
     free(e);
 }
 
@@ -134,6 +144,7 @@ static void lease(struct attr_cache *cache, struct attr_entry *e)
     e->lease = ++cache->leases;
     e->told = e->cookie = 0;
     e->found = e->guesses = 0;
+    forget_xattrs(e);
 }
 
 void attr_cache_lease(struct attr_cache *cache, uint64_t inode)
@@ -210,6 +221,9 @@ void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint
     } else if (attr->version > e->attr.version) {
         e->told = 0;
     }
+    /* Our own chmod changes an ACL, and our chown or write removes capabilities. */
+    if (attr->version != e->attr.version && e->attr.extras != ATTR_HAS_XATTRS)
+        forget_xattrs(e);
     e->attr = *attr;
     list_remove(&e->node);
     list_prepend(&cache->attrs_used, &e->node);
@@ -246,6 +260,41 @@ void attr_cache_drop(struct attr_cache *cache, uint64_t inode)
     struct attr_entry *e = attr_find(cache, inode);
     if (e)
         attr_remove(cache, e);
+}
+
+/* ---- extended attributes ---- */
+
+bool attr_cache_xattrs(struct attr_cache *cache, uint64_t inode, uint64_t now_ms,
+                       struct slice *ret_list)
+{
+    const struct attr_entry *e = believed(cache, inode, now_ms);
+    if (!e || !is_known(e) || (e->attr.extras != 0 && !e->xattrs))
+        return false;
+    *ret_list = slice_of(e->xattrs, e->attr.extras != 0 ? e->xattrs_size : 0);
+    return true;
+}
+
+void attr_cache_xattrs_put(struct attr_cache *cache, uint64_t inode, struct slice list,
+                           uint64_t leased_at)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    if (!is_leased(cache, e))
+        return;
+    forget_xattrs(e);
+    if (!is_known(e) || leased_at == 0 || leased_at < e->changed || list.size == 0 ||
+        list.size > XATTRS_SMALL)
+        return;
+    e->xattrs = memcpy(xmalloc(list.size), list.data, list.size);
+    e->xattrs_size = list.size;
+}
+
+uint64_t attr_cache_swap_next(struct attr_cache *cache, uint64_t inode, uint64_t next)
+{
+    struct attr_entry *e = attr_find(cache, inode);
+    uint64_t earlier = e ? e->next_listed : 0;
+    if (e)
+        e->next_listed = next;
+    return earlier;
 }
 
 /* ---- directory entries ---- */

@@ -1,8 +1,9 @@
 /* The cache of attributes and directory entries under metadata leases (docs/internals/coherence.md,
  * "Metadata leases"). Pure: the time is an argument. One thread.
  *
- * A lease on an inode covers its attributes and, for a directory, its cached entries. It ends with
- * a recall of the inode or of all inodes. No lease is valid from `until_ms` on.
+ * A lease on an inode covers its attributes, also the extended ones, and for a directory its cached
+ * entries. It ends with a recall of the inode or of all inodes. No lease is valid from `until_ms`
+ * on.
  *
  * The cache has at most `entries_max` inodes and as many directory entries. It evicts the least
  * recently used. A reply is "shown" if the kernel may cache it. A "local" change is one by this
@@ -73,6 +74,18 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
 /* Sets the inode's atime, if `atime_ns` is later than its atime and ctime. */
 void attr_cache_read(struct attr_cache *cache, uint64_t inode, int64_t atime_ns);
 void attr_cache_drop(struct attr_cache *cache, uint64_t inode);
+
+/* Extended attributes: all of one inode, as an encoded list of struct rec_xattr. */
+/* False if they are unknown. The cache owns the list, which is valid until the next change. */
+bool attr_cache_xattrs(struct attr_cache *cache, uint64_t inode, uint64_t now_ms,
+                       struct slice *ret_list);
+/* Stores a copy, unless the list is larger than XATTRS_SMALL, or the client has changed the inode
+ * since the request. `leased_at` as in attr_cache_put; with 0 it only forgets the old list. */
+void attr_cache_xattrs_put(struct attr_cache *cache, uint64_t inode, struct slice list,
+                           uint64_t leased_at);
+/* Sets the next inode of a listing that has extended attributes, and returns the earlier one; 0 =
+ * none. */
+uint64_t attr_cache_swap_next(struct attr_cache *cache, uint64_t inode, uint64_t next);
 
 enum name_found { NAME_UNKNOWN, NAME_KNOWN, NAME_ABSENT };
 /* Looks up a directory entry. `*ret_inode` is its inode for NAME_KNOWN. */

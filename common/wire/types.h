@@ -255,7 +255,8 @@ enum { TRASH_MESSAGE_MAX = 16000 }; /* a request or reply fits into one ioctl */
  * directories. GUARDED: it has an ACL or a quota. WAS_OFF: the trash has not kept its files. */
 enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2, TRASH_GUARDED = 4, TRASH_WAS_OFF = 8 };
 enum {
-    LEVEL_REMOVALS = 3, /* brought removals, evictions, and orphans that count for quotas */
+    LEVEL_REMOVALS = 3,      /* brought removals, evictions, and orphans that count for quotas */
+    LEVEL_XATTRS_BEHIND = 3, /* brought meta_set_xattr in a meta_many */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
     REMOVAL_OF_SCRATCH = 1,
     REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
@@ -386,6 +387,7 @@ enum {
     XATTR_VALUE_MAX = 65536,
     XATTR_NAMES_MAX = 65536,   /* all names of a file, each with a byte for its end */
     XATTR_ALL_MAX = 256 << 10, /* names and values of a file together */
+    XATTRS_SMALL = 1024,       /* bytes of an encoded list that a mount caches, or writes behind */
 };
 
 /* The largest file that a client writes or opens: 64 TiB. So its chunk map fits into one list. */

@@ -80,7 +80,8 @@ static int run_one(struct op *o, const struct rec_change *c)
     bool is_plain = c->code == MSG_meta_create || c->code == MSG_meta_mkdir ||
                     c->code == MSG_meta_symlink || c->code == MSG_meta_unlink ||
                     c->code == MSG_meta_rmdir || c->code == MSG_meta_rename ||
-                    c->code == MSG_meta_setattr || c->code == MSG_meta_commit;
+                    c->code == MSG_meta_setattr || c->code == MSG_meta_commit ||
+                    (c->code == MSG_meta_set_xattr && fs_level(o->fs) >= LEVEL_XATTRS_BEHIND);
     int status = is_plain ? msg_each_inode(c->code, c->body, admit_inode, o, NULL) : -ERR_INVALID;
     return status ? status : op_run(o, c->code, c->body);
 }

@@ -166,6 +166,8 @@ int op_meta_set_xattr(struct op *o, const struct msg_meta_set_xattr *m)
     status = right_check(o->view, &i, m);
     if (status == 0)
         status = change(o->view, &i, m, &row);
+    if (status == 0 && o->block != 0 && row.size > XATTRS_SMALL)
+        status = -ERR_INVALID; /* S35: one batch would rewrite a large row 128 times */
     if (status == 0 && !o->check_only) {
         xattrs_put(o->fs, &i, bytes_slice(&row));
         inode_changed(o, &i);

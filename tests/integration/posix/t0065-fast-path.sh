@@ -49,6 +49,23 @@ check "own files are read without the leader after a listing" without_leader cat
 ls "$second/job/spool" && sleep 1 # the kernel keeps attributes for less
 check "a mount keeps its cache when another host lists one directory" without_leader stat "$M"/job/src/{1..20}
 
+# As Samba does. marks set|get DIRECTORY VALUE FIRST LAST
+marks=(python3 -c '
+import os, sys
+verb, top, value, first, last = sys.argv[1:]
+for path in [top] + [f"{top}/{n}" for n in range(int(first), int(last) + 1)]:
+    if verb == "set":
+        path == top or open(path, "a").close()
+        os.setxattr(path, "user.DOSATTRIB", value.encode()), os.utime(path)
+    assert os.getxattr(path, "user.DOSATTRIB") == value.encode() and os.listxattr(path) == ["user.DOSATTRIB"], path')
+mark_anew() { mkdir "$M/smb$((++tries))" && entries_below 100 "${marks[@]}" set "$M/smb$tries" one 1 100 && mv "$M/smb$tries" "$M/smb"; }
+tries=0
+check "extended attributes are written behind" wait_for 10 mark_anew
+check "another host sees them" "${marks[@]}" get "$second/smb" one 1 100
+check "and keeps them" without_leader "${marks[@]}" get "$second/smb" one 1 100
+check "until they change" eval '"${marks[@]}" set "$M/smb" two 1 9 && "${marks[@]}" get "$second/smb" two 1 9'
+check "large ones go to the leader" eval 'mkdir "$M/large" && "${marks[@]}" set "$M/large" 1 1 2 && "${marks[@]}" set "$M/large" "$(seq 999)" 1 2 && sync "$M"'
+
 # Files that have just changed are not opened ahead.
 is_old() { [ $(($(date +%s) - $(stat -c %Z "$M/old/40"))) -gt 4 ]; }
 wait_for 10 is_old

@@ -114,6 +114,21 @@ static void release(void)
         bytes_release(&bodies[i]);
 }
 
+static void only_small_xattrs_are_batched(void)
+{
+    static const uint8_t value[XATTRS_SMALL / 2];
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    uint64_t n = numbers();
+    CU_ASSERT_EQUAL(make_dir("d", n), 0);
+    struct rec_change change =
+        CHANGE(0, meta_set_xattr, n, S("user.a"), .value = slice_of(value, sizeof value));
+    CU_ASSERT_EQUAL(many(1, &change), 0);
+    change = CHANGE(0, meta_set_xattr, n, S("user.b"), .value = slice_of(value, sizeof value));
+    CU_ASSERT_EQUAL(many(1, &change), -ERR_INVALID);
+    release();
+}
+
 /* L14: else its chunks would be open to the clients of another directory. */
 static void numbers_say_their_export(void)
 {
@@ -234,6 +249,7 @@ CU_TestInfo many_tests[] = {
     {"numbers have an owner", numbers_have_an_owner},
     {"numbers never run out", numbers_never_run_out},
     {"numbers say their export", numbers_say_their_export},
+    {"only small xattrs are batched", only_small_xattrs_are_batched},
     {"many changes are one", many_are_one},
     {"many changes touch their own", many_touch_their_own},
     {"names of an enemy", names_of_an_enemy},
