@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/dir.c %D%/dir.h \
     %D%/escape.c %D%/escape.h \
+    %D%/ledger.c %D%/ledger.h \
     %D%/level.c %D%/level.h \
     %D%/list.h \
     %D%/lmdb_lock.c %D%/lmdb_lock.h \

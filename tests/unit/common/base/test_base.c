@@ -339,6 +339,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"base", NULL, NULL, NULL, NULL, base_tests},
                              {"base/conf", NULL, NULL, NULL, NULL, conf_tests},
+                             {"base/ledger", NULL, NULL, NULL, NULL, ledger_tests},
                              CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

@@ -4,6 +4,6 @@
 
 #include <CUnit/CUnit.h>
 
-extern CU_TestInfo conf_tests[];
+extern CU_TestInfo conf_tests[], ledger_tests[];
 
 #endif
