@@ -117,6 +117,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->magic = CLIENT_MAGIC;
     c->loop = loop;
     c->cluster = *cluster;
+    c->ledger = options->ledger;
     c->cluster_text = xstrdup(options->cluster);
     c->source = options->source ? xstrdup(options->source) : NULL;
     c->mount = xstrdup(options->mount ? options->mount : "");
@@ -212,6 +213,8 @@ void client_create(struct loop *loop, const struct client_options *options, clie
     if (!c->no_session)
         session_start(c);
     client_heard_table(c, 1); /* any version is newer than none */
+    if (c->ledger && ledger_find(c->ledger, KEPT_SESSION, 0, NULL))
+        start_end(start, 0, ""); /* the kernel has calls, which must end by their deadlines */
 }
 
 /* ---- close ---- */

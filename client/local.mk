@@ -8,16 +8,19 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/blocking_private.h \
     %D%/client.c \
     %D%/session.c %D%/session.h \
+    %D%/succession.c \
     %D%/api/blocking.h \
     %D%/api/client.h \
     %D%/api/page_cache.h \
     %D%/api/range.h \
+    %D%/api/succession.h \
     %D%/api/trash_ioctl.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
     %D%/chunk/chunk_peer.c \
     %D%/core/clock.c %D%/core/clock.h \
     %D%/core/inode.c %D%/core/inode.h \
+    %D%/core/kept.c %D%/core/kept.h \
     %D%/core/load.c %D%/core/load.h \
     %D%/core/meta_call.c %D%/core/meta_call.h \
     %D%/core/meta_op.c %D%/core/meta_op.h \

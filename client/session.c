@@ -34,7 +34,10 @@ enum {
 _Static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
                "all open files must fit a frame");
 
+#define OTHER_HISTORY "the metadata was put back to an older state"
+
 static void open_session(struct client *c);
+static void abandon(struct client *c);
 static void send_alive(struct client *c);
 
 static uint64_t alive_ms(const struct client *c)
@@ -48,7 +51,11 @@ static void on_timer(void *arg)
     struct client *c = arg;
     if (c->session.state == SESSION_UP)
         send_alive(c);
-    else if (c->session.state == SESSION_NONE && !c->session.over)
+    else if (c->session.state != SESSION_NONE || c->session.over)
+        return;
+    else if (c->session.abandoned != 0)
+        abandon(c);
+    else
         open_session(c);
 }
 
@@ -106,6 +113,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     c->shard_count = r.shard_count;
     credits_reset(c);
     pause_driver_reset(c, r.quota_epoch);
+    keep_session(c);
     s->reclaim_wanted = c->inodes.file_count != 0 || s->term_seen != 0;
     loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
     meta_calls_session_up(c);
@@ -124,12 +132,47 @@ static void open_session(struct client *c)
     meta_op_start(op, META_PLAIN, MSG_session_open);
 }
 
+/* ---- a predecessor's session ---- */
+
+static void finish_abandon(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct client_session *s = &c->session;
+    if (s->state != SESSION_OPENING)
+        return;
+    s->state = SESSION_NONE;
+    if (status == -ERR_OTHER_HISTORY)
+        session_end_for_good(c, status, OTHER_HISTORY);
+    else if (reply && reply->is_remote)
+        s->abandoned = 0;
+    loop_timer_start_ms(&s->timer, s->abandoned != 0 ? REOPEN_MS : 0);
+}
+
+/* L46: writes of the crashed process may still arrive. So its session must expire, which fences
+ * them; a close would not. A leader that ignores the flag waits for 5 s of silence. */
+static void abandon(struct client *c)
+{
+    struct client_session *s = &c->session;
+    struct meta_op *op = meta_op_new(c, finish_abandon, NULL);
+    s->state = SESSION_OPENING;
+    encode_session_alive(&op->call.body, &(struct msg_session_alive){.session = s->abandoned,
+                                                                     .term_seen = s->term_seen,
+                                                                     .index_seen = s->index_seen,
+                                                                     .is_abandoned = 1});
+    meta_op_start(op, META_PLAIN, MSG_session_alive);
+}
+
+/* ---- start and stop ---- */
+
 void session_start(struct client *c)
 {
     c->session.client = uuid_make();
     c->session.files_max = FILES_MAX;
     loop_timer_init(&c->session.timer, c->loop, on_timer, c);
-    open_session(c);
+    if (c->ledger)
+        loop_timer_start_ms(&c->session.timer, 0); /* after client_restore */
+    else
+        open_session(c);
 }
 
 void session_stop(struct client *c)
@@ -226,7 +269,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         return;
     s->alive_sent = false;
     if (status == -ERR_OTHER_HISTORY) {
-        session_end_for_good(c, status, "the metadata was put back to an older state");
+        session_end_for_good(c, status, OTHER_HISTORY);
         return;
     }
     if (status == -ERR_NO_SESSION) {
@@ -250,6 +293,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
             s->term_seen = r.term;
             s->index_seen = r.index;
         }
+        keep_session(c);
         if (r.want_reclaim)
             s->reclaim_wanted = true;
     } else if (op->flags) {

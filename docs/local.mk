@@ -14,7 +14,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/monitoring.md %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/guide/semantics.md %D%/guide/troubleshooting.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
-    %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md \
+    %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
     %D%/mount.c %D%/mount.h \
+    %D%/succession.c %D%/succession.h \
     %D%/kernel/estale.c %D%/kernel/estale.h \
     %D%/kernel/invalidate.c %D%/kernel/invalidate.h \
     %D%/kernel/moved.c %D%/kernel/moved.h \
@@ -13,6 +14,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/directory.c %D%/ops/directory.h \
     %D%/ops/fence.c %D%/ops/fence.h \
     %D%/ops/holder.c %D%/ops/holder.h \
+    %D%/ops/kept.h \
     %D%/ops/ops.h \
     %D%/ops/ops_dir.c \
     %D%/ops/ops_file.c \
@@ -24,9 +26,12 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/request.c %D%/ops/request.h \
     %D%/ops/size_watch.c %D%/ops/size_watch.h \
     %D%/ops/state.h \
+    %D%/process/anchor.c %D%/process/anchor.h \
     %D%/process/bdi.c %D%/process/bdi.h \
+    %D%/process/estate.c %D%/process/estate.h \
     %D%/process/options.c %D%/process/options.h \
     %D%/process/remount.c %D%/process/remount.h \
+    %D%/process/replace.c %D%/process/replace.h \
     %D%/process/supervisor.c %D%/process/supervisor.h \
     %D%/process/title.c %D%/process/title.h \
     %D%/process/unmount.c %D%/process/unmount.h

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,9 +18,11 @@
 #include "fuse/mount.h"
 #include "fuse/process/options.h"
 #include "fuse/process/remount.h"
+#include "fuse/process/replace.h"
 #include "fuse/process/title.h"
 #include "fuse/process/unmount.h"
 #include "fuse/process/supervisor.h"
+#include "fuse/succession.h"
 
 #include "common/base/banned.h"
 
@@ -34,7 +37,8 @@ enum {
 
 struct program {
     struct mount_args options;
-    char mount_point[OPTIONS_PATH_SIZE], cluster_dir[OPTIONS_PATH_SIZE];
+    struct estate estate;
+    const char *mount_point; /* in the estate */
     struct loop *loop;
     struct client *client;
     struct mount *mount;
@@ -42,8 +46,8 @@ struct program {
     int exit_code;
     bool again; /* mount again when this mount has ended */
     struct loop_timer pause;
-    struct supervised *kept; /* for mounting again, in this process or in the next */
-    bool follows_crash;      /* the dead mount is still in place */
+    bool was_mounted;
+    bool is_successor; /* it goes on with the connection of an earlier process */
     bool signalled;
     uint64_t tell_socket_ms; /* a lack of descriptors is not logged again before */
     bool stopping;
@@ -57,7 +61,7 @@ static void report(struct program *p, int code, const char *text)
 {
     char message[REPORT_SIZE];
     if (p->report_fd < 0) {
-        if (code != 0 && p->kept->was_mounted)
+        if (code != 0 && p->was_mounted)
             log_error("mount.failed", "path=%s: %s", p->mount_point, text);
         else if (code != 0)
             fprintf(stderr, "cairn-mount: %s\n", text);
@@ -136,8 +140,6 @@ static void on_closed(void *arg, int status)
         log_error("mount.lost", "unflushed data could not be written: %s", err_text(status));
         p->exit_code = 1;
     }
-    if (p->mount->has_failed && !p->signalled)
-        abort(); /* the dead mount stays in place, and the supervisor starts a new process */
     p->client = NULL;
     loop_stop(p->loop);
 }
@@ -148,6 +150,8 @@ static void on_unmounted(void *arg)
     struct program *p = arg;
     log_info("mount.end", "path=%s", p->mount_point);
     p->stopping = true;
+    anchor_clear(&p->estate.anchor);
+    succession_stop(p->mount);
     client_close(p->client, on_closed, p);
 }
 
@@ -174,8 +178,10 @@ static void *unmount_then_end(void *arg)
 
 static void unmount(struct program *p)
 {
-    if (!p->unmounter_started && p->mount && !p->stopping)
-        p->unmounter_started = pthread_create(&p->unmounter, NULL, unmount_then_end, p) == 0;
+    if (p->unmounter_started || !p->mount || p->stopping)
+        return;
+    succession_stop(p->mount);
+    p->unmounter_started = pthread_create(&p->unmounter, NULL, unmount_then_end, p) == 0;
 }
 
 static void on_signal(void *arg, int number)
@@ -185,7 +191,7 @@ static void on_signal(void *arg, int number)
         return;
     log_info("mount.signal", "signal=%d", number);
     if (!p->mount)
-        _exit(p->kept->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
+        _exit(p->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
     p->signalled = true;
     unmount(p);
 }
@@ -273,20 +279,30 @@ static void on_close_after_failure(void *arg, int status)
 static void on_mounted(void *arg)
 {
     struct program *p = arg;
+    if (p->is_successor) {
+        log_info("mount.continued", "path=%s release=" PACKAGE_VERSION " after=%s", p->mount_point,
+                 p->estate.served >= 0 ? "handover" : "crash");
+        return;
+    }
     int status = geteuid() == 0 ? bdi_set_read_ahead(p->mount->device, READ_AHEAD_KB) : 0;
     if (status != 0)
         log_warn("mount.readahead", "kernel default kept: %s", err_text(status));
+    status = succession_anchor(p->mount, &p->estate);
+    if (status != 0)
+        log_warn("mount.anchor", "error=\"%s\": the mount will not survive a crash",
+                 strerror(-status));
     log_info("mount.ready", "cluster=%s path=%s", p->options.cluster, p->mount_point);
     if (!p->options.foreground)
         leave_terminal();
-    p->kept->was_mounted = true;
+    p->was_mounted = true;
     report(p, 0, "");
 }
 
 static void on_remount(void *arg)
 {
     struct program *p = arg;
-    p->kept->flags = p->mount->flags;
+    p->estate.process.flags = p->mount->flags;
+    estate_keep(&p->estate);
 }
 
 static void on_pause(void *arg)
@@ -294,18 +310,23 @@ static void on_pause(void *arg)
     loop_stop(((struct program *)arg)->loop);
 }
 
-/* The dead mount stays until the cluster answers: else programs would write into the directory
- * below it. False: it was unmounted meanwhile, and must stay so. */
-static bool replace_dead(struct program *p, bool is_connected)
+/* A successor that cannot serve leaves the ledger as it is, for the next one. */
+static _Noreturn void fail_to_follow(const struct program *p, const char *why)
 {
-    if (!unmount_is_dead(p->mount_point)) {
-        log_warn("mount.end", "path=%s: the crashed mount is no longer there", p->mount_point);
-        return false;
-    }
-    if (is_connected)
-        (void)unmount_path(p->mount_point);
-    p->follows_crash = !is_connected;
-    return true;
+    log_error("mount.failed", "path=%s: %s", p->mount_point, why);
+    _exit(1);
+}
+
+static int inherit_device(const struct program *p)
+{
+    int served = succession_device(&p->estate);
+    if (served == -ENODEV)
+        anchor_clear(&p->estate.anchor);
+    if (served < 0)
+        fail_to_follow(p, served == -ENODEV ? "it was unmounted meanwhile" : strerror(-served));
+    if (client_origin(p->client) != p->estate.process.origin)
+        fail_to_follow(p, "the key now belongs to another cluster or client");
+    return served;
 }
 
 static void on_client(void *arg, int status, struct client *client, const char *why)
@@ -313,17 +334,12 @@ static void on_client(void *arg, int status, struct client *client, const char *
     struct program *p = arg;
     char flags[OPTIONS_FLAGS_SIZE];
     struct err_text text = {""};
-    if (p->follows_crash && !replace_dead(p, status == 0)) {
-        if (status == 0)
-            client_close(client, on_close_after_failure, p);
-        else
-            loop_stop(p->loop);
-        return;
-    }
+    if (status != 0 && p->is_successor)
+        fail_to_follow(p, why);
     if (status != 0) {
         char message[REPORT_SIZE];
         snprintf(message, sizeof message, "cannot mount %s: %s", p->options.cluster, why);
-        if (p->kept->was_mounted) { /* it was there a moment ago */
+        if (p->was_mounted) { /* it was there a moment ago */
             p->again = true;
             report(p, EXIT_NO_CLUSTER, message);
             loop_timer_start_ms(&p->pause, AGAIN_MS);
@@ -338,30 +354,44 @@ static void on_client(void *arg, int status, struct client *client, const char *
         p->options.flags |= MS_RDONLY;
     status = options_mount_flags(&p->options, flags, &text);
     if (status == 0)
-        status = mount_create(client,
-                              &(struct mount_options){.mount_point = p->mount_point,
-                                                      .mount_flags = flags,
-                                                      .flags = p->options.flags,
-                                                      .is_successor = p->kept->was_mounted,
-                                                      .on_ready = on_mounted,
-                                                      .on_remount = on_remount,
-                                                      .on_end = on_unmounted,
-                                                      .arg = p},
-                              &p->mount, &text);
+        status =
+            mount_create(client,
+                         &(struct mount_options){.mount_point = p->mount_point,
+                                                 .mount_flags = flags,
+                                                 .flags = p->options.flags,
+                                                 .ledger = p->estate.ledger,
+                                                 .anchor = &p->estate.anchor,
+                                                 .served = p->is_successor ? inherit_device(p) : 0,
+                                                 .is_patient = p->was_mounted,
+                                                 .on_ready = on_mounted,
+                                                 .on_remount = on_remount,
+                                                 .on_end = on_unmounted,
+                                                 .arg = p},
+                         &p->mount, &text);
+    if (status != 0 && p->is_successor)
+        fail_to_follow(p, text.text);
     if (status != 0) {
         p->exit_code = 1;
         report(p, 1, text.text);
         client_close(client, on_close_after_failure, p);
         return;
     }
+    p->estate.process.origin = client_origin(client);
+    on_remount(p);
+    if (p->is_successor && p->estate.served < 0)
+        p->mount->survived_as = options_digest(&p->options);
+    succession_start(p->mount, &p->estate);
+    if (p->is_successor)
+        succession_restore(p->mount);
 }
 
 static void run(struct program *p)
 {
     struct mount_args *o = &p->options;
     p->mount = NULL;
-    CHECK(p->kept != NULL);
-    o->flags = p->kept->flags;
+    o->flags = p->estate.process.flags;
+    if (!p->is_successor)
+        estate_clear(&p->estate);
     p->again = p->stopping = p->unmounter_started = false;
     p->loop = loop_create();
     loop_watch_signals(p->loop, on_signal, p);
@@ -369,6 +399,7 @@ static void run(struct program *p)
     client_create(p->loop,
                   &(struct client_options){
                       .cluster = o->cluster,
+                      .ledger = p->estate.ledger,
                       .name = o->name,
                       .mount = p->mount_point,
                       .deadline_ms = o->timeout_ms,
@@ -384,6 +415,7 @@ static void run(struct program *p)
         mount_destroy(p->mount);
     loop_watch_signals(p->loop, NULL, NULL);
     loop_destroy(p->loop);
+    p->is_successor = false;
 }
 
 static void detach_supervisor(void *arg)
@@ -402,45 +434,94 @@ static void fill_standard_descriptors(void)
             CHECK(open("/dev/null", O_RDWR) == fd);
 }
 
+static _Noreturn void refuse_start(const char *why)
+{
+    fprintf(stderr, "cairn-mount: %s\n", why);
+    exit(1);
+}
+
+/* Returns in the process that will mount, and in each successor that its supervisor forks. */
+static void start_first(struct program *p)
+{
+    struct mount_args *o = &p->options;
+    struct kept_process *process = &p->estate.process;
+    struct err_text why = {""};
+    (void)snprintf(process->cluster, sizeof process->cluster, "%s", o->cluster);
+    options_resolve_cluster(o, process->cluster);
+    int status = options_check_mount_point(o, process->mount_point, &why);
+    if (status == -ERR_BUSY && !o->foreground &&
+        replace_has_happened(o->mount_point, options_digest(o))) {
+        fprintf(stderr, "cairn-mount: %s is still mounted: a new process has taken over\n",
+                o->mount_point);
+        exit(0);
+    }
+    if (status != 0)
+        refuse_start(why.text);
+    process->flags = o->flags;
+    if (log_open(o->log_file, o->log_level) != 0)
+        refuse_start("cannot open the log file");
+    if (o->log_file && !realpath(o->log_file, process->log_file))
+        process->log_file[0] = 0;
+    status = estate_create(&p->estate);
+    if (status != 0)
+        refuse_start(strerror(-status));
+    (void)descriptors_raise();      /* a connection for each disk */
+    (void)signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, waitpid would tell nothing */
+    if (!o->foreground) {
+        daemonise(p);
+        supervisor_run(&p->estate.anchor,
+                       &(struct supervisor_options){
+                           .mount_point = p->mount_point, .detach = detach_supervisor, .arg = p});
+    }
+    p->is_successor = anchor_is_full(&p->estate.anchor);
+    bool is_readable = estate_open(&p->estate);
+    if (p->is_successor && (!is_readable || process->was_replaced))
+        (void)estate_exec(&p->estate,
+                          -1); /* if the program is gone, the old code is better than none */
+    if (!is_readable)
+        fail_to_follow(p, "its ledger is damaged");
+}
+
+static void start_after_exec(struct program *p)
+{
+    const struct kept_process *process = &p->estate.process;
+    if (!estate_open(&p->estate))
+        refuse_start("the ledger is damaged, or of another release");
+    p->options.cluster = process->cluster;
+    (void)log_open(process->log_file[0] ? process->log_file : NULL, p->options.log_level);
+}
+
 int main(int argc, char **argv)
 {
     static struct program p = {.report_fd = -1};
+    struct mount_args *o = &p.options;
     struct err_text why = {""};
     fill_standard_descriptors();
-    title_init(argc, argv);
-    int status = options_parse(argc, argv, geteuid() == 0, &p.options, &why);
-    if (status != 0) {
+    if (argc == 5 && strcmp(argv[1], ESTATE_TRIAL) == 0)
+        return replace_trial(argv[2], argv[3], argv[4]);
+    p.is_successor = estate_init(&p.estate, argc, argv);
+    p.mount_point = p.estate.process.mount_point;
+    title_init(p.estate.argc, argv);
+    if (options_parse(p.estate.argc, argv, geteuid() == 0, o, &why) != 0) {
         fprintf(stderr, "cairn-mount: %s\n%s", why.text, options_usage);
         return EXIT_USAGE;
     }
-    if (p.options.help || p.options.version) {
-        fputs(p.options.help ? options_usage : "cairn-mount " PACKAGE_VERSION "\n", stdout);
+    if (o->help || o->version) {
+        fputs(o->help ? options_usage : "cairn-mount " PACKAGE_VERSION "\n", stdout);
         return 0;
     }
-    bool remounts = (p.options.flags & MS_REMOUNT) != 0;
-    status = remounts ? remount(p.options.mount_point, p.options.flags & ~(unsigned long)MS_REMOUNT,
-                                &why)
-                      : options_check_mount_point(&p.options, p.mount_point, &why);
-    if (status != 0)
-        fprintf(stderr, "cairn-mount: %s\n", why.text);
-    if (status != 0 || remounts)
-        return status != 0;
-    options_resolve_cluster(&p.options, p.cluster_dir);
-    struct supervised *kept = p.kept = supervised_create();
-    kept->flags = p.options.flags;
-    if (!p.options.foreground)
-        daemonise(&p);
-    status = log_open(p.options.log_file, p.options.log_level);
-    if (status != 0) {
-        report(&p, 1, "cannot open the log file");
-        return 1;
+    if (o->replaces)
+        return replace_mounts(o->mount_point);
+    if (o->flags & MS_REMOUNT) {
+        if (remount(o->mount_point, o->flags & ~(unsigned long)MS_REMOUNT, &why) != 0)
+            refuse_start(why.text);
+        return 0;
     }
-    (void)descriptors_raise(); /* a connection for each disk */
-    if (!p.options.foreground)
-        supervisor_run(kept, &(struct supervisor_options){.mount_point = p.mount_point,
-                                                          .detach = detach_supervisor,
-                                                          .arg = &p});
-    p.follows_crash = kept->was_mounted;
+    if (p.is_successor)
+        start_after_exec(&p);
+    else
+        start_first(&p);
+    p.was_mounted = p.is_successor;
     do {
         p.exit_code = 0;
         run(&p);

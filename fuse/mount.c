@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "fuse/ops/directory.h"
 #include "fuse/ops/fence.h"
 #include "fuse/kernel/moved.h"
 #include "fuse/kernel/invalidate.h"
@@ -99,9 +100,15 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
     struct client_call call;
-    if (!m->init_done)
+    if (!m->init_done) {
         m->init_done =
             protocol_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
+        if (ledger_find(m->ledger, KEPT_INIT, 0, NULL))
+            return 0; /* a predecessor has replied */
+        if (m->init_done)
+            ledger_put(m->ledger, KEPT_INIT, 0, slice_of(m->device, sizeof m->device),
+                       slice_of(m->request, m->request_size));
+    }
     if (fence_takes_reply(m->fence, iov))
         return 0;
     if (timing_end(&m->calls, iov, count, &call) && !m->ended) /* else the client may be gone */
@@ -159,13 +166,44 @@ static void mount_refuse(struct mount *m, struct buf *block, const uint8_t *requ
     m->is_refusing = false;
 }
 
-/* False when there is nothing more to read now. */
-static bool handle_one(struct mount *m)
+static uint8_t *request_space(struct mount *m)
 {
     if (!m->block)
         m->block = buf_create(MOUNT_BLOCK_SIZE);
-    uint8_t *at = m->block->data + MOUNT_READ_AT;
-    ssize_t size = read(fuse_session_fd(m->session), at, MOUNT_BLOCK_SIZE - MOUNT_READ_AT);
+    return m->block->data + MOUNT_READ_AT;
+}
+
+static void handle(struct mount *m, const uint8_t *request, size_t size)
+{
+    struct fuse_in_header header;
+    memcpy(&header, request, sizeof header);
+    if ((pid_t)header.pid == m->watched)
+        m->watched = 0;
+    timing_begin(&m->calls, request, size);
+    if (fence_lets_pass(m->fence, request, size))
+        mount_process(m, m->block, request, size);
+    if (m->init_done && !m->ready) {
+        m->ready = true;
+        if (m->on_ready)
+            m->on_ready(m->arg);
+    }
+}
+
+void mount_replay(struct mount *m, struct slice request)
+{
+    CHECK(request.size <= MOUNT_WRITE_MAX);
+    handle(m, memcpy(request_space(m), request.data, request.size), request.size);
+}
+
+/* False when there is nothing more to read now. SIGKILL often strikes as the read returns. So the
+ * request's start goes straight into the ledger, where a successor finds a close (L48). */
+static bool handle_one(struct mount *m)
+{
+    uint8_t *at = request_space(m);
+    const struct iovec parts[] = {
+        {ledger_scratch(m->ledger), LEDGER_SCRATCH_BYTES},
+        {at + LEDGER_SCRATCH_BYTES, MOUNT_BLOCK_SIZE - MOUNT_READ_AT - LEDGER_SCRATCH_BYTES}};
+    ssize_t size = readv(fuse_session_fd(m->session), parts, 2);
     if (size < 0) {
         if (errno == EINTR || errno == ENOENT) /* ENOENT: the request was interrupted before */
             return true;
@@ -173,15 +211,9 @@ static bool handle_one(struct mount *m)
             mount_stop(m); /* ENODEV: unmounted */
         return false;
     }
-    size = (ssize_t)protocol_translate(at, (size_t)size, m->hears_kill_sgid);
-    timing_begin(&m->calls, at, (size_t)size);
-    if (fence_lets_pass(m->fence, at, (size_t)size))
-        mount_process(m, m->block, at, (size_t)size);
-    if (m->init_done && !m->ready) {
-        m->ready = true;
-        if (m->on_ready)
-            m->on_ready(m->arg);
-    }
+    memcpy(at, parts[0].iov_base, LEDGER_SCRATCH_BYTES);
+    handle(m, at, protocol_translate(at, (size_t)size, m->hears_kill_sgid));
+    memset(ledger_scratch(m->ledger), 0, sizeof(struct fuse_in_header));
     if (fuse_session_exited(m->session)) {
         mount_stop(m);
         return false;
@@ -261,12 +293,20 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
                       (struct invalidate_wait){.done = on_invalidated, .arg = m});
 }
 
-/* The kernel would go on serving old pages. */
+static void crash(void *arg, int status)
+{
+    (void)arg, (void)status;
+    abort();
+}
+
+/* The kernel would go on serving old pages. A successor may have more luck. */
 static void on_no_notifier(void *arg)
 {
     struct mount *m = arg;
-    m->has_failed = !m->ended;
-    mount_stop(m);
+    if (m->ended)
+        return;
+    loop_watch_read(&m->watch, false);
+    client_write_out(m->client, true, crash, NULL);
 }
 
 static struct fuse_session *make_session(struct mount *m, const struct mount_options *options)
@@ -281,26 +321,39 @@ static struct fuse_session *make_session(struct mount *m, const struct mount_opt
     return session;
 }
 
-static int attach(struct mount *m, const struct mount_options *options, struct err_text *why)
+static int mount_in_kernel(struct mount *m, const struct mount_options *options,
+                           struct err_text *why)
 {
-    struct fuse_session *session = m->session;
     const char *path = options->mount_point;
-    if (fuse_session_mount(session, path) != 0)
+    if (fuse_session_mount(m->session, path) != 0)
         return err_set(ERR_IO, why, "cannot mount on %s: %s", path,
                        access("/dev/fuse", R_OK | W_OK) == 0 ? "refused by the system"
                                                              : "/dev/fuse is not accessible");
+    (void)device_at(path, m->device);
     int error =
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
-    struct invalidations_options notifier = {.device = fuse_session_fd(session),
-                                             .mount_point = path,
-                                             .is_patient = options->is_successor,
+    return error == 0 ? 0
+                      : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
+                                strerror(error));
+}
+
+static int attach(struct mount *m, const struct mount_options *options, struct err_text *why)
+{
+    int status = options->served ? 0 : mount_in_kernel(m, options, why);
+    int fd = options->served ? options->served : fuse_session_fd(m->session);
+    struct invalidations_options notifier = {.device = fd,
+                                             .lifeline =
+                                                 options->anchor ? options->anchor->lifeline : -1,
+                                             .mount_point = options->mount_point,
+                                             .is_patient = options->is_patient,
                                              .on_failure = on_no_notifier,
                                              .arg = m};
-    int status = error == 0 ? invalidations_create(m->loop, &notifier, &m->invalidations, why)
-                            : err_set(ERR_IO, why, "cannot mount on %s with nosymfollow: %s", path,
-                                      strerror(error));
-    if (status != 0)
-        fuse_session_unmount(session);
+    if (status == 0)
+        status = invalidations_create(m->loop, &notifier, &m->invalidations, why);
+    if (status == 0)
+        CHECK(fuse_session_custom_io(m->session, &custom_io, fd) == 0);
+    else
+        fuse_session_unmount(m->session);
     return status;
 }
 
@@ -311,6 +364,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     list_init(&m->files);
     list_init(&m->directories);
     m->client = client;
+    m->ledger = options->ledger;
     m->loop = client_loop(client);
     m->flags = options->flags;
     m->on_ready = options->on_ready;
@@ -329,15 +383,13 @@ int mount_create(struct client *client, const struct mount_options *options,
         return status;
     }
     m->groups = xmalloc(GROUPS_MAX * sizeof *m->groups);
-    map_init(&m->acls, 0);
+    map_init(&m->handles, 0);
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
     m->fence = fence_create(m, mount_process, mount_refuse);
     m->removers = removers_create();
     m->mount_point = options->mount_point;
-    (void)device_at(m->mount_point, m->device);
     int fd = fuse_session_fd(m->session);
-    CHECK(fuse_session_custom_io(m->session, &custom_io, fd) == 0);
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
     client_on_discard(client, on_discard, m);
@@ -361,9 +413,11 @@ void mount_destroy(struct mount *m)
         size_watch_destroy(file->watch);
         free(file); /* the client has ended its handle */
     }
+    LIST_EACH_OF(struct directory, d, &m->directories, node)
+        ops_close_directory(m, d);
     buf_unref(m->block);
     free(m->groups);
-    map_release(&m->acls);
+    map_release(&m->handles);
     timing_release(&m->calls);
     moved_release(&m->names);
     free(m);

@@ -6,14 +6,18 @@
 #define CAIRN_FUSE_MOUNT_H
 
 #include "fuse/ops/state.h"
+#include "fuse/process/anchor.h"
 
 struct mount_options {
-    const char *mount_point; /* must outlive the mount */
-    const char *mount_flags; /* for libfuse: "nosuid,nodev,..." */
-    unsigned long flags;     /* the same as MS_ flags, with those that libfuse does not know */
-    bool is_successor;   /* of another mount: it stays in place while its notifier cannot start */
-    loop_fn *on_ready;   /* the kernel has taken the reply to INIT; may be NULL */
-    loop_fn *on_end;     /* once: the kernel let go of the mount, or it has failed */
+    const char *mount_point;     /* must outlive the mount */
+    const char *mount_flags;     /* for libfuse: "nosuid,nodev,..." */
+    unsigned long flags;         /* the same as MS_ flags, with those that libfuse does not know */
+    struct ledger *ledger;       /* borrowed */
+    const struct anchor *anchor; /* borrowed; or NULL */
+    int served;        /* a clone of an existing connection, which the mount takes; 0 = it mounts */
+    bool is_patient;   /* it stays in place while its notifier cannot start */
+    loop_fn *on_ready; /* the kernel has taken the reply to INIT; may be NULL */
+    loop_fn *on_end;   /* once: the kernel let go of the mount */
     loop_fn *on_remount; /* mount->flags have changed; may be NULL */
     void *arg;           /* of these */
 };
@@ -22,6 +26,8 @@ struct mount_options {
  * outlive the mount. -ERR_IO with the reason. */
 int mount_create(struct client *client, const struct mount_options *options,
                  struct mount **ret_mount, struct err_text *why);
+/* Handles a request that a predecessor has read and translated. */
+void mount_replay(struct mount *m, struct slice request);
 /* No more requests are read; on_end runs unless it has run already. Before client_close. */
 void mount_stop(struct mount *m);
 /* Whether the mount point still leads to this mount: it may have been detached, and another one be

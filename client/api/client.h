@@ -60,6 +60,9 @@ struct client_options {
      * file, client_write delays its callback. */
     uint64_t write_buffer_bytes;
     uint64_t read_ahead_bytes; /* limit of prefetched data over all files; 0 = 64 MiB */
+    /* For a mount (succession.h); borrowed; or NULL. If a predecessor has written to it,
+     * client_create waits for no server. */
+    struct ledger *ledger;
 };
 
 struct client_cluster {

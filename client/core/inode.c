@@ -1,6 +1,7 @@
 /* The table of inodes: their life, their unreported errors, and their invariants. */
 #include "client/core/inode.h"
 
+#include "client/core/kept.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -46,11 +47,13 @@ static bool has_part(const struct client_inode *inode)
 
 void client_inode_tidy(struct client *c, struct client_inode *inode)
 {
-    if (has_part(inode))
-        return;
-    CHECK(inode->map.state == CHUNK_MAP_UNKNOWN);
-    CHECK(map_remove(&c->inodes.table, inode->number) == inode);
-    free(inode);
+    uint64_t number = inode->number;
+    if (!has_part(inode)) {
+        CHECK(inode->map.state == CHUNK_MAP_UNKNOWN);
+        CHECK(map_remove(&c->inodes.table, number) == inode);
+        free(inode);
+    }
+    keep_inode(c, number);
 }
 
 /* ---- errors ---- */
@@ -70,6 +73,8 @@ int client_inode_take_error(struct client_file *f)
     int error = f->owner->error;
     f->c->inodes.error_count -= error != 0;
     f->owner->error = 0;
+    if (error != 0)
+        keep_inode(f->c, f->inode);
     return error;
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -30,6 +31,7 @@ struct queued {
     int64_t time_ns;
     struct bytes body;
     uint64_t files[2]; /* that it changes */
+    uint64_t kept;     /* the key of its record in the ledger; or 0 */
     queued_fn *done;
     void *arg;
 };
@@ -102,6 +104,7 @@ static void end_item(struct client *c, struct queued *item, struct many_answer *
         delegs_recalled(c, item->files[0]);
     if (item->done)
         item->done(item->arg, answer->status, answer->index);
+    keep_no_more(c, KEPT_QUEUED, item->kept);
     bytes_release(&item->body);
     free(item);
 }
@@ -306,6 +309,7 @@ void queue_add(struct client *c, uint16_t code, struct bytes *take_body, uint64_
     struct queued *item = append(c);
     item->files[0] = file;
     item->files[1] = replaced;
+    item->kept = keep_queued(c, file, replaced);
     queue_fill(c, item, code, c->newest_ns, take_body, NULL, NULL);
 }
 
@@ -340,6 +344,8 @@ bool client_has_lost(struct client *c, uint64_t *told)
 {
     bool is_news = *told != c->queue.losses;
     *told = c->queue.losses_told = c->queue.losses;
+    if (is_news)
+        keep_session(c);
     return is_news;
 }
 
@@ -348,6 +354,7 @@ bool client_has_lost(struct client *c, uint64_t *told)
 void queue_lost(struct client *c)
 {
     c->queue.losses++;
+    keep_session(c);
     meta_calls_stop_behind(c);
 }
 

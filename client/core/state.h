@@ -53,6 +53,8 @@ enum { UNNAMED_REMOVALS = 251 };
 struct client_session {
     enum session_state state;
     uint64_t id; /* 0 unless UP */
+    uint64_t
+        abandoned; /* the session of a crashed predecessor, until the leader has heard of that */
     struct uuid client;
     uint32_t timeout_ms;
     uint64_t term_seen, index_seen; /* the log entry in the last keep-alive's reply */
@@ -192,6 +194,7 @@ struct client {
     struct client_start *start; /* client.c: NULL once client_create has called back */
     char *cluster_text, *name, *mount, *source;
     struct client_cluster cluster;
+    struct ledger *ledger; /* core/kept.h; borrowed; or NULL */
     unsigned deadline_ms;
     bool no_session, no_cache, closing;
     uint64_t write_buffer_bytes, read_ahead_bytes; /* limits, for the data path */
@@ -256,6 +259,7 @@ struct client_file {
     /* file/file.c, ops/open.c */
     struct wire_attr attr;   /* the newest attributes from the leader */
     bool is_opened;          /* by a reply of the leader */
+    bool is_gone;            /* a successor has not found it at the leader: its handles fail */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;
@@ -294,6 +298,7 @@ struct client_handle {
     bool released;        /* only waits for them */
     unsigned lost_locks;  /* that were taken through it, and are not given up yet */
     void *user;           /* client_handle_user */
+    uint64_t number;      /* of client_handle_keep; or 0 */
 };
 
 /* ---- core/state.c ---- */

@@ -275,6 +275,14 @@ void credits_reset(struct client *c)
     }
 }
 
+bool credits_hold_nothing(const struct client *c)
+{
+    MAP_EACH(e, &c->quotas.credits)
+        if (((const struct credit *)e->value)->is_held)
+            return false;
+    return true;
+}
+
 bool credits_expect_recall(const struct client *c)
 {
     return c->quotas.credits.count != 0;

@@ -37,5 +37,7 @@ void credits_reset(struct client *c);
 void credits_recalled(struct client *c);
 /* True if a keep-alive should always wait at the leader, to bring a recall. */
 bool credits_expect_recall(const struct client *c);
+/* True if the leader has no credit in the name of this session. */
+bool credits_hold_nothing(const struct client *c);
 
 #endif

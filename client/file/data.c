@@ -1,4 +1,5 @@
 /* The data of one file: its life, the order of its operations. */
+#include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
@@ -312,6 +313,7 @@ static void on_closed_behind(void *arg, int status)
 static void promise(struct client_file *f)
 {
     f->is_promised = true;
+    keep_inode(f->c, f->inode);
     MAP_EACH(e, &f->data->windows) {
         struct window *w = e->value;
         LIST_EACH(node, &w->requests)

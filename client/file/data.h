@@ -306,6 +306,8 @@ void gate_run(struct file_data *fd, uint8_t hold);
 /* Fails the calls that wait for a delegation which was not granted. If the error is temporary,
  * calls with time left wait for the next request, at most until it ends. */
 void gate_fail(struct file_data *fd, int status);
+/* Closes the gate until the file's attributes and chunk map are loaded. */
+void gate_await_map(struct client_file *f);
 
 /* ---- write.c ---- */
 

@@ -533,6 +533,30 @@ void delegs_release(struct client *c)
         deleg_destroy(CONTAINER_OF(c->delegs.used.next, struct file_deleg, node));
 }
 
+/* ---- succession ---- */
+
+void delegs_hand_over(const struct client *c)
+{
+    LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node) {
+        const struct kept_deleg kept = {t->deleg.hold, t->is_unclean, t->was_lost};
+        LEDGER_PUT(c->ledger, KEPT_DELEG, t->inode, &kept);
+    }
+}
+
+void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *kept)
+{
+    struct file_deleg *t = deleg_get(c, inode);
+    const struct deleg_call all = {.kind = DELEG_READ, .end = CLIENT_FILE_SIZE_MAX};
+    t->is_unclean = kept->is_unclean;
+    t->was_lost = kept->was_lost;
+    t->was_silent = t->is_shared = t->is_counted = true;
+    deleg_opened(&t->deleg, kept->hold);
+    if (kept->hold != DELEG_MODE_NONE)
+        deleg_ran(&t->deleg, &all, 0);
+    deleg_recalled(&t->deleg);
+    loop_timer_start_ms(&t->timer, 0);
+}
+
 /* ---- opens ---- */
 
 /* A mount with a writer needs WRITE, also to read. Writing back a dirty mapped page needs WRITE,

@@ -5,7 +5,7 @@
 #ifndef CAIRN_CLIENT_FILE_DELEG_DRIVER_H
 #define CAIRN_CLIENT_FILE_DELEG_DRIVER_H
 
-#include "client/core/state.h"
+#include "client/core/kept.h"
 #include "client/core/upcalls.h"
 
 struct data_call;
@@ -66,5 +66,12 @@ void delegs_recall_all(struct client *c, bool was_silent);
 bool delegs_hold_nothing(const struct client *c);
 /* Call it before a keep-alive's reply extends the leases. */
 void delegs_look_for_silence(struct client *c);
+
+/* ---- for succession ---- */
+
+/* Writes the KEPT_DELEG records. */
+void delegs_hand_over(const struct client *c);
+/* Takes over a predecessor's delegation, and starts its return. Any page may be cached. */
+void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *kept);
 
 #endif

@@ -2,6 +2,7 @@
  * struct client_inode (client/core/inode.h). */
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "common/base/xalloc.h"
 
@@ -116,8 +117,12 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
     struct client_file *f = file_find(c, attr->inode);
     client_heard_change(c, attr->ctime_ns);
     attr_cache_put(&c->cache, attr, leased_at);
-    if (f && attr->version >= f->attr.version)
-        f->attr = *attr;
+    if (!f || attr->version < f->attr.version)
+        return;
+    bool has_other_rights = attr->mode != f->attr.mode || attr->extras != f->attr.extras;
+    f->attr = *attr;
+    if (has_other_rights)
+        keep_inode(c, f->inode);
 }
 
 static uint64_t blocks_of(uint64_t size)
@@ -155,9 +160,11 @@ void file_discard_pages(struct client_file *f)
 
 void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t offset, uint64_t end)
 {
-    if (!f->dirty)
+    if (!f->dirty) {
         f->dirty_generation = file_map(f)->generation;
-    f->dirty = true;
+        f->dirty = true;
+        keep_inode(f->c, f->inode);
+    }
     f->is_promised = false; /* the new writer learns of failures */
     if (end > file_size(f))
         f->growth += end - file_size(f);
@@ -176,6 +183,7 @@ void file_cleaned(struct client_file *f)
     f->dirty_mtime_ns = 0;
     f->blocks_told = f->blocks_written;
     f->growth_told = f->growth;
+    keep_inode(f->c, f->inode);
 }
 
 void file_tell_dropped(const struct client_file *f, int status)
@@ -194,6 +202,7 @@ void file_lost(struct client *c, uint64_t inode, int status)
         f->error_count++;
     }
     client_inode_keep_error(c, inode, status);
+    keep_inode(c, inode);
 }
 
 void file_fail(struct client_file *f, int status)
@@ -216,6 +225,8 @@ int file_take_error(struct client_handle *h, bool is_sync)
     if (unreported != 0)
         f->error = unreported;
     h->errors_told = f->error_count;
+    if (is_news)
+        keep_handle(h);
     return is_news || unreported != 0 ? f->error : 0;
 }
 
@@ -284,7 +295,9 @@ void file_handle_free(struct client_handle *h)
 
 int file_handle_check(const struct client_handle *h, uint32_t flags)
 {
-    return h->lost_locks > 0 ? -ERR_IO : (h->flags & flags) == 0 ? -ERR_BAD_HANDLE : 0;
+    if (h->lost_locks > 0 || h->file->is_gone)
+        return -ERR_IO;
+    return (h->flags & flags) == 0 ? -ERR_BAD_HANDLE : 0;
 }
 
 bool file_may_write(const struct client_file *f)

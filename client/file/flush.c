@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/core/clock.h"
+#include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/file/attr.h"
 #include "client/file/data.h"
@@ -164,6 +165,8 @@ static void finish(struct flush *flush)
     uint64_t abandons = fd->abandons;
     if (is_last)
         file_data_clean(fd);
+    else if (!f->dirty)
+        keep_inode(f->c, f->inode); /* its chunks are synced */
     flush_end(flush, failed ? f->error : flush->late);
     if (f->data == fd && fd->abandons == abandons)
         advance(fd);

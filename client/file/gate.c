@@ -377,7 +377,7 @@ void gate_end_call(struct data_call *call, int status)
     free(call);
 }
 
-void gate_fail(struct file_data *fd, int status)
+static void fail_waiting(struct file_data *fd, int status, bool with_flushes)
 {
     struct client_file *f = file_hold(fd->f);
     bool may_pass = err_retry(status) != RETRY_NEVER;
@@ -386,7 +386,8 @@ void gate_fail(struct file_data *fd, int status)
     list_init(&all);
     LIST_EACH(node, &fd->waiting) {
         const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
-        if (call->kind == CALL_FLUSH || (may_pass && call->deadline_ms > over_ms))
+        if ((call->kind == CALL_FLUSH && !with_flushes) ||
+            (may_pass && call->deadline_ms > over_ms))
             continue;
         list_remove(node);
         list_append(&all, node);
@@ -397,4 +398,32 @@ void gate_fail(struct file_data *fd, int status)
         gate_end_call(call, status);
     }
     file_drop(f);
+}
+
+void gate_fail(struct file_data *fd, int status)
+{
+    fail_waiting(fd, status, false);
+}
+
+/* ---- a predecessor's file ---- */
+
+/* L47: with size 0 and no chunks, a read would find the end, and an append would land at 0. */
+static void on_loaded(void *arg, int status)
+{
+    struct client_file *f = arg;
+    struct client *c = f->c;
+    if (status != 0)
+        fail_waiting(f->data, status == -ERR_STALE_HANDLE ? -ERR_IO : status, true);
+    if (status != 0 && err_retry(status) != RETRY_NEVER && !c->closing && !c->session.over) {
+        file_refresh(f, client_deadline(f->c), on_loaded, f);
+        return;
+    }
+    f->is_gone = status != 0;
+    gate_open(f->data);
+}
+
+void gate_await_map(struct client_file *f)
+{
+    close_gate(file_data_get(f));
+    file_refresh(f, client_deadline(f->c), on_loaded, f);
 }

@@ -2,6 +2,7 @@
  * then the leader is told. The gate is closed meanwhile (D9). */
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
@@ -71,6 +72,7 @@ static void finish(struct resize *r, int status, const struct wire_attr *attr)
     uint64_t abandons = fd->abandons;
     list_remove(&r->node);
     read_ahead_drop(fd, 0, UINT64_MAX);
+    keep_inode(f->c, f->inode); /* zeros await a sync, too */
     tell(r, status, attr);
     resize_free(r);
     if (f->data == fd && fd->abandons == abandons)

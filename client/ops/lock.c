@@ -3,6 +3,7 @@
  * So a waiter can always be interrupted, and never has a lock without knowing it. */
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -30,6 +31,7 @@ struct locker {
     uint64_t taken_ms;            /* when, by client_lease_ms */
     struct byte_set bytes;        /* that it has locked; never empty */
     struct list lost_node;        /* in c->lost_lockers while its locks are lost */
+    uint64_t kept;                /* the key of its record in the ledger; or 0 */
 };
 
 struct lock_call {
@@ -96,8 +98,32 @@ static bool is_lost(const struct locker *l)
     return l && !list_empty(&l->lost_node);
 }
 
+static struct locker *add_locker(struct client_file *f, enum lock_kind kind, uint64_t owner)
+{
+    struct locker *l = xcalloc(1, sizeof *l);
+    l->kind = kind;
+    l->owner = owner;
+    list_init(&l->lost_node);
+    list_append(&f->lockers, &l->node);
+    return l;
+}
+
+static void keep_locker(struct locker *l)
+{
+    struct ledger *ledger = l->handle->file->c->ledger;
+    const struct kept_locker kept = {l->handle->number, l->owner,  l->taken_ms, l->pid,
+                                     (uint16_t)l->kind, is_lost(l)};
+    if (!ledger)
+        return;
+    if (l->kept == 0)
+        l->kept = ledger_new_key(ledger);
+    ledger_put(ledger, KEPT_LOCKER, l->kept, slice_of(&kept, sizeof kept),
+               slice_of(l->bytes.ranges, l->bytes.count * sizeof *l->bytes.ranges));
+}
+
 static void drop_locker(struct locker *take_l)
 {
+    keep_no_more(take_l->handle->file->c, KEPT_LOCKER, take_l->kept);
     take_l->handle->lost_locks -= is_lost(take_l);
     list_remove(&take_l->lost_node);
     list_remove(&take_l->node);
@@ -115,24 +141,22 @@ static void note(const struct lock_call *call, uint64_t index)
             byte_set_remove(&l->bytes, range_of(&call->lock));
         if (l && l->bytes.count == 0)
             drop_locker(l);
+        else if (l)
+            keep_locker(l);
         return;
     }
     if (is_lost(l)) { /* it has taken all of it again */
         drop_locker(l);
         l = NULL;
     }
-    if (!l) {
-        l = xcalloc(1, sizeof *l);
-        l->kind = call->lock.kind;
-        l->owner = call->lock.owner;
-        list_init(&l->lost_node);
-        list_append(&f->lockers, &l->node);
-    }
+    if (!l)
+        l = add_locker(f, call->lock.kind, call->lock.owner);
     byte_set_add(&l->bytes, range_of(&call->lock));
     l->handle = call->h;
     l->pid = call->lock.pid;
     l->taken_ms = call->began_ms;
     l->index = index > l->index ? index : l->index;
+    keep_locker(l);
 }
 
 /* ---- lost locks ---- */
@@ -144,12 +168,29 @@ static void lose(struct client *c, struct locker *l)
     list_append(&c->lost_lockers, &l->lost_node);
     l->handle->lost_locks++;
     c->lock_losses++;
+    keep_locker(l);
 }
 
 void locks_lost(struct client_file *f)
 {
     LIST_EACH(node, &f->lockers)
         lose(f->c, CONTAINER_OF(node, struct locker, node));
+}
+
+void locks_restore(struct client_handle *h, const struct ledger_record *record, bool has_session)
+{
+    struct kept_locker kept;
+    ledger_head(record, &kept, sizeof kept);
+    struct locker *l = add_locker(h->file, (enum lock_kind)kept.kind, kept.owner);
+    const struct byte_range *ranges = (const void *)record->tail.data;
+    for (size_t i = 0; i < record->tail.size / sizeof *ranges; i++)
+        byte_set_add(&l->bytes, ranges[i]);
+    l->handle = h;
+    l->pid = kept.pid;
+    l->taken_ms = kept.taken_ms;
+    l->kept = record->key;
+    if (kept.is_lost || !has_session)
+        lose(h->file->c, l);
 }
 
 /* True if the call would add to a lock that its owner wrongly believes to have. */
@@ -252,6 +293,13 @@ static void unlock_all(struct client_file *f, struct locker *take_l, struct clie
     struct client_lock all = {.kind = take_l->kind, .owner = take_l->owner, .last = LOCK_END};
     drop_locker(take_l);
     unlock(f, &all, h, done, arg);
+}
+
+void client_will_unlock(const struct client_handle *h, enum lock_kind kind, uint64_t owner)
+{
+    const struct locker *l = find_locker(h->file, kind, owner);
+    if (l)
+        keep_no_more(h->file->c, KEPT_LOCKER, l->kept);
 }
 
 void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
@@ -380,6 +428,8 @@ static bool unlocks_lost(struct lock_call *call)
     bool is_all = l->bytes.count == 0;
     if (is_all)
         unlock_all(f, l, NULL, NULL, NULL);
+    else
+        keep_locker(l);
     end(call, is_all ? -ERR_IO : 0);
     return true;
 }

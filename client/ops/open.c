@@ -1,4 +1,5 @@
 /* Files are opened: from memory, or by the leader. */
+#include "client/core/kept.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -203,8 +204,6 @@ void client_open(struct client *c, const struct client_caller *who, uint64_t ino
     open_ahead_opened(c, inode, flags); /* the open has a reference to the file by now */
 }
 
-/* ---- close ---- */
-
 /* ---- create ---- */
 
 /* The directory stays as it is. */
@@ -286,6 +285,7 @@ void client_release(struct client_handle *h)
     h->released = true;
     list_remove(&h->node);
     locks_release(h);
+    keep_no_more(f->c, KEPT_HANDLE, h->number);
     if (f->dirty && list_empty(&f->handles))
         file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
     if (h->uses == 0)

@@ -3,7 +3,7 @@
 #ifndef CAIRN_CLIENT_OPS_OPS_H
 #define CAIRN_CLIENT_OPS_OPS_H
 
-#include "client/core/state.h"
+#include "client/core/kept.h"
 
 /* ---- open.c ---- */
 
@@ -22,6 +22,8 @@ void meta_guess_list(struct client *c, uint64_t dir);
 /* The session has ended, and with it all locks of the file. They count as lost until their owners
  * give them up (client/api/client.h). */
 void locks_lost(struct client_file *f);
+/* Rebuilds a predecessor's lock owner from its KEPT_LOCKER record. */
+void locks_restore(struct client_handle *h, const struct ledger_record *record, bool has_session);
 /* The handle goes, and what was locked by it. */
 void locks_release(const struct client_handle *h);
 void client_locks_cancel(struct client *c);

@@ -135,7 +135,7 @@ static void on_readable(void *arg)
 static int start(struct invalidations *n)
 {
     n->started_ms = loop_now_ms();
-    n->socket = notifier_start(n->options.device, n->options.mount_point);
+    n->socket = notifier_start(n->options.device, n->options.lifeline, n->options.mount_point);
     if (n->socket < 0)
         return -n->socket;
     loop_watch_init(&n->watch, n->loop, n->socket, on_readable, send_unsent, n);
@@ -187,11 +187,18 @@ int invalidations_create(struct loop *loop, const struct invalidations_options *
 void invalidations_destroy(struct invalidations *n)
 {
     loop_timer_stop(&n->restart);
+    if (n->socket >= 0)
+        notifier_dismiss(n->socket);
     disconnect(n);
     LIST_EACH_OF(struct pending, p, &n->unsent, node)
         pending_end(p, -ERR_CANCELLED);
     CHECK(list_empty(&n->unsent)); /* a cancelled caller starts no other one */
     free(n);
+}
+
+bool invalidations_are_pending(const struct invalidations *n)
+{
+    return !list_empty(&n->unsent) || !list_empty(&n->sent);
 }
 
 static struct pending *add(struct invalidations *n, enum notice_kind kind, uint64_t inode)

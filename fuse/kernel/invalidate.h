@@ -14,6 +14,7 @@ struct invalidations;
 
 struct invalidations_options {
     int device;              /* /dev/fuse; borrowed */
+    int lifeline;            /* see notifier_start; borrowed */
     const char *mount_point; /* borrowed */
     bool is_patient;         /* the first start is tried again, too */
     loop_fn *on_failure;     /* the notifier has ended, and no other one can be started */
@@ -25,6 +26,8 @@ int invalidations_create(struct loop *loop, const struct invalidations_options *
                          struct invalidations **ret, struct err_text *why);
 /* Runs the remaining callbacks with -ERR_CANCELLED. The notifier ends by itself. */
 void invalidations_destroy(struct invalidations *n);
+/* True if the kernel has not acted on all of them yet. */
+bool invalidations_are_pending(const struct invalidations *n);
 
 /* `done` runs exactly once, and never inside the call that got it. Its status:
  *   0               the kernel has acted;

@@ -26,6 +26,7 @@
 enum {
     SOCKET_FD = STDIN_FILENO,
     DEVICE_FD = STDOUT_FILENO,
+    LIFELINE_FD = STDERR_FILENO + 1,
     IDLE_MAX = 2,
     STACK_BYTES = 256 << 10,
     STUCK_MS = 2,
@@ -52,6 +53,7 @@ struct notifier {
     struct loop *loop;
     struct loop_watch watch;
     struct loop_timer look;
+    bool is_dismissed;
     uint64_t seen;        /* `taken` at the last look */
     pthread_mutex_t lock; /* of the fields below */
     pthread_cond_t changed;
@@ -178,7 +180,8 @@ static void *run(void *take_worker)
 {
     struct worker *w = take_worker;
     /* A worker that waits in the kernel survives SIGKILL. It must not keep the socket open. */
-    (void)close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE);
+    if (close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE) == 0)
+        close(LIFELINE_FD);
     for (struct queued *q; (q = take(w)) != NULL;) {
         tell_kernel(&q->notice);
         loop_post(w->n->loop, on_told, q);
@@ -218,6 +221,7 @@ static void on_readable(void *arg)
         if (!add(n, &notice))
             tell_mount(notice.id);
     } else if (size >= 0 || (errno != EAGAIN && errno != EINTR)) {
+        n->is_dismissed = size > 0;
         loop_stop(n->loop);
     }
 }
@@ -238,6 +242,9 @@ static void refuse_requests(struct notifier *n)
 {
     uint8_t *request = xmalloc(MOUNT_BLOCK_SIZE);
     while (stop_workers(n)) {
+        struct pollfd lifeline = {.fd = LIFELINE_FD};
+        if (!n->is_dismissed && poll(&lifeline, 1, REFUSE_WAIT_MS) <= 0)
+            continue; /* a successor will reply */
         struct pollfd device = {.fd = DEVICE_FD, .events = POLLIN};
         ssize_t size =
             poll(&device, 1, REFUSE_WAIT_MS) > 0 ? read(DEVICE_FD, request, MOUNT_BLOCK_SIZE) : 0;
@@ -272,12 +279,14 @@ static _Noreturn void serve(void)
 /* The first child only forks, so the mount never waits for a notifier's exit. Its exit status is an
  * errno value. The notifier inherits the blocked SIGTERM, SIGINT and SIGHUP. Its own session keeps
  * it from a kill of the mount's process group. */
-static _Noreturn void detach(int socket_fd, int device, const char *mount_point)
+static _Noreturn void detach(int socket_fd, int device, int lifeline, const char *mount_point)
 {
     title_set(NOTIFIER_NAME, mount_point);
     (void)prctl(PR_SET_NAME, NOTIFIER_NAME);
     CHECK(dup2(socket_fd, SOCKET_FD) >= 0 && dup2(device, DEVICE_FD) >= 0);
-    closefrom(STDERR_FILENO);
+    CHECK(dup2(lifeline >= 0 ? lifeline : SOCKET_FD, LIFELINE_FD) >= 0);
+    closefrom(LIFELINE_FD + 1);
+    close(STDERR_FILENO);
     CHECK(open("/dev/null", O_WRONLY) == STDERR_FILENO && chdir("/") == 0 && setsid() >= 0);
     int clone_fd = protocol_clone_device(DEVICE_FD);
     if (clone_fd < 0)
@@ -305,14 +314,14 @@ static int await_ready(pid_t child, int socket_fd)
 }
 
 /* It runs no new program: the libraries of that might be gone, or lie in this very mount. */
-int notifier_start(int device, const char *mount_point)
+int notifier_start(int device, int lifeline, const char *mount_point)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
         return -errno;
     pid_t child = fork();
     if (child == 0)
-        detach(ends[1], device, mount_point);
+        detach(ends[1], device, lifeline, mount_point);
     int error = child < 0 ? errno : 0;
     close(ends[1]);
     if (error == 0)
@@ -321,4 +330,9 @@ int notifier_start(int device, const char *mount_point)
         return ends[0];
     close(ends[0]);
     return -error;
+}
+
+void notifier_dismiss(int socket_fd)
+{
+    (void)send(socket_fd, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }

@@ -3,8 +3,9 @@
  * An invalidation waits for page and directory locks that only replies release, and no signal ends
  * that wait. A thread of the mount would keep its process and /dev/fuse alive after a kill or a
  * crash, and nothing would reply any more (L34). The notifier outlives the mount instead. It has a
- * clone of /dev/fuse, so the kernel fails the requests that the mount had read. It refuses the
- * others until its invalidations have ended, and exits.
+ * clone of /dev/fuse, so the kernel fails the requests that the mount had read. It exits when its
+ * invalidations have ended. If the mount has no successor, it refuses the other requests until
+ * then.
  *
  * The mount sends one struct notice per message on a socket. The notifier sends its id back when
  * the kernel has acted on it. Notices of one inode keep their order. */
@@ -32,7 +33,10 @@ struct notice {
 };
 
 /* Forks the notifier of the mount whose /dev/fuse is `device`, and waits until it is ready. Returns
- * the mount's end of the socket, or -errno. The notifier ends when that is closed. */
-int notifier_start(int device, const char *mount_point);
+ * the mount's end of the socket, or -errno. The notifier ends when that is closed. `lifeline` is a
+ * socket that hangs up when no successor can come any more; -1 = none can. */
+int notifier_start(int device, int lifeline, const char *mount_point);
+/* Tells the notifier, before the socket is closed, that this connection gets no successor. */
+void notifier_dismiss(int socket_fd);
 
 #endif

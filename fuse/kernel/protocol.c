@@ -8,8 +8,6 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "client/api/trash_ioctl.h"
-
 #include "common/base/banned.h"
 
 enum {                                /* in flags2 */
@@ -171,10 +169,10 @@ bool protocol_is_write_back(const uint8_t *request, size_t size)
     return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
 }
 
-bool protocol_is_trash_ioctl(const uint8_t *request, size_t size)
+uint32_t protocol_ioctl(const uint8_t *request, size_t size)
 {
     return field(request, size, FUSE_IOCTL, sizeof(struct fuse_ioctl_in),
-                 offsetof(struct fuse_ioctl_in, cmd)) == TRASH_IOCTL;
+                 offsetof(struct fuse_ioctl_in, cmd));
 }
 
 uint32_t protocol_lock_process(const uint8_t *request, size_t size)

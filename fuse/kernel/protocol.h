@@ -47,7 +47,8 @@ bool protocol_setattr_kills_setid(const uint8_t *request, size_t size);
 uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 /* True for a WRITE of a page that is dirty through a mapping. */
 bool protocol_is_write_back(const uint8_t *request, size_t size);
-bool protocol_is_trash_ioctl(const uint8_t *request, size_t size);
+/* The command of an IOCTL; else 0. */
+uint32_t protocol_ioctl(const uint8_t *request, size_t size);
 /* The process in a SETLK or SETLKW, which libfuse does not pass on for flock; else 0. */
 uint32_t protocol_lock_process(const uint8_t *request, size_t size);
 

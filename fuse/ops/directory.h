@@ -15,6 +15,7 @@ enum { DIRECTORY_BATCH_BYTES = 128 << 10, DIRECTORY_BATCH_MS = 1000, DIRECTORY_D
 
 struct directory {
     struct list node; /* in the mount's directories */
+    uint64_t number;  /* by which the kernel names it, also to a successor */
     uint64_t inode;
     uint64_t batch_after;  /* the cookie behind which the batch begins */
     uint64_t batch_end_ms; /* the batch may be used until then */

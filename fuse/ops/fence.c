@@ -6,12 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/api/trash_ioctl.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "fuse/ops/holder.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/ops/request.h"
+#include "fuse/process/replace.h"
 
 #include "common/base/banned.h"
 
@@ -107,7 +109,7 @@ static enum harm harm_of(const uint8_t *request, size_t size)
     case FUSE_WRITE:
         return protocol_is_write_back(request, size) ? HARM_NONE : HARM_CHANGE;
     case FUSE_IOCTL:
-        return protocol_is_trash_ioctl(request, size) ? HARM_CHANGE : HARM_NONE;
+        return protocol_ioctl(request, size) == TRASH_IOCTL ? HARM_CHANGE : HARM_NONE;
     case FUSE_CREATE:
     case FUSE_MKNOD:
     case FUSE_MKDIR:
@@ -312,6 +314,26 @@ bool fence_takes_reply(struct fence *f, const struct iovec *reply)
     else
         kept_destroy(k);
     return is_again;
+}
+
+bool fence_is_at_rest(const struct fence *f)
+{
+    MAP_EACH(e, &f->running) {
+        const struct kept *k = e->value;
+        if (header_of(k->request).opcode != FUSE_SETLKW &&
+            protocol_ioctl(k->request, k->size) != REPLACE_IOCTL)
+            return false;
+    }
+    return list_empty(&f->waiting) && !f->is_working;
+}
+
+void fence_hand_over(const struct fence *f)
+{
+    MAP_EACH(e, &f->running) {
+        const struct kept *k = e->value;
+        ledger_put(f->m->ledger, KEPT_REQUEST, e->key, slice_of(NULL, 0),
+                   slice_of(k->request, k->size));
+    }
 }
 
 struct fence *fence_create(struct mount *m, fence_fn *process, fence_fn *fail)

@@ -36,4 +36,10 @@ void fence_keep(struct fence *f, struct buf *block, const uint8_t *request, size
  * reply. */
 bool fence_takes_reply(struct fence *f, const struct iovec *reply);
 
+/* True if no request is without a reply, but waits for locks and the REPLACE_IOCTL. A successor can
+ * run these again. */
+bool fence_is_at_rest(const struct fence *f);
+/* Writes them to the ledger. */
+void fence_hand_over(const struct fence *f);
+
 #endif

@@ -33,6 +33,12 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name);
 void ops_listxattr(fuse_req_t req, fuse_ino_t inode, size_t size);
 
 /* ops_dir.c */
+/* Adds an open directory to the mount, which owns it. */
+struct directory *ops_add_directory(struct mount *m, uint64_t number,
+                                    const struct kept_directory *as);
+/* Writes its record in the ledger. */
+void ops_keep_directory(struct mount *m, const struct directory *d);
+void ops_close_directory(struct mount *m, struct directory *take_directory);
 void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_readdir(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
                  struct fuse_file_info *fi);
@@ -44,6 +50,10 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused);
 
 /* ops_file.c */
+/* Adds an open file to the mount, which owns it. */
+struct open_file *ops_add_file(struct mount *m, uint64_t number, struct client_handle *take_handle,
+                               const struct kept_file *as);
+void ops_close_file(struct mount *m, struct open_file *take_file);
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                 struct fuse_file_info *fi);
@@ -60,7 +70,6 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi);
 
 /* ops_trash.c */
-struct directory;
 void ops_mark_writable(fuse_req_t req, fuse_ino_t inode);
 /* `in`: a struct trash_ioctl, as a program has written it. */
 void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, struct slice in);
@@ -71,10 +80,15 @@ void ops_setlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, stru
                int waits);
 void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int operation);
 
-/* Of a request that always names a handle. */
-static inline struct open_file *open_file_of(const struct fuse_file_info *fi)
+/* Both of a request that always names a handle. */
+static inline struct open_file *open_file_of(fuse_req_t req, const struct fuse_file_info *fi)
 {
-    return (struct open_file *)(uintptr_t)fi->fh;
+    return map_get(&request_mount(req)->handles, fi->fh);
+}
+
+static inline struct directory *directory_of(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    return map_get(&request_mount(req)->handles, fi->fh);
 }
 
 #endif

@@ -109,7 +109,7 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
                            bool plus)
 {
     struct mount *m = request_mount(req);
-    struct directory *d = (struct directory *)(uintptr_t)fi->fh;
+    struct directory *d = directory_of(req, fi);
     struct request *r = request_new(req);
     unsigned index = 0;
     r->directory = d;
@@ -129,24 +129,49 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
                    on_entries, r);
 }
 
-static void close_directory(struct directory *d)
+struct directory *ops_add_directory(struct mount *m, uint64_t number,
+                                    const struct kept_directory *as)
 {
-    list_remove(&d->node);
-    directory_release(d);
-    free(d);
+    struct directory *d = xmalloc(sizeof *d);
+    *d = (struct directory){.number = number,
+                            .inode = as->inode,
+                            .losses_told = as->losses_told,
+                            .opened_by = as->opened_by,
+                            .uid = as->uid,
+                            .is_writable = as->is_writable};
+    list_append(&m->directories, &d->node);
+    (void)map_put(&m->handles, number, d);
+    return d;
+}
+
+void ops_keep_directory(struct mount *m, const struct directory *d)
+{
+    const struct kept_directory kept = {d->inode, d->losses_told, d->is_writable, d->opened_by,
+                                        d->uid};
+    LEDGER_PUT(m->ledger, KEPT_DIRECTORY, d->number, &kept);
+}
+
+void ops_close_directory(struct mount *m, struct directory *take_directory)
+{
+    ledger_drop(m->ledger, KEPT_DIRECTORY, take_directory->number);
+    (void)map_remove(&m->handles, take_directory->number);
+    list_remove(&take_directory->node);
+    directory_release(take_directory);
+    free(take_directory);
 }
 
 void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
-    struct directory *d = xcalloc(1, sizeof *d);
-    d->inode = inode;
-    d->opened_by = fuse_req_ctx(req)->pid;
-    d->uid = fuse_req_ctx(req)->uid;
-    d->losses_told = client_losses_told(request_mount(req)->client);
-    list_append(&request_mount(req)->directories, &d->node);
-    fi->fh = (uintptr_t)d;
+    struct mount *m = request_mount(req);
+    const struct kept_directory as = {.inode = inode,
+                                      .losses_told = client_losses_told(m->client),
+                                      .opened_by = fuse_req_ctx(req)->pid,
+                                      .uid = fuse_req_ctx(req)->uid};
+    struct directory *d = ops_add_directory(m, ledger_new_key(m->ledger), &as);
+    ops_keep_directory(m, d);
+    fi->fh = d->number;
     if (fuse_reply_open(req, fi) != 0)
-        close_directory(d);
+        ops_close_directory(m, d);
 }
 
 void ops_readdir(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
@@ -166,7 +191,7 @@ void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset
 void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
-    close_directory((struct directory *)(uintptr_t)fi->fh);
+    ops_close_directory(request_mount(req), directory_of(req, fi));
     fuse_reply_err(req, 0);
 }
 
@@ -174,8 +199,10 @@ static void on_synced(void *arg, int status)
 {
     struct request *r = arg;
     /* An interrupted request may outlive its directory. */
-    if (r->req && client_has_lost(r->m->client, &r->directory->losses_told))
+    if (r->req && client_has_lost(r->m->client, &r->directory->losses_told)) {
+        ops_keep_directory(r->m, r->directory);
         status = -ERR_IO;
+    }
     request_end_status(r, status);
 }
 
@@ -184,7 +211,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
 {
     struct request *r = request_new(req);
     (void)inode, (void)datasync;
-    r->directory = (struct directory *)(uintptr_t)fi->fh;
+    r->directory = directory_of(req, fi);
     client_write_out(r->m->client, false, on_synced, r);
 }
 

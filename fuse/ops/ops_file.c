@@ -32,12 +32,14 @@ enum { LOCKED_PAGE_MS = 100 };
 
 /* ---- open, create, release ---- */
 
-static void file_free(struct open_file *file)
+void ops_close_file(struct mount *m, struct open_file *take_file)
 {
-    size_watch_destroy(file->watch);
-    client_release(file->handle);
-    list_remove(&file->node);
-    free(file);
+    size_watch_destroy(take_file->watch);
+    client_release(take_file->handle);
+    ledger_drop(m->ledger, KEPT_FILE, take_file->number);
+    (void)map_remove(&m->handles, take_file->number);
+    list_remove(&take_file->node);
+    free(take_file);
 }
 
 /* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
@@ -49,26 +51,40 @@ static bool wants_direct(const struct fuse_file_info *fi)
     return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
 }
 
+struct open_file *ops_add_file(struct mount *m, uint64_t number, struct client_handle *take_handle,
+                               const struct kept_file *as)
+{
+    struct open_file *file = xmalloc(sizeof *file);
+    *file = (struct open_file){.handle = take_handle,
+                               .number = number,
+                               .opener = {as->opener, as->opened_ms},
+                               .mode = as->mode,
+                               .is_direct = as->is_direct};
+    client_handle_set_user(file->handle, file);
+    if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
+        file->watch = size_watch_create(m, client_handle_inode(file->handle));
+    list_append(&m->files, &file->node);
+    (void)map_put(&m->handles, number, file);
+    return file;
+}
+
 static struct open_file *file_make(struct request *r, const struct client_opened *opened)
 {
-    struct open_file *file = xcalloc(1, sizeof *file);
-    file->handle = opened->handle;
-    client_handle_set_user(file->handle, file);
-    if (r->req)
-        file->opener = (struct holder_thread){fuse_req_ctx(r->req)->pid, holder_now_ms()};
-    file->mode = opened->attr.mode;
-    file->is_direct = r->is_direct;
-    if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
-        file->watch = size_watch_create(r->m, opened->attr.inode);
-    list_append(&r->m->files, &file->node);
-    return file;
+    const struct kept_file kept = {.opened_ms = holder_now_ms(),
+                                   .opener = r->req ? fuse_req_ctx(r->req)->pid : 0,
+                                   .mode = (uint16_t)opened->attr.mode,
+                                   .is_direct = r->is_direct};
+    uint64_t number = ledger_new_key(r->m->ledger);
+    LEDGER_PUT(r->m->ledger, KEPT_FILE, number, &kept);
+    client_handle_keep(opened->handle, number);
+    return ops_add_file(r->m, number, opened->handle, &kept);
 }
 
 /* The mount invalidated its pages before another mount could change the file. */
 static struct fuse_file_info file_info(const struct open_file *file)
 {
     return (struct fuse_file_info){
-        .fh = (uintptr_t)file, .keep_cache = 1, .direct_io = file->is_direct};
+        .fh = file->number, .keep_cache = 1, .direct_io = file->is_direct};
 }
 
 static void answer_open(void *arg)
@@ -78,13 +94,14 @@ static void answer_open(void *arg)
         request_end_status(r, -ERR_CANCELLED);
         return;
     }
+    struct mount *m = r->m;
     struct open_file *file = file_make(r, &r->opened);
     struct fuse_file_info info = file_info(file);
     if (r->notes_read) /* the kernel does not report reads of cached pages */
         client_note_read(r->m->client, r->opened.attr.inode);
     fuse_req_t req = request_end(r);
     if (!req || fuse_reply_open(req, &info) != 0)
-        file_free(file);
+        ops_close_file(m, file);
 }
 
 static void on_open(void *arg, int status, const struct client_opened *opened)
@@ -139,6 +156,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
         request_end_status(r, status);
         return;
     }
+    struct mount *m = r->m;
     struct open_file *file = file_make(r, opened);
     struct fuse_file_info info = file_info(file);
     estale_note_owner(&r->m->estale, r->name, &opened->attr);
@@ -146,7 +164,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
     fuse_req_t req = request_end(r);
     if (!req || fuse_reply_create(req, &entry, &info) != 0)
-        file_free(file);
+        ops_close_file(m, file);
 }
 
 void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
@@ -170,7 +188,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
 void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
-    file_free(open_file_of(fi));
+    ops_close_file(request_mount(req), open_file_of(req, fi));
     fuse_reply_err(req, 0);
 }
 
@@ -209,7 +227,7 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
     if (notes_read(request_mount(req), fi))
         client_note_read(request_mount(req)->client, inode);
     struct request *r = request_new(req);
-    r->file = open_file_of(fi);
+    r->file = open_file_of(req, fi);
     r->lock_losses = client_lock_losses(r->m->client);
     if (fi->lock_owner != 0) /* the kernel sets it only for a direct read */
         client_read_direct(r->file->handle, (uint64_t)offset, size, on_read, r);
@@ -408,7 +426,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     }
     bool kills_setid = protocol_write_kills_setid(m->request, m->request_size);
     struct request *r = request_new(req);
-    r->file = open_file_of(fi);
+    r->file = open_file_of(req, fi);
     r->offset = (uint64_t)offset;
     r->size = size;
     r->inode = inode;
@@ -463,8 +481,9 @@ void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
     struct request *r = request_new(req);
-    r->flushed = open_file_of(fi)->handle;
+    r->flushed = open_file_of(req, fi)->handle;
     r->lock_owner = fi->lock_owner;
+    client_will_unlock(r->flushed, LOCK_FCNTL, r->lock_owner);
     client_flush(r->flushed, on_closed, r);
 }
 
@@ -490,7 +509,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_
 {
     struct request *r = request_new(req);
     r->syncs_times = !datasync;
-    r->file = open_file_of(fi);
+    r->file = open_file_of(req, fi);
     client_await_size(r->m->client, inode, on_fsync_turn, r);
 }
 
@@ -508,7 +527,7 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
         return;
     }
     struct client_caller who = request_anybody(req);
-    client_fallocate(open_file_of(fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
+    client_fallocate(open_file_of(req, fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
                      request_on_done, request_new(req));
 }
 
@@ -542,7 +561,7 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
         return;
     }
     struct request *r = request_new(req);
-    r->file = open_file_of(fi);
+    r->file = open_file_of(req, fi);
     r->from = offset;
     r->whence = whence;
     client_await_size(r->m->client, inode, on_seek_size, r);

@@ -75,10 +75,10 @@ static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
     struct lock_request *r = xmalloc(sizeof *r);
     *r = (struct lock_request){.req = req, .client = m->client};
     if (lock->type != LOCK_NONE)
-        r->inode = client_handle_inode(open_file_of(fi)->handle);
+        r->inode = client_handle_inode(open_file_of(req, fi)->handle);
     loop_timer_init(&r->interrupt, m->loop, on_interrupt_timer, r);
     fuse_req_interrupt_func(req, on_interrupt, r);
-    client_lock(open_file_of(fi)->handle, lock, waits, on_locked, r);
+    client_lock(open_file_of(req, fi)->handle, lock, waits, on_locked, r);
 }
 
 void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int operation)
@@ -144,5 +144,5 @@ void ops_getlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, stru
 {
     (void)inode;
     struct client_lock wanted = lock_of(lock, fi);
-    client_lock_find(open_file_of(fi)->handle, &wanted, on_found, request_new(req));
+    client_lock_find(open_file_of(req, fi)->handle, &wanted, on_found, request_new(req));
 }

@@ -20,6 +20,7 @@
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 #include "fuse/ops/removers.h"
+#include "fuse/process/replace.h"
 
 static bool is_dots(const char *name)
 {
@@ -163,7 +164,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
 {
     (void)count; /* the kernel forgets all its lookups at once, when it drops the inode */
-    (void)map_remove(&request_mount(req)->acls, inode);
+    ledger_drop(request_mount(req)->ledger, KEPT_ACL, inode);
     moved_forget(&request_mount(req)->names, inode);
     fuse_reply_none(req);
 }
@@ -274,7 +275,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     struct client_setattr set = convert_setattr(st, to_set);
     struct client_caller who =
         set.valid & SETATTR_OF_OWNER ? request_owner(req, inode) : request_caller_with_groups(req);
-    struct client_handle *handle = fi ? open_file_of(fi)->handle : NULL;
+    struct client_handle *handle = fi ? open_file_of(req, fi)->handle : NULL;
     /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
      * for capabilities, which it removes by themselves.) */
     bool is_announced = set.valid == 0 && who.uid != 0;
@@ -443,14 +444,22 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
 {
     (void)out_size;
     if (command == TRASH_IOCTL && (flags & FUSE_IOCTL_DIR)) {
-        ops_trash(req, inode, (struct directory *)(uintptr_t)fi->fh, slice_of(in, in_size));
+        ops_trash(req, inode, directory_of(req, fi), slice_of(in, in_size));
+        return;
+    }
+    struct mount *m = request_mount(req);
+    if (command == REPLACE_IOCTL && m->on_replace) {
+        m->on_replace(m->handover, req);
+        return;
+    }
+    if (command == SURVIVED_IOCTL && (uintptr_t)argument == m->survived_as) {
+        fuse_reply_ioctl(req, 0, NULL, 0);
         return;
     }
     if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0) {
         fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;
     }
-    struct mount *m = request_mount(req);
     m->flags = (uintptr_t)argument;
     if (m->on_remount)
         m->on_remount(m->arg);

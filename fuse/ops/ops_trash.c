@@ -18,8 +18,10 @@ void ops_mark_writable(fuse_req_t req, fuse_ino_t inode)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     LIST_EACH_OF(struct directory, d, &request_mount(req)->directories, node) {
-        if (d->inode == inode && d->opened_by == ctx->pid && d->uid == ctx->uid)
+        if (d->inode == inode && d->opened_by == ctx->pid && d->uid == ctx->uid) {
             d->is_writable = true;
+            ops_keep_directory(request_mount(req), d);
+        }
     }
     fuse_reply_err(req, 0);
 }

@@ -95,7 +95,7 @@ static void on_values(void *arg, int status, const struct client_xattr *list, un
             status = 0;
         }
     if (status == 0 && slice_equal(name, slice_str(XATTR_ACL)))
-        (void)map_put(&r->m->acls, r->inode, r->m);
+        ledger_put(r->m->ledger, KEPT_ACL, r->inode, slice_of(NULL, 0), slice_of(NULL, 0));
     buf_unref(r->block);
     fuse_req_t req = request_end(r);
     if (req && status == 0)

@@ -186,6 +186,11 @@ struct removers *removers_create(void)
     return xcalloc(1, sizeof(struct removers));
 }
 
+size_t removers_size(void)
+{
+    return sizeof(struct removers);
+}
+
 void removers_destroy(struct removers *r)
 {
     free(r);

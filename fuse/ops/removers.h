@@ -11,6 +11,8 @@ struct removers;
 
 struct removers *removers_create(void);
 void removers_destroy(struct removers *r); /* NULL is allowed */
+/* The bytes of the struct. It has no pointers, so a successor can copy it. */
+size_t removers_size(void);
 /* The removal for this thread's unlink, rmdir or rename of `name`. Reads /proc once a second for
  * each thread. Threads that are not visible from here (0) count as one program. */
 struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t parent,

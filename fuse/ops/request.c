@@ -133,7 +133,7 @@ struct fuse_entry_param request_entry(const struct mount *m, const struct wire_a
 {
     struct fuse_entry_param entry = convert_entry(attr, valid_ms);
     client_attr_replaced(m->client, attr->inode);
-    if ((attr->extras & ATTR_HAS_ACL) || map_get(&m->acls, attr->inode))
+    if ((attr->extras & ATTR_HAS_ACL) || ledger_find(m->ledger, KEPT_ACL, attr->inode, NULL))
         entry.attr_timeout = 0;
     return entry;
 }

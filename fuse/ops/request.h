@@ -17,6 +17,7 @@ enum { REQUEST_INTERRUPT_MS = 2000 };
 struct open_file {
     struct list node;             /* in the mount's files */
     struct client_handle *handle; /* its user is this struct */
+    uint64_t number;              /* by which the kernel names it, also to a successor */
     struct holder_thread opener;
     uint32_t mode;            /* at open: set-id bits that a write has to clear */
     bool is_direct;           /* the kernel reads and writes past its pages */

@@ -9,14 +9,17 @@
 #include "client/api/client.h"
 #include "fuse/kernel/estale.h"
 #include "fuse/kernel/protocol.h"
+#include "fuse/ops/kept.h"
 
 struct fence;
+struct handover;
 struct invalidations;
 struct removers;
 
 struct mount {
     struct loop *loop;
     struct client *client;
+    struct ledger *ledger; /* borrowed */
     struct fuse_session *session;
     const char *mount_point; /* borrowed */
     uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
@@ -31,12 +34,11 @@ struct mount {
     struct fence *fence;
     struct removers *removers;
     bool init_done, ready, ended;
-    bool has_failed;          /* it has ended because it had no notifier */
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
     bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
-    struct map acls;          /* inodes of which the kernel has cached an ACL */
+    struct map handles;       /* the kernel's number -> struct open_file or struct directory */
     struct map calls;         /* requests without a reply: timing.h */
     struct map names;         /* of directories: moved.h */
     unsigned renames;         /* under way */
@@ -45,7 +47,12 @@ struct mount {
     struct list directories; /* struct directory: those that are open */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_remount, *on_end;
-    void *arg; /* of these */
+    void *arg;            /* of these */
+    uint32_t survived_as; /* after a crash: options_digest; else 0 */
+    pid_t watched;        /* a process; 0 once it has sent a request */
+    /* Takes a REPLACE_IOCTL, and replies to it; or NULL. */
+    void (*on_replace)(struct handover *handover, fuse_req_t req);
+    struct handover *handover;
 };
 
 #endif

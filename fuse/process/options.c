@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <zlib.h>
 
 #include "common/base/bytes.h"
 #include "common/base/conf.h"
@@ -20,10 +21,12 @@
 
 const char options_usage[] =
     "usage: cairn-mount CLUSTER MOUNTPOINT [-f] [-o option,...]\n"
+    "       cairn-mount --replace [MOUNTPOINT]\n"
     "Mount a Cairn cluster. CLUSTER is one of:\n"
     "  a directory with the files metaservers and key, such as that of `cairn dev up`\n"
     "  the metaservers as host:port,host:port,... (default key: /etc/cairn/key)\n\n"
     "  -f                      stay in the foreground\n"
+    "  --replace               let the installed program take over; files stay open\n"
     "  -o ro                   mount read-only\n"
     "  -o noatime              do not update access times\n"
     "  -o sync_metadata        make each metadata change durable before the call returns\n"
@@ -208,6 +211,8 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
         const char *word = argv[i];
         if (strcmp(word, "-f") == 0)
             o->foreground = true;
+        else if (strcmp(word, "--replace") == 0 && i == 1)
+            o->replaces = true;
         else if (strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0)
             o->help = true;
         else if (strcmp(word, "-V") == 0 || strcmp(word, "--version") == 0)
@@ -220,14 +225,14 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
             o->source = argv[++i];
         else if (word[0] == '-')
             status = err_set(ERR_CONFIG, why, "unknown option: %s", word);
-        else if (!o->cluster)
+        else if (!o->cluster && !o->replaces)
             o->cluster = word;
         else if (!o->mount_point)
             o->mount_point = word;
         else
             status = err_set(ERR_CONFIG, why, "too many arguments: %s", word);
     }
-    if (status == 0 && !o->help && !o->version && !o->mount_point)
+    if (status == 0 && !o->help && !o->version && !o->replaces && !o->mount_point)
         status = err_set(ERR_CONFIG, why, "CLUSTER and MOUNTPOINT are needed");
     return status;
 }
@@ -310,4 +315,10 @@ void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]
         o->cluster = space;
     }
     free(real);
+}
+
+uint32_t options_digest(const struct mount_args *o)
+{
+    uLong crc = crc32_z(0, (const Bytef *)o->cluster, strlen(o->cluster));
+    return (uint32_t)crc32_z(crc, (const Bytef *)o->texts, o->texts_used) | 1;
 }

@@ -18,6 +18,7 @@ struct mount_args {
     const char *log_file, *name;
     enum log_level log_level;
     bool foreground, help, version;
+    bool replaces; /* then there is no cluster, and perhaps no mount point */
     bool nonempty, allow_other, sync_metadata;
     unsigned long flags;                    /* MS_RDONLY and so on, with MS_REMOUNT */
     const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
@@ -41,6 +42,9 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
 /* The directory of a local cluster by its whole path, in `space`, so that it is found from another
  * working directory too. Addresses stay as they are. */
 void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]);
+
+/* A hash of the resolved cluster and of all that follows -o. Never 0. */
+uint32_t options_digest(const struct mount_args *o);
 
 extern const char options_usage[];
 

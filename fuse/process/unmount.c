@@ -38,8 +38,14 @@ bool unmount_path(const char *path)
 }
 
 /* The kernel may serve stat from its cache, but not this call. */
-bool unmount_is_dead(const char *path)
+static bool is_unanswered(const char *path)
 {
     return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&
-           (errno == ENOTCONN || errno == ECONNABORTED) && dir_has_cairn(path);
+           (errno == ENOTCONN || errno == ECONNABORTED);
+}
+
+/* Asks twice: a dying process may take one call with it, and have a successor. */
+bool unmount_is_dead(const char *path)
+{
+    return is_unanswered(path) && dir_has_cairn(path) && is_unanswered(path);
 }

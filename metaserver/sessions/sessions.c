@@ -384,6 +384,14 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
+    if (s->alive)
+        answer_alive(m, s); /* an older one */
+    s->alive = take_request;
+    if (ask.is_abandoned) {
+        if (!s->expiring)
+            session_expire(m, s);
+        return;
+    }
     session_figures_take(&s->figures, &ask, &m->sessions->client_load);
     s->key = ask.key;
     s->program = take_request->remote->program;
@@ -391,9 +399,6 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     if (ask.bytes_written != s->bytes_written && !(s->rights & CLIENT_READ_ONLY))
         s->moved_ms = loop_now_ms();
     s->bytes_written = ask.bytes_written;
-    if (s->alive)
-        answer_alive(m, s); /* an older one */
-    s->alive = take_request;
     uint64_t connection = take_request->remote->connection;
     if (connection != s->connection)
         s->closed_ms = 0;

@@ -15,7 +15,7 @@ void fuzz_target(struct slice in)
         words[count++] = fuzz_take_text(&in);
     if (options_parse(count, words, false, &options, &why) != 0) {
         CHECK(why.text[0] != '\0');
-    } else if (!options.help && !options.version &&
+    } else if (!options.help && !options.version && !options.replaces &&
                options_mount_flags(&options, flags, &why) == 0) {
         fuzz_note_accepted();
         CHECK(options.texts_used <= sizeof options.texts);

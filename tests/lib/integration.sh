@@ -12,7 +12,7 @@ build=${CAIRN_BUILD:-${CAIRN_ASAN:-$top/build/release}}
 cairn=$build/tools/cairn
 failed_steps=0
 # What no log may say. A test that puts metadata back takes other_history out of it.
-broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak)|runtime error'
+broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak)|runtime error|mount\.crashed.* signal=[0-8]'
 
 begin() {
     test_name=$1
@@ -86,6 +86,8 @@ for directory, _, names in os.walk(sys.argv[1]):
             os.close(fd)
 P
 }
+# unsupervise MOUNT: when its process is killed, no successor comes, as on a host that has died.
+unsupervise() { pkill -9 -f "^cairn-watcher $1\$"; }
 # A new mount has empty caches.
 remount() {
     timeout 30 "$cairn" umount "$M" && cluster_up

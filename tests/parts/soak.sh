@@ -15,6 +15,7 @@ t0002-leader                 KILLS=10
 t0003-chunkserver            SIZE_MIB=2048
 t0004-kill-all               ROUNDS=20
 t0005-power-cut              ROUNDS=10
+t0073-mount-crashes          ROUNDS=50
 t0010-metaserver             FLIPS=200
 t0012-linearizable           RUNS=50
 t0014-meta-snapshot          NAMES=3000000

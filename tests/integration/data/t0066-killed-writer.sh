@@ -9,6 +9,7 @@ mkdir "$second"
 trap 'finish_code=$?; umount -l "$second" 2> /dev/null; (exit $finish_code); finish' EXIT
 check "a second mount" "$cairn" mount "$D" "$second"
 step() { python3 "$here/killed_writer.py" "$1" "$M" "$second" "$D/c1/data"; }
+unsupervise "$second"
 check "it writes, and is killed before it commits" step write
 check "a new leader does not know which files it had" eval '"$cairn" dev kill --dir "$D" leader && "$cairn" dev start --dir "$D" all'
 check "the holes read as zeros, however the files grow" step grow

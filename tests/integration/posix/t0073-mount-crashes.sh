@@ -1,49 +1,67 @@
 #!/bin/bash
-# A mount that crashes is mounted again, as it was after its last remount; five times at most. Not so one that was killed, or that an
-# operator has unmounted meanwhile. While the cluster is away, nothing can be written into the directory below it.
+# A mount outlives its process: after a crash, after SIGKILL, and on request. succession.py has what programs see of that.
+#   ROUNDS=50 for the long form
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0073-mount-crashes
-cluster_up --meta 1 --chunk 1
-at=$work/second log=$work/second.log
-mkdir "$at"
-trap 'code=$?; umount -l "$at" 2> /dev/null; (exit $code); finish' EXIT
+cluster_up --meta 1 --chunk 2
+at=$work/second volume=$work/volume log=$work/second.log program=$work/cairn-mount
+mkdir "$at" "$volume" "$M/app"
+trap 'code=$?; umount -l "$volume" "$at" 2> /dev/null; (exit $code); finish' EXIT
 ulimit -c 0
-echo kept > "$M/file"; sync "$M/file"
-mount_it() { "$cairn" mount "$D" "$at" -o log="$log"; }
-server() { pgrep -f "^cairn-mount $D $at "; }
+chmod 755 "$work"
+echo kept > "$M/app/file"; sync "$M/app/file"
+install_it() { install "${1:-$build/fuse/cairn-mount}" "$program.new" && mv "$program.new" "$program"; }
+mount_it() { "$program" "$D" "$at" -o log="$log${1:-}"; }
+replace=("$build/fuse/cairn-mount" --replace)
+server() { pgrep -of "^$program $D $at "; }
 is_alone() { ! server && ! pgrep -f "^cairn-watcher $at"; }
-is_back() { [ "$(server)" != "$old" ] && grep -qx kept "$at/file"; }
-crash() { old=$(server); kill -"${1:-ABRT}" "$old"; }
+starts() { grep -c mount.continued "$log"; }
+crash() { local before; before=$(starts); kill -"${1:-ABRT}" "$(server)" && wait_for 20 eval '[ "$(starts)" -gt $before ] || is_alone'; }
+is_installed_one() { [ "/proc/$(server)/exe" -ef "$program" ]; }
 
-check "it is mounted" mount_it
-exec 7< "$at/file"
+install_it
+check "it is mounted, with a volume" eval 'mount_it && mount --bind "$at/app" "$volume"'
 kill -HUP "$(pgrep -f "^cairn-watcher $at")" # it must live through that
-crash
-check "after a crash it is back" wait_for 10 is_back
-check "once" test "$(grep -c " $at " /proc/self/mounts)" = 1
-check "a file that was open fails" bash -c '! cat <&7'
-exec 7<&-
-check "it can be written" touch "$at/new"
+for case in ${CASES:-$(python3 "$here/succession.py")}; do
+    check "${case//_/ }" timeout 800 python3 "$here/succession.py" "$case" "$at" "$volume" "$M/app" "$cairn" "$D"
+    grep '^# ' "$work/step.out"
+done
+check "only SIGKILL has ended a process" eval '! grep -E "$broken" "$log"'
+[ -z "${CASES:-}" ] || exit 0
+
+install_it
+check "an upgrade brings the new program" eval '! is_installed_one && "${replace[@]}" "$at" && is_installed_one'
+check "which also follows a crash" eval 'crash && is_installed_one && grep -x kept "$volume/file"'
+check "a service that mounts again then finds it done" eval 'mount_it && [ "$(grep -c " $at " /proc/self/mounts)" = 1 ]'
+refuse "but not with other options" 1 "mount already" "$program" "$D" "$at" -o ro
+refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$program" --replace "$at"
+refuse "nor is any directory a mount" 1 "not mounted there" "${replace[@]}" "$work"
+install_it /bin/false
+refuse "a broken program does not take over" 1 "failed its trial" "${replace[@]}" "$at"
+printf '#!/bin/sh\nread line < "%s"\n' "$volume/file" > "$work/needy" && install_it "$work/needy"
+refuse "nor one that needs the mount" 1 "needs files of this mount" "${replace[@]}" "$at"
+install_it
+check "the old one goes on" touch "$volume/new"
+check "a mount in the foreground is replaced, too" eval '"${replace[@]}" "$M" && test -e "$M/app/new"'
+umount "$volume"
+
 check "it is made read-only" "$cairn" mount "$D" "$at" -o remount,ro
-for n in 2 3 4 5; do crash; check "back after crash $n" wait_for 10 is_back; done
-refuse "and still read-only" 1 "Read-only" touch "$at/newer"
 crash
-check "the sixth crash is the last" wait_for 10 is_alone
-check "the log says so" grep "crashes too often" "$log"
+refuse "and stays so" 1 "Read-only" touch "$at/newer"
+for _ in $(seq 12); do is_alone > /dev/null || crash; done
+check "one that keeps crashing is given up" eval 'is_alone && grep "crashes too often" "$log"'
+refuse "and its calls fail" 1 "not connected" cat "$at/app/file"
+check "it is mounted by hand, without standard descriptors" timeout 30 sh -c 'exec "$@" <&- >&- 2>&-' sh "$program" "$D" "$at" -o log="$log"
+check "a successor unmounts at SIGTERM" eval 'crash KILL && kill "$(server)" && wait_for 20 is_alone && ! grep " $at " /proc/self/mounts'
 
-check "it is mounted by hand" mount_it
-crash KILL
-check "a killed one is not mounted again" wait_for 10 is_alone
-check "it is mounted by hand again, without standard descriptors" timeout 30 sh -c 'exec "$@" <&- >&- 2>&-' sh "$cairn" mount "$D" "$at" -o log="$log"
-check "it is unmounted" "$cairn" umount "$at"
-check "which ends both processes" wait_for 10 is_alone
-
-check "it is mounted a last time" mount_it
+check "it is mounted a last time" mount_it ,timeout=2s
+exec 7< "$at/app/file"
 "$cairn" dev kill --dir "$D" m1 > /dev/null
 crash
-check "without a cluster the next one tries" wait_for 10 eval '[ -n "$(server)" ] && [ "$(server)" != "$old" ]'
-refuse "and the directory takes nothing" 1 "not connected" touch "$at/below"
-check "an operator unmounts it" "$cairn" umount --force "$at"
-"$cairn" dev start --dir "$D" m1 > /dev/null
-check "then it is given up" wait_for 60 is_alone
-check "and stays unmounted" bash -c "! grep ' $at ' /proc/self/mounts"
+refuse "without a cluster the successor's calls end" 1 "timed out|No route" touch "$at/below"
+refuse "also those on open files" 1 "timed out|No route" python3 -c 'import os; os.pread(7, 9, 0)'
+"$cairn" dev start --dir "$D" m1 > /dev/null 7<&-
+check "which go on when it is back" wait_for 60 python3 -c 'import os; assert os.pread(7, 9, 0) == b"kept\n"'
+exec 7<&-
+check "an unmount ends all processes" eval '"$cairn" umount "$at" && wait_for 20 is_alone'
+check "the metadata is sound" "$cairn" fsck --cluster "$D"

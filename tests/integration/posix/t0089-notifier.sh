@@ -36,6 +36,7 @@ for signal in KILL ABRT; do
     check "it is mounted" mount_it
     refused_writes & writer=$!
     check "an invalidation waits for the page of a write" wait_for 20 stops_during_wait
+    [ $signal = ABRT ] || unsupervise "$at"
     kill -$signal "$server"; kill -CONT "$server" 2> /dev/null
     check "after SIG$signal the mount, its notifier and the write end" wait_for 10 has_ended "$server" "$notifier" "$writer"
 done
@@ -61,6 +62,7 @@ python3 -c "$locks_page" "$at/limited/file" "$notifier" "$server" 2> /dev/null &
 check "a read waits for a stopped mount" wait_for 20 eval 'is_stopped "$server" && waits_for_page "$reader"'
 kill -CONT "$notifier"
 check "and an invalidation for its page" wait_for 10 waits_for_page "$notifier"
+unsupervise "$at"
 kill -KILL "$server"
 check "after SIGKILL all three end" wait_for 10 has_ended "$server" "$notifier" "$reader"
 

@@ -142,6 +142,7 @@ check "a third mount" "$cairn" mount "$D" "$third"
 check "each change is seen at once" each_change_is_seen
 mounts_there() { grep -c " $third " /proc/self/mounts; }
 stat "$third" > /dev/null # the kernel knows the directory
+unsupervise "$third"
 pkill -9 -f "cairn-mount.*$third"
 check "a mount replaces one whose client was killed" "$cairn" mount "$D" "$third"
 check "and is the only one there" [ "$(mounts_there)" = 1 ]

@@ -51,6 +51,7 @@ P
 check "fdatasync keeps an overwrite, and fails after the session has ended" overwrites_late
 
 # L16, L19: what a silent mount has synced is there; what it has not may be gone, and others go on.
+unsupervise "$second"
 holder=$(mount_pid "$second")
 for signal in STOP KILL; do
     python3 -c '

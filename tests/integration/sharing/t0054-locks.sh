@@ -26,6 +26,7 @@ wait $killer
 check "SQLite with a rollback journal" locks sqlite delete 50
 check "SQLite with a write-ahead log" locks sqlite wal 50
 check "what a mount had locked that stands still is free soon, and it does not go on" locks gone "$(mount_pid)" 19
+unsupervise "$second"
 check "the same of a killed one" locks gone "$(mount_pid)" 9
 umount -l "$second"
 check "cluster stops" cluster_down

@@ -1,11 +1,11 @@
 """What an operator does, as docs/guide/operations.md tells it. A command may be refused; what it has begun must end."""
-import itertools, os, re, signal, time
+import itertools, os, re, signal, subprocess, time
 
 import journal
 from cluster import wait_for
 from events import PATIENCE_S, Busy, Row
 from faults import all_of
-from machines import CHUNK, META, join_line, read_text
+from machines import CHUNK, META, MOUNT, join_line, read_text
 from workloads import DIRECTORIES, QUOTA
 
 NOT_FOUND, REFUSED, NOTHING_TO_DO = 3, 7, 10  # exit codes
@@ -107,6 +107,15 @@ def change_key(e):
         e.insist('key', 'change', '--yes', host=e.chance.choice(e.site.servers))
 
 
+def replace_mount(e):
+    """The package is upgraded. During a fault the mount may refuse."""
+    client = e.chance.choice(e.site.clients)
+    e.claim((client, MOUNT))
+    e.begin('of', client)
+    done = subprocess.run([client.program, '--replace', client.mount], capture_output=True, text=True)
+    journal.note(f'{client}: replace -> {done.returncode}', done.stderr)
+
+
 def command(e, *words, host=None):
     e.begin(*words)
     return (host or e.site.admin).cairn(*words)
@@ -146,6 +155,7 @@ ACTIONS = [
     Row(replace_metaserver, 2),
     Row(maintenance, 2),
     Row(change_key),
+    Row(replace_mount, 3, is_gentle=True),
     Row(set_replicas, 3),
     Row(transfer, 2),
     Row(scrub),

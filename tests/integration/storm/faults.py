@@ -2,6 +2,7 @@
 import os, signal, subprocess, time
 
 import chunk_files, journal
+from cluster import wait_for
 from events import Row
 from machines import CHUNK, DISK_BYTES, META, MOUNT, Server, run
 
@@ -33,6 +34,17 @@ def kill(e):
     host.end(program)
     e.hold()
     host.start(program)
+
+
+def crash_mount(e):
+    """The kernel is out of memory. A successor goes on with the open files."""
+    client = e.chance.choice(e.site.clients)
+    e.claim((client, MOUNT))
+    e.begin('of', client, isolates=[client])
+    old = client.pid(MOUNT)
+    client.send(MOUNT, signal.SIGKILL)
+    if not wait_for(30, lambda: client.pid(MOUNT) not in (old, None), 0.1):
+        journal.finding(f'the mount of {client} has no successor', since=e.begun)
 
 
 def pause(e):
@@ -190,6 +202,7 @@ FAULTS = [
     Row(pause, 3, is_gentle=True),
     Row(unplug, 2, is_gentle=True),
     Row(sleep, 2),
+    Row(crash_mount, 3),
     Row(deaf, 3, is_gentle=True),
     Row(broken_path, is_gentle=True),
     Row(lossy_link),

@@ -190,11 +190,24 @@ class Client(Host):
     def __init__(self, site, name, address):
         super().__init__(site, name, address)
         self.mount = f'{self.directory}/mnt'
+        self.program = f'{site.build}/fuse/cairn-mount'
         os.makedirs(self.mount)
         self.switch_on([])
 
     def programs(self):
         return [MOUNT]
+
+    def titled(self, start):
+        return next((pid for pid in self.pids('/cairn-mount') if read_text(f'/proc/{pid}/cmdline').startswith(start)), None)
+
+    def pid(self, _):
+        return self.titled(self.program)
+
+    def end(self, program, number=signal.SIGKILL):
+        """Without a successor."""
+        if watcher := self.titled('cairn-watcher'):
+            os.kill(watcher, signal.SIGKILL)
+        super().end(program, number)
 
     def is_mounted(self):
         return f' {self.mount} ' in read_text('/proc/self/mounts')
@@ -207,10 +220,13 @@ class Client(Host):
     def start(self, *_):
         """A mount gives up when no metaserver answers at its start. Its user tries again."""
         def has_tried():
-            self.spawn(MOUNT, 'nsenter', f'--net={self.net}', f'{self.site.build}/fuse/cairn-mount', f'{self.directory}/config',
-                       self.mount, '-f', '-o', f'name={self}')
-            wait_for(100, lambda: self.is_mounted() or not self.pid(MOUNT), 0.1)
-            return self.pid(MOUNT) or 'no metadata server answered' not in read_text(self.log(MOUNT)).rstrip().rpartition('\n')[2]
+            log = self.log(MOUNT)
+            done = subprocess.run(['nsenter', f'--net={self.net}', self.program, f'{self.directory}/config', self.mount, '-o', f'name={self},log={log}'],
+                                  stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                                  env=os.environ | {'ASAN_OPTIONS': f'{os.getenv("ASAN_OPTIONS", "")}:log_path={log}.asan'})
+            journal.note(f'{self}: mount -> {done.returncode}', done.stderr)
+            self.running.add(MOUNT)
+            return 'no metadata server answered' not in done.stderr
 
         if self.is_mounted():
             run('umount', '--lazy', '--internal-only', '--no-canonicalize', self.mount)

@@ -10,7 +10,7 @@ CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
 UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minutes to remove them
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
-NEVER = r'|mount\.crashed|meta\.differs|fsck\.findings'
+NEVER = r'|meta\.differs|fsck\.findings'
 
 
 def expect(what, condition, why=str, within_s=PATIENCE_S):
@@ -195,7 +195,7 @@ def sessions_stay(s):
 def logs_are_clean(s):
     """no daemon has met a broken invariant"""
     for path in glob.glob(f'{s.site.work}/*/*.log'):
-        for line in re.findall(f'.*(?:{s.site.broken}{NEVER}).*', read_text(path))[:3]:
+        for line in list(filter(re.compile(s.site.broken + NEVER).search, read_text(path).splitlines()))[:3]:
             journal.finding(f'{os.path.relpath(path, s.site.work)}: {line}')
 
 

@@ -14,11 +14,11 @@ static struct loop *loop;
 static struct invalidations *pending;
 static int ends[2];
 
-int __real_notifier_start(int device, const char *mount_point);
-int __wrap_notifier_start(int device, const char *mount_point);
-int __wrap_notifier_start(int device, const char *mount_point)
+int __real_notifier_start(int device, int lifeline, const char *mount_point);
+int __wrap_notifier_start(int device, int lifeline, const char *mount_point);
+int __wrap_notifier_start(int device, int lifeline, const char *mount_point)
 {
-    return device == NO_DEVICE ? ends[0] : __real_notifier_start(device, mount_point);
+    return device == NO_DEVICE ? ends[0] : __real_notifier_start(device, lifeline, mount_point);
 }
 
 static void begin(void)

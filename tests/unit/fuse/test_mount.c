@@ -34,6 +34,7 @@ static struct {
     struct fake_meta *meta;
     struct client *client;
     struct mount *mount;
+    struct ledger *ledger;
     int status;
 } mt;
 
@@ -60,6 +61,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
                                  &(struct mount_options){.mount_point = mt.path,
                                                          .mount_flags = "default_permissions,"
                                                                         "allow_other,nosuid,nodev",
+                                                         .ledger = mt.ledger,
                                                          .on_end = on_end},
                                  &mt.mount, &text);
     if (mt.status != 0)
@@ -71,6 +73,7 @@ static void *serve(void *arg)
 {
     (void)arg;
     mt.loop = loop_create();
+    mt.ledger = ledger_open(ledger_make(SUCCESSION_FORMAT), SUCCESSION_FORMAT);
     mt.meta = fake_meta_create(mt.loop);
     mt.meta->inodes[1].attr.mode = S_IFDIR | 0777;
     client_create(mt.loop, &(struct client_options){.cluster = rpc_server_address(mt.meta->server)},
@@ -80,6 +83,7 @@ static void *serve(void *arg)
         mount_destroy(mt.mount);
     fake_meta_destroy(mt.meta);
     fake_data_reset();
+    ledger_close(mt.ledger);
     loop_destroy(mt.loop);
     return NULL;
 }

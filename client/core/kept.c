@@ -1,0 +1,91 @@
+/* Writes the client's records. client/succession.c and client/session.c read them. */
+#include "client/core/kept.h"
+
+#include "common/base/banned.h"
+
+void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key)
+{
+    if (c->ledger)
+        ledger_drop(c->ledger, kind, key);
+}
+
+void keep_session(const struct client *c)
+{
+    const struct client_session *s = &c->session;
+    const struct kept_session kept = {.id = s->id != 0 ? s->id : s->abandoned,
+                                      .owner = c->identity.client,
+                                      .term_seen = s->term_seen,
+                                      .index_seen = s->index_seen,
+                                      .root = s->root,
+                                      .quota_epoch = c->pause.epoch,
+                                      .losses = c->queue.losses,
+                                      .losses_told = c->queue.losses_told,
+                                      .clock_ns = c->clock_ns,
+                                      .timeout_ms = s->timeout_ms,
+                                      .shard_count = c->shard_count,
+                                      .level = s->level,
+                                      .rights = s->rights,
+                                      .copies = c->copies};
+    if (c->ledger)
+        LEDGER_PUT(c->ledger, KEPT_SESSION, 0, &kept);
+}
+
+static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)
+{
+    CHUNK_STATES_EACH(state, chunks) {
+        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_copies};
+        if (state->unsynced)
+            bytes_append(out, &kept, sizeof kept);
+    }
+}
+
+void keep_inode(const struct client *c, uint64_t number)
+{
+    const struct client_inode *inode = c->ledger ? client_inode_find(c, number) : NULL;
+    if (!inode) {
+        keep_no_more(c, KEPT_INODE, number);
+        return;
+    }
+    const struct client_file *f = inode->file;
+    struct kept_inode kept = {0};
+    struct bytes chunks = {0};
+    if (f)
+        kept = (struct kept_inode){.error_count = f->error_count,
+                                   .error = f->error,
+                                   .mode = f->attr.mode,
+                                   .uid = f->attr.uid,
+                                   .gid = f->attr.gid,
+                                   .extras = f->attr.extras,
+                                   .is_dirty = f->dirty,
+                                   .is_promised = f->is_promised};
+    kept.unreported = inode->error;
+    kept.may_have_pages = f || inode->deleg;
+    if (inode->writes)
+        list_unsynced(&inode->writes->chunks, &chunks);
+    ledger_put(c->ledger, KEPT_INODE, number, slice_of(&kept, sizeof kept), bytes_slice(&chunks));
+    bytes_release(&chunks);
+}
+
+void keep_handle(const struct client_handle *h)
+{
+    const struct client_file *f = h->file;
+    const struct kept_handle kept = {f->inode, h->errors_told, h->flags, h->uid, h->gid};
+    if (f->c->ledger && h->number != 0 && !h->released)
+        LEDGER_PUT(f->c->ledger, KEPT_HANDLE, h->number, &kept);
+}
+
+void client_handle_keep(struct client_handle *h, uint64_t number)
+{
+    h->number = number;
+    keep_inode(h->file->c, h->file->inode);
+    keep_handle(h);
+}
+
+uint64_t keep_queued(const struct client *c, uint64_t file, uint64_t replaced)
+{
+    const struct kept_queued kept = {{file, replaced}};
+    uint64_t key = c->ledger ? ledger_new_key(c->ledger) : 0;
+    if (key != 0)
+        LEDGER_PUT(c->ledger, KEPT_QUEUED, key, &kept);
+    return key;
+}

@@ -1,0 +1,82 @@
+/* The client's records in the ledger (client/api/succession.h). Each keep_ function writes one
+ * record as things are now, and does nothing without a ledger. Call it before a program hears of
+ * the change. On the client's loop. */
+#ifndef CAIRN_CLIENT_CORE_KEPT_H
+#define CAIRN_CLIENT_CORE_KEPT_H
+
+#include "client/api/succession.h"
+#include "client/core/inode.h"
+
+/* Key 0. */
+struct kept_session {
+    uint64_t id; /* the last one that may still exist */
+    struct uuid owner;
+    uint64_t term_seen, index_seen, root, quota_epoch;
+    uint64_t losses, losses_told;
+    int64_t clock_ns;
+    uint32_t timeout_ms, shard_count;
+    uint32_t level;
+    uint16_t rights, copies;
+};
+
+/* Key: the inode. Tail: struct kept_chunk for each unsynced chunk. */
+struct kept_inode {
+    uint64_t error_count;
+    int32_t error, unreported;
+    uint32_t mode, uid, gid; /* with `extras`: a write looks at them before it waits at the gate */
+    uint8_t extras;
+    uint8_t may_have_pages, is_dirty, is_promised;
+};
+
+struct kept_chunk {
+    uint64_t epoch;
+    uint32_t index, copies;
+};
+
+/* Key: the number of client_handle_keep. */
+struct kept_handle {
+    uint64_t inode, errors_told, flags;
+    uint32_t uid, gid;
+};
+
+/* Any key. Tail: struct byte_range. */
+struct kept_locker {
+    uint64_t handle, owner, taken_ms;
+    uint32_t pid;
+    uint16_t kind, is_lost;
+};
+
+/* Any key. */
+struct kept_queued {
+    uint64_t files[2];
+};
+
+/* Key 0; only for a handover. */
+struct kept_handover {
+    uint64_t next_sequence, leased, lock_waits;
+    uint64_t shown_ms; /* the kernel caches leased metadata until then */
+    uint64_t private_from, private_next, private_end, generation;
+    int64_t newest_ns;
+    uint64_t began_ms;
+    uint64_t unnamed[UNNAMED_REMOVALS];
+}; /* tail: the session's load, as on the wire */
+
+/* Key: the inode; only for a handover. */
+struct kept_deleg {
+    uint8_t hold, is_unclean, was_lost;
+};
+
+_Static_assert(sizeof(struct kept_session) == 96 && sizeof(struct kept_inode) == 32 &&
+                   sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
+                   sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
+               "only append, and leave no padding: see SUCCESSION_FORMAT");
+
+void keep_session(const struct client *c);
+/* Drops the record of an inode that the client no longer has. */
+void keep_inode(const struct client *c, uint64_t number);
+void keep_handle(const struct client_handle *h);
+/* Returns the record's key. */
+uint64_t keep_queued(const struct client *c, uint64_t file, uint64_t replaced);
+void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key);
+
+#endif

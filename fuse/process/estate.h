@@ -1,0 +1,52 @@
+/* The estate: what the process of a mount leaves to its successor, and how that is started
+ * (docs/internals/succession.md). One thread. */
+#ifndef CAIRN_FUSE_PROCESS_ESTATE_H
+#define CAIRN_FUSE_PROCESS_ESTATE_H
+
+#include "client/api/succession.h"
+#include "fuse/process/anchor.h"
+#include "fuse/process/options.h"
+
+/* The arguments of a trial: cairn-mount --can-follow FORMAT ORIGIN CLUSTER. Older releases pass
+ * them. */
+#define ESTATE_TRIAL "--can-follow"
+
+/* KEPT_PROCESS, key 0. The paths are absolute: a successor has another working directory, and must
+ * not look at its own mount. */
+struct kept_process {
+    uint64_t flags;        /* MS_RDONLY and so on, as of the last remount */
+    uint64_t origin;       /* client_origin */
+    uint64_t was_replaced; /* the supervisor's own code may be older than the ledger */
+    char program[OPTIONS_PATH_SIZE], cluster[OPTIONS_PATH_SIZE];
+    char mount_point[OPTIONS_PATH_SIZE], log_file[OPTIONS_PATH_SIZE]; /* "" = no file */
+};
+
+struct estate {
+    int argc;
+    char **argv; /* of the first process; borrowed */
+    int ledger_fd;
+    struct anchor anchor;
+    int served;            /* after a handover: the predecessor's clone of /dev/fuse; else -1 */
+    struct ledger *ledger; /* from estate_open on */
+    struct kept_process process;
+};
+
+/* Takes the arguments of main. True if estate_exec has started this process; its last argument is
+ * then removed. */
+bool estate_init(struct estate *e, int argc, char **argv);
+/* For the first process: makes ledger and anchor, and finds the program's path. 0 or -errno. */
+int estate_create(struct estate *e);
+/* Maps the ledger, and reads `process` if it is there. False if this release cannot read it. */
+bool estate_open(struct estate *e);
+/* Writes `process`. */
+void estate_keep(const struct estate *e);
+/* Drops all other records, for a new connection. */
+void estate_clear(const struct estate *e);
+
+/* Starts the installed program on trial. It exits with 0 if it could be the successor, and else
+ * says why in the log. Returns its process id, or -1. */
+pid_t estate_start_trial(const struct estate *e);
+/* Becomes the installed program, which gets `served`. Returns only an errno value. */
+int estate_exec(const struct estate *e, int served);
+
+#endif

@@ -1,0 +1,164 @@
+/* The two short-lived processes of a handover. */
+#define _GNU_SOURCE /* statx */
+#include "fuse/process/replace.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <mntent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/api/succession.h"
+#include "common/base/dir.h"
+#include "common/base/map.h"
+
+#include "common/base/banned.h"
+
+/* ---- the command ---- */
+
+static const char *reason_of(int error)
+{
+    switch (error) {
+    case ENOTTY:
+        return "its release cannot hand over; unmount it and mount it again when that suits";
+    case EPERM:
+    case EACCES:
+        return "only the user that has mounted it may ask; try sudo, or that user";
+    case ENOEXEC:
+        return "the installed program has failed its trial; the mount's log says why";
+    case EDEADLK:
+        return "the installed program needs files of this mount to start; mount it again instead";
+    case EBUSY:
+        return "its calls or writes did not end in time; see cairn health, and try again";
+    case EALREADY:
+        return "another command is replacing it";
+    case ECONNABORTED:
+        return "its process has died meanwhile; see the mount's log";
+    default:
+        return strerror(error);
+    }
+}
+
+static bool replace_one(const char *path)
+{
+    uid_t owner;
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const char *why = NULL;
+    if (fd >= 0 && !dir_is_in_cairn(fd, &owner))
+        why = "Cairn is not mounted there";
+    else if (fd < 0 || ioctl(fd, REPLACE_IOCTL) != 0)
+        why = reason_of(errno);
+    if (fd >= 0)
+        close(fd);
+    if (why)
+        fprintf(stderr, "cairn-mount: %s is not replaced: %s\n", path, why);
+    else
+        printf("%s: replaced\n", path);
+    return !why;
+}
+
+/* Any user can give a FUSE mount our type, and never reply. So root asks only its own mounts. */
+static bool is_own(const struct mntent *entry)
+{
+    const char *user = hasmntopt(entry, "user_id");
+    return user && strtoul(user + strlen("user_id="), NULL, 10) == geteuid();
+}
+
+/* Bind mounts have the device of their mount. */
+static bool is_repeated(struct map *devices, const char *path)
+{
+    struct statx st;
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
+           map_put(devices, (uint64_t)st.stx_dev_major << 32 | st.stx_dev_minor, devices);
+}
+
+int replace_mounts(const char *path)
+{
+    if (path)
+        return !replace_one(path);
+    FILE *table = setmntent("/proc/self/mounts", "r");
+    struct map devices;
+    bool is_whole = true;
+    if (!table) {
+        perror("cairn-mount: /proc/self/mounts");
+        return 1;
+    }
+    map_init(&devices, 0);
+    for (const struct mntent *entry; (entry = getmntent(table)) != NULL;) {
+        if (strcmp(entry->mnt_type, "fuse.cairn") != 0)
+            continue;
+        if (!is_own(entry))
+            printf("%s: left to the user that has mounted it\n", entry->mnt_dir);
+        else if (!is_repeated(&devices, entry->mnt_dir))
+            is_whole &= replace_one(entry->mnt_dir);
+    }
+    map_release(&devices);
+    (void)endmntent(table);
+    return !is_whole;
+}
+
+bool replace_has_happened(const char *path, uint32_t digest)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    uid_t owner;
+    if (fd < 0)
+        return false;
+    bool has = dir_is_in_cairn(fd, &owner) && owner == geteuid() &&
+               ioctl(fd, SURVIVED_IOCTL, (unsigned long)digest) == 0;
+    close(fd);
+    return has;
+}
+
+/* ---- the trial ---- */
+
+struct trial {
+    struct loop *loop;
+    uint64_t origin;
+    int exit_status;
+};
+
+static int fail_trial(const char *why)
+{
+    fprintf(stderr, "cairn-mount: the installed program cannot take over: %s\n", why);
+    return 1;
+}
+
+static void end_trial(void *arg)
+{
+    loop_stop(((struct trial *)arg)->loop);
+}
+
+static void on_closed(void *arg, int status)
+{
+    (void)status;
+    end_trial(arg);
+}
+
+static void on_connected(void *arg, int status, struct client *client, const char *why)
+{
+    struct trial *t = arg;
+    if (status != 0) {
+        t->exit_status = fail_trial(why);
+        loop_post(t->loop, end_trial, t);
+        return;
+    }
+    if (client_origin(client) != t->origin)
+        t->exit_status = fail_trial("the key now belongs to another cluster or client");
+    client_close(client, on_closed, t);
+}
+
+/* The mount may know a newer key or newer addresses than its files have. So the trial connects. */
+int replace_trial(const char *format, const char *origin, const char *cluster)
+{
+    if (strtoul(format, NULL, 10) != SUCCESSION_FORMAT)
+        return fail_trial("the two releases are too different; unmount, and mount again");
+    struct trial t = {.loop = loop_create(), .origin = strtoull(origin, NULL, 10)};
+    client_create(t.loop, &(struct client_options){.cluster = cluster, .no_cache = true},
+                  on_connected, &t);
+    loop_run(t.loop);
+    loop_destroy(t.loop);
+    return t.exit_status;
+}
