@@ -13,7 +13,7 @@ cluster_up --meta 1 --chunk 1
 check "a second mount" "$cairn" mount "$D" "$second"
 step "two mounts fill a quota to the byte" bytes_are_exact
 check "health warns" says 'QUOTA +1 quota is used .* 100 %: /bytes' health
-check "quota ls" says '10.0 MiB +10.0 MiB +2 +- +100% +/bytes' quota ls
+check "quota ls, when the leader has freed the closed orphan" wait_for 20 says '10.0 MiB +10.0 MiB +2 +- +100% +/bytes' quota ls
 refuse "a tool meets the limit, too" 6 'quota' "$cairn" cp "$0" cairn:/bytes/copy
 check "a higher limit" "$cairn" quota set "$M/bytes" --size 12M
 check "ends the warning" sh -c "! '$cairn' health | grep QUOTA"
