@@ -35,7 +35,9 @@ check "and others see them" eval 'test -d "$second/private/queued" && grep text 
 
 check "the disk is full again" fill_disk
 refuse "a commit is refused" 1 'No space' sh -c "echo new | dd of='$M/dirty' oflag=append conv=notrunc"
-check "a new leader" eval '"$cairn" dev kill m1 && "$cairn" dev start m1'
+kill -STOP "$(cat "$D/mount/pid")" # or its commit may arrive before the leader has measured its disk
+check "a new leader" eval '"$cairn" dev kill m1 && "$cairn" dev start m1 && wait_for 20 says META_DISK_FULL'
+kill -CONT "$(cat "$D/mount/pid")"
 check "other files can be read" timeout -s KILL 25 grep old "$second/other"
 check "and so can the new data" eval 'timeout -s KILL 25 grep new "$second/dirty" && is_kept'
 refuse "further changes are refused" 1 'No space' chmod 600 "$M/other"
