@@ -3,6 +3,8 @@
 #ifndef CAIRN_FUSE_PROCESS_ESTATE_H
 #define CAIRN_FUSE_PROCESS_ESTATE_H
 
+#include <sys/types.h>
+
 #include "client/api/succession.h"
 #include "fuse/process/anchor.h"
 #include "fuse/process/options.h"
