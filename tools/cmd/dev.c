@@ -224,6 +224,29 @@ static int prepare_mount(const char *mount)
     return EXIT_GOOD;
 }
 
+/* A new cluster's root directory belongs to root, so the user who made it could write nothing. */
+static int give_root_to_user(const struct dev_cluster *c)
+{
+    const struct client_caller root = {0};
+    const struct client_setattr owner = {
+        .valid = SETATTR_UID | SETATTR_GID, .uid = geteuid(), .gid = getegid()};
+    struct blocking_client *client;
+    struct wire_attr attr;
+    int code = connect_to(c->dir, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = blocking_getattr(client, &root, ROOT_INODE, &attr);
+    if (status == 0 && attr.uid == 0)
+        status = blocking_setattr(client, &root, ROOT_INODE, NULL, &owner, NULL);
+    (void)blocking_stop(client);
+    if (status == 0)
+        return EXIT_GOOD;
+    return complain_text(
+        EXIT_PARTIAL,
+        "the servers run, but the root directory is not yours yet: %s\n  run this command again",
+        err_text(status));
+}
+
 static int start_mount(const struct dev_cluster *c)
 {
     struct err_text why = {""};
@@ -279,6 +302,8 @@ static int run_dev_up(const struct arguments *a)
         code = complain_text(EXIT_NOT_FOUND, "%s", why.text);
     if (code == EXIT_GOOD)
         code = start_servers(&c, &state);
+    if (code == EXIT_GOOD && geteuid() != 0)
+        code = give_root_to_user(&c);
     if (code == EXIT_GOOD && c.mount[0])
         code = start_mount(&c);
     if (code != EXIT_GOOD)
