@@ -10,10 +10,13 @@ AC_DEFUN([CAIRN_NEED_PLAIN], [
   AC_SUBST([$1_LIBS])
 ])
 AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
+  AC_CHECK_TYPE([unsigned __int128], [],
+    [AC_MSG_ERROR([the compiler has no __int128: Cairn needs a 64-bit system, and gcc or clang])])
   PKG_PROG_PKG_CONFIG([0.29])
   AS_IF([test -z "$PKG_CONFIG"],
     [AC_MSG_ERROR([pkg-config was not found; on Debian: apt-get install pkg-config])])
-  CAIRN_NEED([FUSE], [fuse3 >= 3.13], [libfuse3-dev])
+  CAIRN_NEED([FUSE], [fuse3 >= 3.13], [libfuse3-dev
+If this system has only an older one, use the bundle: docs/guide/install.md])
   CAIRN_NEED([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0], [libssl-dev])
   CAIRN_NEED([ZLIB], [zlib], [zlib1g-dev])
   CAIRN_NEED([EVENT], [libevent_core >= 2.1 libevent_pthreads >= 2.1], [libevent-dev])
@@ -21,7 +24,9 @@ AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
   CAIRN_NEED([JANSSON], [jansson], [libjansson-dev])
   CAIRN_NEED_PLAIN([LMDB], [lmdb.h], [lmdb], [liblmdb-dev], [mdb_env_create])
   CAIRN_NEED_PLAIN([INIH], [ini.h], [inih], [libinih-dev], [ini_parse_file])
-  CAIRN_NEED_PLAIN([CUNIT], [CUnit/Basic.h], [cunit], [libcunit1-dev], [CU_initialize_registry])
+  AC_CHECK_HEADER([CUnit/Basic.h], [],
+    [AC_MSG_NOTICE([only "make check" needs CUnit; on Debian: apt-get install libcunit1-dev])])
+  AC_SUBST([CUNIT_LIBS], [-lcunit])
   AC_ARG_WITH([isal], [AS_HELP_STRING([--without-isal], [use zlib for CRC-32 even where ISA-L is present])])
   AS_IF([test "x$with_isal" != xno], [
     AC_CHECK_HEADER([isa-l/crc.h],

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -196,7 +196,7 @@ int launch_stop(const struct launch *l, int signal_number, unsigned limit_ms, st
         return 0;
     /* A pidfd reports the end of the last thread. /proc shows the end too early: the kernel frees
      * the memory before it closes files and releases their locks. */
-    int process = pidfd_open(pid, 0);
+    int process = (int)syscall(SYS_pidfd_open, pid, 0); /* only glibc 2.36 has a function */
     if ((process < 0 || kill(pid, signal_number) != 0) && errno != ESRCH) {
         if (process >= 0)
             (void)close(process);
