@@ -42,6 +42,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/meta_recover.c \
     %D%/cmd/meta_restore.c \
     %D%/cmd/mount.c \
+    %D%/cmd/offsite.c \
     %D%/cmd/quota.c \
     %D%/cmd/remove.c \
     %D%/cmd/replicas.c \

@@ -93,6 +93,12 @@ static const struct command *const trash_commands[] = {
     &command_trash_off, &command_trash_on,      NULL,
 };
 
+static const struct command *const offsite_commands[] = {
+    &command_offsite_done,
+    &command_offsite_off,
+    NULL,
+};
+
 static const struct command dev_group = {
     .name = "dev",
     .summary = "run a test cluster on this machine",
@@ -177,14 +183,22 @@ static const struct command trash_group = {
     .subcommands = trash_commands,
 };
 
+static const struct command offsite_group = {
+    .name = "offsite",
+    .summary = "tell health about copies of the files elsewhere",
+    .subcommands = offsite_commands,
+};
+
 static const struct command *const commands[] = {
-    &dev_group,       &cluster_group,  &command_token,  &command_join, &client_group,
-    &key_group,       &command_status, &command_health, &command_top,  &command_web,
-    &server_group,    &target_group,   &job_group,      &config_group, &meta_group,
-    &command_upgrade, &command_fsck,   &command_scrub,  &damage_group, &file_group,
-    &command_mount,   &command_umount, &command_ls,     &command_stat, &command_du,
-    &command_cat,     &command_mkdir,  &command_rm,     &command_mv,   &trash_group,
-    &quota_group,     &replicas_group, &command_cp,     &command_sync, NULL,
+    &dev_group,     &cluster_group,  &command_token,  &command_join,
+    &client_group,  &key_group,      &command_status, &command_health,
+    &command_top,   &command_web,    &server_group,   &target_group,
+    &job_group,     &config_group,   &meta_group,     &command_upgrade,
+    &command_fsck,  &command_scrub,  &damage_group,   &file_group,
+    &command_mount, &command_umount, &command_ls,     &command_stat,
+    &command_du,    &command_cat,    &command_mkdir,  &command_rm,
+    &command_mv,    &trash_group,    &quota_group,    &replicas_group,
+    &command_cp,    &command_sync,   &offsite_group,  NULL,
 };
 
 int main(int argc, char **argv)

@@ -257,6 +257,7 @@ enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2, TRASH_GUARDED = 4, TRA
 enum {
     LEVEL_REMOVALS = 3,      /* brought removals, evictions, and orphans that count for quotas */
     LEVEL_XATTRS_BEHIND = 3, /* brought meta_set_xattr in a meta_many */
+    LEVEL_OFFSITE = 3,       /* brought NOTE_OFFSITE */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
     REMOVAL_OF_SCRATCH = 1,
     REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
@@ -353,13 +354,16 @@ enum copy_presence { COPY_PRESENT = 1, COPY_ABSENT, COPY_UNUSABLE };
 /* FOUNDED: the cluster began; a duty that was never done is as old as this. FILES_CHECKED: `count`
  * files are damaged; with table_version 0 not all were checked. BACKUP: the metadata was saved, up
  * to the log index `count`. FORGOT: a shard may have lost writes. RESTORED: a restore began this
- * history at the log index `count`. Only the state machine writes FOUNDED, FORGOT and RESTORED. */
+ * history at the log index `count`. OFFSITE, from level 3: all files were copied elsewhere; with
+ * `count` 0 no more copies are expected. Only the state machine writes FOUNDED, FORGOT and
+ * RESTORED. */
 enum note_kind {
     NOTE_FOUNDED = 1,
     NOTE_FILES_CHECKED,
     NOTE_BACKUP,
     NOTE_FORGOT,
     NOTE_RESTORED,
+    NOTE_OFFSITE,
     NOTE_KINDS_END
 };
 

@@ -26,7 +26,8 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 
 int op_note_set(struct op *o, const struct msg_note_set *m)
 {
-    if (m->kind <= NOTE_FOUNDED || m->kind >= NOTE_FORGOT)
+    bool is_offsite = m->kind == NOTE_OFFSITE && fs_level(o->fs) >= LEVEL_OFFSITE;
+    if (m->kind != NOTE_FILES_CHECKED && m->kind != NOTE_BACKUP && !is_offsite)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;

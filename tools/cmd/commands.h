@@ -26,6 +26,7 @@ extern const struct command command_key_change;
 extern const struct command command_meta_ls, command_meta_checkpoint, command_meta_transfer;
 extern const struct command command_meta_add, command_meta_remove;
 extern const struct command command_meta_recover, command_meta_backup, command_meta_restore;
+extern const struct command command_offsite_done, command_offsite_off;
 extern const struct command command_mount, command_umount;
 extern const struct command command_quota_set, command_quota_rm, command_quota_ls;
 extern const struct command command_rm;

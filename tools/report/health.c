@@ -521,6 +521,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
             "files, "
             "add a server, or set a shorter time: cairn config set trash_keep");
     judge_backup(s, r);
+    health_judge_offsite(s, r);
     judge_awaited(s, r);
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);

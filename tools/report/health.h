@@ -59,6 +59,8 @@ struct health_note {
 };
 /* When a periodic duty was last done, as admin_note has recorded it. */
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
+/* The part of health_judge about the copy elsewhere. */
+void health_judge_offsite(const struct msg_status_r *s, struct health_report *report);
 
 #define CHECK_EVERY_MS (UINT64_C(7) * 86400000) /* of `cairn damage ls --if-due` */
 /* The last complete check of all files is older than `age_ms`, or data may have been lost since. */

@@ -149,6 +149,7 @@ static void write_watch(struct exposition *e, const struct watch *w)
 static void write_cluster(struct exposition *e, const struct msg_status_r *s)
 {
     struct health_note backup = health_note(s, NOTE_BACKUP);
+    struct health_note offsite = health_note(s, NOTE_OFFSITE);
     struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
     single(e, "level", "gauge", "The level of the cluster's formats.", s->level);
     single(e, "files", "gauge", "Files in the cluster.", (double)s->file_count);
@@ -174,6 +175,9 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     if (s->checkpoint_age_ms != UINT64_MAX)
         single(e, "checkpoint_age_seconds", "gauge", "Time since the leader's last checkpoint.",
                (double)s->checkpoint_age_ms / 1000);
+    if (offsite.is_written && offsite.count > 0)
+        single(e, "offsite_age_seconds", "gauge", "Time since the last complete copy elsewhere.",
+               (double)offsite.age_ms / 1000);
     if (backup.is_written)
         single(e, "backup_age_seconds", "gauge", "Time since the last backup of the metadata.",
                (double)backup.age_ms / 1000);

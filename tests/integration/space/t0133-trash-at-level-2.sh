@@ -14,6 +14,7 @@ done
 tar -C "$D" -xf "$top/tests/golden/releases/0.3.1.tar.xz"
 cluster_up
 check "all copies get in sync" wait_for 60 all_copies
+refuse "older metaservers would not store the note of a copy elsewhere" 7 "upgrade finish" "$cairn" offsite done
 
 sql() { python3 -c "import sqlite3; print(*sqlite3.connect('$M/d/db', isolation_level=None).execute('$1').fetchone() or ())"; }
 mkdir "$M/d" && sql 'create table t(n)' > /dev/null && sql 'insert into t values (7)' > /dev/null && rm -r "$M/d"

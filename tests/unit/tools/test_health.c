@@ -458,6 +458,20 @@ static void checks_of_files_are_judged(void)
     expect_one(HEALTH_WARN, "ROTTING  data went bad on c2");
 }
 
+static void a_missed_offsite_copy_warns(void)
+{
+    const int64_t day_ns = INT64_C(86400) * 1000000000;
+    struct rec_note copy = {.kind = NOTE_OFFSITE, .time_ns = day_ns, .count = 1};
+    healthy();
+    status.notes = (struct wire_list){.count = 1, .items = &copy};
+    status.time_ns = 3 * day_ns;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.time_ns = 4 * day_ns;
+    expect_one(HEALTH_WARN, "OFFSITE_OLD  the last complete copy elsewhere is 3 days old");
+    copy.count = 0;
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+}
+
 /* A new cluster has two days for its first backup. */
 static void old_backups_warn(void)
 {
@@ -496,6 +510,7 @@ static void old_backups_warn(void)
     T(few_shards_are_told)                     \
     T(blocked_jobs_warn)                       \
     T(checks_of_files_are_judged)              \
+    T(a_missed_offsite_copy_warns)             \
     T(old_backups_warn)                        \
     T(worst_counts)                            \
     T(checkpoints_of_members)                  \

@@ -1,0 +1,59 @@
+/* cairn offsite: tells the cluster about copies of its files elsewhere, so that health can miss
+ * one. */
+#include <stdio.h>
+
+#include "tools/cluster/admin.h"
+#include "tools/cmd/commands.h"
+
+#include "common/base/banned.h"
+
+static int record(const struct arguments *a, bool expects_more)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *client;
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(cluster, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = admin_note(client, NOTE_OFFSITE, expects_more, 0, &why);
+    (void)blocking_stop(client);
+    if (status == -ERR_INVALID)
+        return complain_text(
+            EXIT_REFUSED,
+            "health watches copies elsewhere only from level 3\n  try: sudo cairn upgrade finish");
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "health was not told: %s", why.text);
+    (void)puts(expects_more ? "health expects the next copy elsewhere within two days"
+                            : "health expects no more copies elsewhere");
+    return EXIT_GOOD;
+}
+
+static int run_done(const struct arguments *a)
+{
+    return record(a, true);
+}
+
+static int run_off(const struct arguments *a)
+{
+    return record(a, false);
+}
+
+const struct command command_offsite_done = {
+    .name = "done",
+    .run = run_done,
+    .usage = "[--cluster X]",
+    .summary = "record that all files were just copied elsewhere",
+    .examples = "sudo rsync -aHAX /mnt/cairn/ elsewhere:copy && sudo cairn offsite done",
+    .options = {OPTION_CLUSTER},
+};
+
+const struct command command_offsite_off = {
+    .name = "off",
+    .run = run_off,
+    .usage = "[--cluster X]",
+    .summary = "expect no more copies, and so end the warning OFFSITE_OLD",
+    .examples = "sudo cairn offsite off",
+    .options = {OPTION_CLUSTER},
+};
