@@ -3,7 +3,7 @@ AC_INIT([cairn], [0.3.90])
 AC_CONFIG_SRCDIR([common/base/err.h])
 AC_CONFIG_AUX_DIR([.])
 AC_CONFIG_MACRO_DIRS([m4])
-AM_INIT_AUTOMAKE([foreign subdir-objects no-dist -Wall])
+AM_INIT_AUTOMAKE([foreign subdir-objects dist-xz no-dist-gzip tar-ustar -Wall])
 AM_SILENT_RULES([yes])
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
@@ -20,6 +20,12 @@ CAIRN_WARNINGS
 CAIRN_SANITIZERS
 CAIRN_HARDENING
 CAIRN_PROBE_LIBRARIES
+
+AC_ARG_WITH([systemdsystemunitdir],
+  [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [units of systemd @<:@PREFIX/lib/systemd/system@:>@])],
+  [AS_CASE([$withval], [/*], [unitdir=$withval], [AC_MSG_ERROR([--with-systemdsystemunitdir needs an absolute path])])],
+  [unitdir='${prefix}/lib/systemd/system'])
+AC_SUBST([unitdir])
 
 AC_CONFIG_FILES([Makefile])
 AC_CONFIG_HEADERS([config.h])

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds Cairn, starts a cluster on this machine, mounts it and runs the main job on real files while
-# servers are killed. Leaves the cluster running. Needs root (it mounts and installs packages).
+# servers are killed. Leaves the cluster running. It uses sudo only to install missing packages.
 #   ./quickstart.sh [DIRECTORY]     default: ~/cairn-dev with the mount at DIRECTORY/mnt
 set -eu
 cd "$(dirname "$0")"
@@ -11,12 +11,16 @@ build=$src/build/release
 say() { printf '\n== %s\n' "$*"; }
 run() { printf '$ %s\n' "$*"; "$@"; }
 
+[ -e /dev/fuse ] || { echo "a mount needs /dev/fuse; try: sudo modprobe fuse; for a container: --device /dev/fuse" >&2; exit 1; }
+
 say "packages and build"
 sh packaging/install-packages.sh build
-[ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > /dev/null 2>&1
+echo "building; this takes a minute or two"
 mkdir -p "$build"
+logged() { "$@" > "$build/quickstart.log" 2>&1 || { tail -20 "$build/quickstart.log"; exit 1; }; }
+[ -x configure ] || logged ./autogen.sh # make keeps it up to date
 [ -e "$build/Makefile" ] && [ "$build/Makefile" -nt configure ] || (cd "$build" && "$src/configure" -q CFLAGS="-O2 -g")
-make -s -C "$build" -j"$(nproc)" > "$build/quickstart.log" 2>&1 || { tail -20 "$build/quickstart.log"; exit 1; }
+logged make -s -C "$build" -j"$(nproc)"
 PATH=$build/tools:$PATH
 export PATH
 

@@ -1,29 +1,46 @@
 #!/bin/sh
-# Installs the Debian packages that building, running and testing need, only those that are missing.
-#   install-packages.sh build|check|full       full: also what the longer checks run
+# Installs the packages that are missing, by apt, dnf or pacman. Only that needs root or sudo.
+#   install-packages.sh build|check|full       check, full: also what the checks run; these two know only Debian 12
 set -eu
-build="gcc make autoconf automake pkg-config libc6-dev libfuse3-dev fuse3 libevent-dev liblmdb-dev libjansson-dev libinih-dev libcunit1-dev libisal-dev libssl-dev zlib1g-dev"
-check="$build acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
-case ${1:-build} in
-build) wanted=$build ;;
-check) wanted=$check ;;
-full) wanted="$check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev rsync sqlite3 postgresql
-    chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
+purpose=${1:-build}
+has() { command -v "$1" > /dev/null; }
+as_root() { if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi; }
+
+if has apt-get; then
+    wanted="gcc make pkg-config libc6-dev libfuse3-dev fuse3 libevent-dev liblmdb-dev libjansson-dev libinih-dev libisal-dev libssl-dev zlib1g-dev"
+    is_installed() { dpkg-query -W -f='${db:Status-Status}' "$1" | grep '^installed'; }
+    install() { as_root apt-get update -q && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"; }
+elif [ "$purpose" != build ]; then
+    echo "the checks need Debian 12; on this system run: make check" >&2
+    exit 1
+elif has dnf; then
+    wanted="gcc make diffutils gawk pkgconf-pkg-config fuse3-devel fuse3 libevent-devel lmdb-devel jansson-devel inih-devel openssl-devel zlib-devel"
+    is_installed() { rpm -q --whatprovides "$1"; }
+    install() { as_root dnf install -y "$@"; }
+elif has pacman; then
+    wanted="gcc make diffutils pkgconf fuse3 libevent lmdb jansson libinih openssl zlib"
+    is_installed() { pacman -T "$1"; }
+    install() { as_root pacman -S --needed --noconfirm "$@"; }
+else
+    echo "This system has no apt, dnf or pacman, so nothing is installed. configure will say what is missing of these:"
+    echo "  a C compiler, make, pkg-config; in a clone also autoconf and automake"
+    echo "  with their headers: libfuse 3.13, OpenSSL 3, libevent 2.1, LMDB, Jansson, inih, zlib"
+    exit 0
+fi
+
+check="autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
+case $purpose in
+build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake" ;; # the archive has its configure
+check) wanted="$wanted $check" ;;
+full) wanted="$wanted $check clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap dpkg-dev patchelf rpm rsync sqlite3
+    postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|check|full" >&2; exit 2 ;;
 esac
 missing=
 for package in $wanted; do
-    dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -q '^installed' || missing="$missing $package"
+    is_installed "$package" > /dev/null 2>&1 || missing="$missing $package"
 done
 [ -n "$missing" ] || exit 0
 echo "installing:$missing"
-if [ "$(id -u)" -ne 0 ]; then
-    command -v sudo >/dev/null || { echo "these packages are missing and this is not root:$missing" >&2; exit 1; }
-    sudo=sudo
-else
-    sudo=
-fi
-export DEBIAN_FRONTEND=noninteractive
-$sudo apt-get update -q >/dev/null
 # shellcheck disable=SC2086
-$sudo apt-get install -y -q --no-install-recommends $missing >/dev/null
+install $missing > /dev/null || { echo "cannot install them; do that as root, and run this again" >&2; exit 1; }

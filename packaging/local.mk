@@ -1,16 +1,48 @@
-# Packages for Debian, from debian/, into the directory deb of the build tree.
-bashcompletiondir = $(datadir)/bash-completion/completions
-install-data-local:
-	$(MKDIR_P) $(DESTDIR)$(bashcompletiondir)
-	$(INSTALL_DATA) $(srcdir)/packaging/cairn.bash $(DESTDIR)$(bashcompletiondir)/cairn
-uninstall-local:
-	rm -f $(DESTDIR)$(bashcompletiondir)/cairn
+# What is installed besides programs and documents; and the archive, the packages and the bundle.
+
 # For Prometheus and Grafana.
 dist_pkgdata_DATA = %D%/monitoring/prometheus.yml %D%/monitoring/cairn-rules.yml \
     %D%/monitoring/cairn-dashboard.json
+sysusersdir = $(prefix)/lib/sysusers.d
+dist_sysusers_DATA = %D%/systemd/cairn.conf
+bashcompletiondir = $(datadir)/bash-completion/completions
+units = cairn-metaserver.service cairn-chunkserver.service cairn-web.service \
+    cairn-backup.service cairn-backup.timer cairn-check.service cairn-check.timer
+scripts = setup
+
+# fill SOURCE TARGET MODE. The paths are filled in only now, because "make install prefix=..." may change them.
+define_fill = fill() { rm -f "$$2" && sed -e 's|[@]bindir@|$(bindir)|g; s|[@]sbindir@|$(sbindir)|g' \
+    -e 's|[@]pkglibexecdir@|$(pkglibexecdir)|g; s|[@]sysusersdir@|$(sysusersdir)|g' \
+    "$(srcdir)/%D%/$$1" > "$$2" && chmod $$3 "$$2"; }
+install-data-local:
+	$(MKDIR_P) "$(DESTDIR)$(bashcompletiondir)" "$(DESTDIR)$(unitdir)" "$(DESTDIR)$(pkglibexecdir)"
+	$(INSTALL_DATA) $(srcdir)/%D%/cairn.bash "$(DESTDIR)$(bashcompletiondir)/cairn"
+	$(AM_V_at)$(define_fill); \
+	for name in $(units); do fill systemd/$$name "$(DESTDIR)$(unitdir)/$$name" 644 || exit; done; \
+	for name in $(scripts); do fill $$name.sh "$(DESTDIR)$(pkglibexecdir)/$$name" 755 || exit; done
+
+# Only an install by root, to where systemd looks, changes anything outside its directories.
+is_for_system = test -z "$(DESTDIR)" && test "$$(id -u)" = 0 && \
+    echo "$(unitdir)" | grep -Eqx '/(etc|lib|usr/+lib|usr/local/+lib)/systemd/system/?'
+install-data-hook:
+	@if $(is_for_system); then "$(pkglibexecdir)/setup" add; elif test -z "$(DESTDIR)"; then \
+	    echo "No service and no user was set up. A server needs them: see docs/guide/install.md"; fi
+uninstall-local:
+	@if $(is_for_system) && test -x "$(pkglibexecdir)/setup"; then "$(pkglibexecdir)/setup" remove; fi
+	rm -f "$(DESTDIR)$(bashcompletiondir)/cairn"
+	for name in $(units); do rm -f "$(DESTDIR)$(unitdir)/$$name"; done
+	for name in $(scripts); do rm -f "$(DESTDIR)$(pkglibexecdir)/$$name"; done
+
+# The archive has all that git tracks. MANIFEST lists that, for a "make dist" without git.
+dist-hook:
+	(cd $(srcdir) && if test -e .git; then git ls-files; else cat MANIFEST; fi) > $(distdir)/MANIFEST
+	chmod -R u+w $(distdir)
+	tar -C $(srcdir) -T $(distdir)/MANIFEST -cf $(distdir)/tracked.tar
+	cd $(distdir) && tar -xf tracked.tar && rm tracked.tar
+	sed 's/[@]VERSION@/$(VERSION)/' $(srcdir)/%D%/cairn.spec.in > $(distdir)/cairn.spec
+
 deb:
-	sh $(srcdir)/packaging/build-deb.sh $(abs_builddir)/deb
-# The sources of the last commit. They are built as a clone is: ./autogen.sh first.
-dist:
-	git -C $(srcdir) -c tar.tar.xz.command='xz -c' archive --prefix=$(PACKAGE)-$(VERSION)/ -o $(abs_builddir)/$(PACKAGE)-$(VERSION).tar.xz HEAD
-.PHONY: deb dist
+	sh $(srcdir)/%D%/build-deb.sh $(abs_builddir)/deb
+bundle: all
+	MAKE="$(MAKE)" CC="$(CC)" sh $(srcdir)/%D%/build-bundle.sh $(PACKAGE)-$(VERSION)-linux-$$(uname -m)
+.PHONY: deb bundle

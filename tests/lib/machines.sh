@@ -1,4 +1,4 @@
-# Machines with Debian 12 and its systemd, each an overlay of $tree with a network of its own. Sourced after `begin` by a script that
+# Machines with Debian and its systemd, each an overlay of $tree with a network of its own. Sourced after `begin` by a script that
 # has set `hosts`, and in the array `number` the last byte of each one's address.
 . "$lib/hosts.sh"
 . "$lib/debian.sh"
@@ -12,7 +12,7 @@ rmdir "$groups/$(net try)"
 
 address() { echo "10.0.0.${number[$1]}"; }
 # on HOST COMMAND...: there, as root who has logged in
-on() { local host=$1; shift; nsenter --target "${first[$host]}" --all env -i HOME=/root LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
+on() { local host=$1; shift; nsenter --target "${first[$host]}" --all env -i HOME=/root LANG=C.UTF-8 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"; }
 has_ended() { ! kill -0 "${machine[$1]}" 2> /dev/null && find "$groups/$(net "$1")" -depth -type d -exec rmdir {} +; }
 # Each process of it, also those that would outlive the first one.
 pull_plug() { echo 1 > "$groups/$(net "$1")/cgroup.kill"; wait_for 60 has_ended "$1"; }
@@ -65,13 +65,17 @@ switch_on() {
 boot() { switch_on "$1"; wait_for 60 is_up "$1" || ! cat "$work/$1.console"; }
 boot_all() { for host in $hosts; do boot "$host" || return; done; }
 
-# machines_up PACKAGES: with those of this directory installed. It ends the test if that fails.
+# machines_up DIRECTORY [PACKAGES...]: with the packages of this directory, and these of Debian 12. It ends the test if that fails.
 machines_up() {
     check "a bare Debian 12" make_tree
-    check "install" install "$1" systemd-sysv dbus
+    check "install" install "$@" systemd-sysv dbus
+    machines_start
+}
+machines_start() { # from $tree as it is
     leave_tree
     mkdir -p "$tree/var/log/journal" "$tree/mnt/d1" "$tree/mnt/d2" "$tree/mnt/cairn"
     : > "$tree/etc/machine-id"
+    ln -s /dev/null "$tree/etc/systemd/system/systemd-modules-load.service" # the kernel belongs to the real machine
     hosts_connect
     check "the machines are up" boot_all
     [ $failed_steps -eq 0 ] || exit 1
@@ -79,3 +83,15 @@ machines_up() {
 
 seen() { echo "/proc/${first[$1]}/root${2:-/mnt/cairn}"; } # HOST [PATH]: from outside; without a path, its mount
 line_of() { sed -n "s/^  sudo cairn join '\([^']*\)'.*/\1/p" "$1"; }
+
+gets_well() { wait_for 60 on "$1" cairn health || on "$1" cairn health; } # SERVER
+# By docs/guide/deploy.md.
+make_cluster() { # SERVERS...
+    local host
+    on "$1" cairn cluster init --shards 256 > "$work/line" || return
+    for host in "${@:2}"; do on "$host" cairn join "$(line_of "$work/line")" || return; done
+    gets_well "$1"
+}
+add_client() { on "$1" cairn client add "$2" > "$work/line" && on "$2" cairn join "$(line_of "$work/line")" /mnt/cairn; } # SERVER HOST
+on_each() { local host; for host in $hosts; do on "$host" "$@" || return; done; }
+prints() { "${@:2}" > "$work/printed" 2>&1; cat "$work/printed"; grep -qE "$1" "$work/printed"; } # PATTERN COMMAND...

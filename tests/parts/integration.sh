@@ -3,7 +3,7 @@
 # These are all that the quick check runs, always under ASan. The others run on the release build, and in `soak` under ASan.
 few="t0003 t0042 t0001 t0002 t0004 t0007 t0031 t0034 t0035"
 # These begin first, so that none of them is left alone at the end.
-longest="t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
+longest="t0145 t0144 t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
 
 for script in $(for number in $longest $few t0; do ls tests/integration/*/"$number"*.sh; done | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
@@ -20,13 +20,15 @@ for script in $(for number in $longest $few t0; do ls tests/integration/*/"$numb
     fi
     limit=900 settings=() isolate=(tests/lib/own_network.sh)
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-8]-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}") ;;&
     t0082-* | t0091-*) needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") ;;
     t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") ;;
     t0093-*) needs=build/tree limit=3000 ;;
+    t014[1-5]-*) needs="build/release build/tree" limit=6000 ;;
+    t0146-*) limit=1800 ;;
     esac
     job "integration/$subject/$name" waits $limit "$needs" env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done
