@@ -373,7 +373,7 @@ static void the_way_up_is_bounded(void)
 static struct rec_trash_entry oldest_entry(uint32_t uid)
 {
     struct msg_trash_list_r r;
-    struct rec_trash_entry e;
+    struct rec_trash_entry e = {0};
     CU_ASSERT_EQUAL_FATAL(ASK(&m, trash_list, as(uid), ROOT_INODE), 0);
     CU_ASSERT_FATAL(decode_trash_list_r(bytes_slice(&m.out), &r) == 0 &&
                     rec_trash_entry_next(&r.entries.raw, &e));
