@@ -9,6 +9,9 @@ bashcompletiondir = $(datadir)/bash-completion/completions
 units = cairn-metaserver.service cairn-chunkserver.service cairn-web.service \
     cairn-backup.service cairn-backup.timer cairn-check.service cairn-check.timer
 scripts = setup
+units += cairn-offsite.service cairn-offsite.timer
+scripts += offsite
+dist_pkgdata_DATA += %D%/offsite.env
 
 # fill SOURCE TARGET MODE. The paths are filled in only now, because "make install prefix=..." may change them.
 define_fill = fill() { rm -f "$$2" && sed -e 's|[@]bindir@|$(bindir)|g; s|[@]sbindir@|$(sbindir)|g' \

@@ -1,0 +1,75 @@
+#!/bin/bash
+# docs/guide/offsite.md: the service copies a cluster elsewhere. The cluster is destroyed, and a new one gets all files back.
+# Neither a run that could not read all files nor the new, empty cluster pushes out the good snapshot.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0147-offsite
+hosts="n1 n2 new1 new2"
+declare -A number=([n1]=11 [n2]=12 [new1]=21 [new2]=22)
+. "$lib/machines.sh"
+check "the packages are built" build_packages
+machines_up "$packages" restic rsync
+
+configure() {
+    on "$1" sh -c 'sed "s|^RESTIC_REPOSITORY=.*|RESTIC_REPOSITORY=/srv/elsewhere|; s/^RESTIC_PASSWORD=/&secret/; s/^KEEP=.*/KEEP=\"--keep-last 1\"/" \
+        /usr/share/cairn/offsite.env > /etc/cairn/offsite.env && cairn mount /etc/cairn /mnt/cairn'
+}
+restic() { on "$1" sh -ac '. /etc/cairn/offsite.env && exec restic "$@"' sh "${@:2}"; }
+copy() { on "$1" systemctl start cairn-offsite || ! on "$1" journalctl -n 14 -u cairn-offsite; }
+fails() { ! "$@"; }
+complete() { restic "$1" snapshots --json --tag complete | grep -oE '"short_id":"\w+"' | cut -d'"' -f4; }
+has_age() { # COUNT of such metrics
+    nsenter --net="/run/netns/$(net n1)" curl -sf --noproxy '*' "$(on n1 cairn web --print-url)metrics" > "$work/metrics" &&
+        grep -x 'cairn_up 1' "$work/metrics" && [ "$(grep -c ^cairn_offsite_age_seconds "$work/metrics")" = "$1" ]
+}
+rsync_to() { rsync --numeric-ids --delete -e 'nsenter --all --target' "${@:2}" "$work/files/" "${first[$1]}:/mnt/cairn/"; } # HOST OPTIONS...
+put_files() { rsync_to n1 -aHAXS; }
+# Without what the guide names under "Limits".
+fill() {
+    LEVELS=20 python3 "$lib/everything.py" "$work/files" 500 &&
+        find "$work/files" \( -type s -o -name dangling-too -o -name fifo-too -o -size +200M \) -delete &&
+        put_files
+}
+is_equal() { rsync_to "$1" -naHAX --checksum -i > "$work/differences" && ! grep -a . "$work/differences"; }
+
+check "a cluster" make_cluster n1 n2
+check "the settings" configure n1
+check "files of all kinds" fill
+on n1 systemctl start cairn-web
+check "without a repository the service fails" fails copy n1
+check "and the cluster knows of no copy" wait_for 30 has_age 0
+check "restic init" restic n1 init
+check "the timer" on n1 systemctl enable --now cairn-offsite.timer
+on n1 sh -c 'mkdir /mnt/cairn/busy && cd /mnt/cairn/busy && touch $(seq 3000)'
+on n1 perl -e 'chdir "/mnt/cairn/busy"; for ($n = 3000; !-e "/tmp/stop"; $n++) { rename $n, $n + 1 }' &
+busy=$!
+check "a copy, while files come and go" copy n1
+on n1 touch /tmp/stop
+wait $busy
+check "restic has missed one of them" on n1 grep "no such file" /var/cache/cairn-offsite/errors
+check "the cluster knows its age" wait_for 30 has_age 1
+echo later > "$work/files/later"
+check "files change" put_files
+check "a second copy" copy n1
+good=$(complete n1)
+check "only that one is kept" test "$(wc -w <<< "$good")" = 1
+
+on n1 sh -c 'yes doomed | head -c 100000 > /mnt/cairn/damaged && sync /mnt/cairn/damaged'
+for host in n1 n2; do on $host sh -c 'grep -rlZ doomed /var/lib/cairn/chunks | xargs -0 shred -x -n 1'; done
+check "with a damaged file the service fails" fails copy n1
+check "and names the file" on n1 sh -c 'journalctl -u cairn-offsite | grep "damaged: input/output error"'
+check "the good snapshot is still the only complete one" test "$(complete n1)" = "$good"
+check "cairn offsite off" on n1 cairn offsite off
+check "ends the watch" wait_for 30 has_age 0
+
+cp -a "$(seen n1 /srv/elsewhere)" "$(seen new1 /srv)"
+on n1 cat /etc/cairn/key > "$work/key"
+for host in n1 n2; do pull_plug $host; rm -rf "$work/$host/upper/var/lib/cairn"; done
+check "the cluster is destroyed; a new one" make_cluster new1 new2
+check "the same settings" configure new1
+check "its service runs too early" copy new1
+check "the restore" restic new1 restore "$good" --target /mnt --include /cairn
+check "a new mount" on new1 sh -c 'umount /mnt/cairn && cairn mount /etc/cairn /mnt/cairn'
+check "rsync finds no difference" is_equal new1
+check "the rest of the snapshot" restic new1 restore "$good" --target /root --include /cluster
+check "has the old key" cmp "$work/key" "$(seen new1 /root/cluster/key)"
+check "and the old metadata" on new1 sh -c 'cairn-inspect dump /root/cluster/*.backup | grep later'
