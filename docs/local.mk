@@ -15,6 +15,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/semantics.md %D%/guide/troubleshooting.md \
     %D%/guide/install.md %D%/internals/leftovers.md \
     %D%/guide/offsite.md \
+    %D%/guide/gateways.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
     %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \

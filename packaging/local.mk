@@ -12,6 +12,8 @@ scripts = setup
 units += cairn-offsite.service cairn-offsite.timer
 scripts += offsite
 dist_pkgdata_DATA += %D%/offsite.env
+dist_pkgdata_DATA += %D%/gateways/smb.conf %D%/gateways/ganesha.conf %D%/gateways/cairn-s3.service \
+    %D%/gateways/needs-cairn.conf
 
 # fill SOURCE TARGET MODE. The paths are filled in only now, because "make install prefix=..." may change them.
 define_fill = fill() { rm -f "$$2" && sed -e 's|[@]bindir@|$(bindir)|g; s|[@]sbindir@|$(sbindir)|g' \
