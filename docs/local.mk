@@ -16,6 +16,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/install.md %D%/internals/leftovers.md \
     %D%/guide/offsite.md \
     %D%/guide/gateways.md \
+    %D%/guide/containers.md %D%/guide/virtual-machines.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \
     %D%/internals/authority.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/figures.md \
