@@ -1,10 +1,12 @@
 /* cairn-chunkserver: options, start, signals, end. */
 #include "config.h"
 
+#include <grp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "chunkserver/daemon.h"
@@ -12,6 +14,7 @@
 #include "chunkserver/store/store.h"
 #include "common/base/conf.h"
 #include "common/base/descriptors.h"
+#include "common/base/dir.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "common/net/tls.h"
@@ -136,12 +139,35 @@ static int serve(struct program *p)
     return p->exit_status;
 }
 
+/* Only the owner of the key can read it, so that is the daemon's user. Root hands over the new
+ * directory, and goes on as that user. */
+static int become_daemon_user(const struct options *o, struct err_text *why)
+{
+    struct stat key;
+    if (geteuid() != 0 || stat(o->values.key_file, &key) != 0 || key.st_uid == 0)
+        return 0;
+    for (unsigned i = 0; i < o->config.target_count; i++) {
+        const struct daemon_target *t = &o->config.targets[i];
+        if ((t->number ? t->number : 1) != o->values.init)
+            continue;
+        if ((mkdir(t->data, 0750) != 0 && errno != EEXIST) ||
+            (dir_is_empty(t->data) && lchown(t->data, key.st_uid, key.st_gid) != 0))
+            return err_set(ERR_IO, why, "data directory %.150s cannot be made: %s", t->data,
+                           strerror(errno));
+    }
+    if (setgroups(0, NULL) != 0 || setgid(key.st_gid) != 0 || setuid(key.st_uid) != 0)
+        return err_set(ERR_IO, why, "cannot become user %u, who owns the key: %s", key.st_uid,
+                       strerror(errno));
+    return 0;
+}
+
 static int make_target(const struct options *options)
 {
     struct err_text why;
     struct uuid target;
     char text[UUID_TEXT_SIZE];
-    if (daemon_make_target(&options->config, (unsigned)options->values.init, &target, &why) != 0)
+    if (become_daemon_user(options, &why) != 0 ||
+        daemon_make_target(&options->config, (unsigned)options->values.init, &target, &why) != 0)
         return complain(why.text);
     uuid_format(&target, text);
     (void)printf("made target %s\n", text);

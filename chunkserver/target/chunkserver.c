@@ -3,6 +3,9 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,7 +22,8 @@ enum {
     WORKERS_BEHIND = 8,
     DRAIN_MS = 2000,
     CLOSING_POLL_MS = 10,
-    BOOT_ID_SIZE = 64
+    BOOT_ID_SIZE = 64,
+    USER_NAME_SIZE = 33
 };
 
 int64_t clock_now_ms(void)
@@ -89,12 +93,42 @@ static int store_refused(const struct chunkserver_config *config, int status, st
                    reason.text[0] ? reason.text : err_text(status), advice);
 }
 
+static const char *user_name(uid_t user, char ret_name[USER_NAME_SIZE])
+{
+    char space[4096];
+    struct passwd entry, *found = NULL;
+    if (getpwuid_r(user, &entry, space, sizeof space, &found) == 0 && found)
+        (void)snprintf(ret_name, USER_NAME_SIZE, "%s", found->pw_name);
+    else
+        (void)snprintf(ret_name, USER_NAME_SIZE, "%u", user);
+    return ret_name;
+}
+
+/* "Permission denied" alone would send the operator to a disk that is well. */
+static int owner_check(const char *data, const char *below, struct err_text *why)
+{
+    char path[PATH_MAX], owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "%s%s", data, below);
+    if (access(path, R_OK | W_OK) == 0 || errno != EACCES || stat(path, &st) != 0 ||
+        st.st_uid == geteuid())
+        return 0;
+    return err_set(
+        ERR_CONFIG, why,
+        "%.100s belongs to %s, but the daemon runs as %s: give it the directory with chown -R",
+        path, user_name(st.st_uid, owner), user_name(geteuid(), self));
+}
+
 static int dir_open(const struct chunkserver_config *config, struct store **ret_store,
                     struct store_info *ret_info, struct err_text *why)
 {
     char boot_id[BOOT_ID_SIZE];
     bool init = false;
-    int status = dir_prepare(config->data, config->keep_out, &init, why);
+    int status = owner_check(config->data, "", why);
+    if (status == 0)
+        status = owner_check(config->data, "/label", why);
+    if (status == 0)
+        status = dir_prepare(config->data, config->keep_out, &init, why);
     if (status != 0)
         return status;
     boot_id_read(boot_id);
