@@ -39,6 +39,7 @@ struct unit {
     int status;              /* why it was not opened; 0 once it served */
     struct err_text why;     /* why it does not serve */
     bool failed, refused;    /* ended by itself; no retry */
+    bool retired;            /* removed from the cluster; opening it would make it join again */
     bool unclean;
     bool removed; /* not in the configuration any more */
 };
@@ -83,6 +84,7 @@ static unsigned count_of(const struct daemon *d, enum unit_state state)
 static enum daemon_exit exit_of(const struct daemon *d)
 {
     enum daemon_exit worst = DAEMON_GOOD;
+    bool has_retired = false;
     EACH_UNIT(d, u)
     {
         if (u->failed)
@@ -91,8 +93,10 @@ static enum daemon_exit exit_of(const struct daemon *d)
             worst = DAEMON_UNCLEAN;
         else if (worst == DAEMON_GOOD && (u->refused || u->status != 0))
             worst = DAEMON_STARTUP;
+        has_retired |= u->retired;
     }
-    return worst;
+    /* After a failure systemd would start it again, and so undo the removal. */
+    return has_retired ? DAEMON_GOOD : worst;
 }
 
 static void end(struct daemon *d, bool hangs)
@@ -326,6 +330,7 @@ static void on_ended(void *arg, enum chunkserver_end how)
     learn_metaservers(u);
     u->failed = how == CHUNKSERVER_FAILED;
     u->refused = how == CHUNKSERVER_REFUSED;
+    u->retired = how == CHUNKSERVER_REMOVED;
     unit_close_soon(u);
     if (u->failed)
         (void)err_set(ERR_TARGET_FAILED, &u->why, "the disk of %.150s has failed", u->target.data);
@@ -362,7 +367,7 @@ static void on_closed(void *arg, int status)
     if (u->removed) {
         unit_free(u);
         loop_timer_start_ms(&d->retry, 0); /* another one may have waited for its address */
-    } else if (!d->stopping && u->status == 0 && !u->failed && !u->refused)
+    } else if (!d->stopping && u->status == 0 && !u->failed && !u->refused && !u->retired)
         unit_open(u, false); /* it asked for a restart, or was removed and added again */
     unlabelled_decide(d);
     settle(d);
@@ -449,7 +454,7 @@ int daemon_reload(struct daemon *d, const struct daemon_config *config, struct e
             chunkserver_stop(u->cs);
         else if (u->removed && u->state == UNIT_DOWN)
             unit_free(u);
-        else if (u->state == UNIT_DOWN && !u->failed)
+        else if (u->state == UNIT_DOWN && !u->failed && !u->retired)
             unit_open(u, false);
     }
     for (unsigned i = 0; i < config->target_count; i++)

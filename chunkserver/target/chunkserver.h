@@ -47,6 +47,7 @@ enum chunkserver_end {
     CHUNKSERVER_STOPPED, /* after chunkserver_stop, or to restart: another may be created */
     CHUNKSERVER_FAILED,  /* the disk has failed, and the leader was told if it could be reached */
     CHUNKSERVER_REFUSED, /* the metadata knows this disk under another number, or not at all */
+    CHUNKSERVER_REMOVED, /* the operator has removed it from the cluster */
 };
 
 /* Called once, on the loop. Must not destroy the chunkserver from inside. */

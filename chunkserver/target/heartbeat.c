@@ -130,6 +130,13 @@ static void registered(struct chunkserver *cs, const struct msg_target_register_
     heartbeat_now(cs);
 }
 
+/* Each other refusal of a registration gives a reason. */
+static bool says_removed(const struct rpc_reply *reply)
+{
+    return reply->status == -ERR_REFUSED && reply->is_remote &&
+           strcmp(reply->detail, err_text(-ERR_REFUSED)) == 0;
+}
+
 static void on_register(void *arg, struct rpc_reply *reply)
 {
     struct chunkserver *cs = arg;
@@ -149,6 +156,12 @@ static void on_register(void *arg, struct rpc_reply *reply)
                   "Restore the metadata; or empty this directory to give its chunks up",
                   cs->config.name, cs->config.data);
         chunkserver_end(cs, CHUNKSERVER_REFUSED);
+    } else if (says_removed(reply)) {
+        log_warn("target.removed",
+                 "name=%s data=%s: it was removed from the cluster, and stops. If the daemon "
+                 "starts again with it, it joins as a new disk",
+                 cs->config.name, cs->config.data);
+        chunkserver_end(cs, CHUNKSERVER_REMOVED);
     } else if (status != 0) {
         log_warn("register.failed", "error=%s detail=\"%s\"", err_name(status), reply->detail);
     }
