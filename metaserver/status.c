@@ -42,6 +42,20 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
     return config->count;
 }
 
+/* As the planner counts it: each new leader begins anew. */
+static uint32_t rebuild_in_ms(const struct metaserver *m, const struct target *t,
+                              const struct target_report *h)
+{
+    uint64_t now_ms = loop_now_ms();
+    uint64_t since_ms = h && h->heard_ms > m->leader_ready_ms ? h->heard_ms : m->leader_ready_ms;
+    if (t->state == TARGET_UP && t->aside)
+        since_ms = h && h->aside_ms ? h->aside_ms : now_ms;
+    else if (t->state != TARGET_DOWN)
+        return 0;
+    uint64_t end_ms = since_ms + fs_config(m->fs, CONFIG_down_out);
+    return t->admin == TARGET_ACTIVE && end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0;
+}
+
 static void fill_target(struct metaserver *m, const struct target *t,
                         const struct slot_counts *counts, struct rec_target_status *ret)
 {
@@ -59,6 +73,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
                                       .slots_went_back = counts->went_back,
                                       .slots_awaited = counts->awaited,
                                       .flushed_index = t->flushed_index,
+                                      .rebuild_in_ms = rebuild_in_ms(m, t, h),
                                       .heard_ms = UINT32_MAX};
     if (t->admin == TARGET_DRAINING) { /* it is not empty before all that it had is elsewhere */
         ret->slots += counts->owed;
@@ -85,6 +100,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->level_max = h->program.level_max;
     ret->faults |= h->rotted ? DISK_ROTTED : 0; /* on its way into the log */
     ret->relays = slice_str(h->relays);
+    ret->directory = slice_str(h->directory);
+    ret->device = slice_str(h->device);
     ret->hang_ms = h->silent_ms >= SLOW_HANG_MS ? h->silent_ms : 0;
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;
     if (h->heard_ms != 0)
@@ -142,6 +159,11 @@ static void fill_quotas(struct metaserver *m, const struct rpc_remote *remote,
     if (r->quotas_nearly_full > 0 && tells_path) {
         (void)fs_quota_find_path(meta_view(m), ret_fullest, &(unsigned){0});
         r->quota_path = slice_str(ret_fullest->path);
+        struct quota_amount used = ret_fullest->used, limit = ret_fullest->limit;
+        r->quota_is_files =
+            quota_percent(used, (struct quota_amount){.bytes = limit.bytes}) < r->quota_percent;
+        r->quota_used = r->quota_is_files ? used.files : used.bytes;
+        r->quota_limit = r->quota_is_files ? limit.files : limit.bytes;
     }
 }
 

@@ -528,3 +528,22 @@ int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
     *ret_count = count;
     return 0;
 }
+
+uint64_t store_trash_bytes(struct store *s)
+{
+    enum { SAMPLE_MAX = 1000 }; /* each may cost a seek */
+    uint64_t count = 0, sampled = 0, bytes = 0;
+    struct stat st;
+    int fd = openat(s->trash, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    if (!dir)
+        return 0;
+    for (const struct dirent *d; (d = readdir(dir));)
+        if (d->d_name[0] != '.' && count++ < SAMPLE_MAX &&
+            fstatat(s->trash, d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+            sampled++;
+            bytes += (uint64_t)st.st_blocks * 512;
+        }
+    (void)closedir(dir);
+    return sampled ? bytes / sampled * count : 0;
+}

@@ -254,6 +254,8 @@ int store_remove_some(struct store *s, uint8_t copies, uint32_t shard, uint32_t 
  * STORE_PURGE_MAX a call; `ret_count` says how many. Those that a loss has put there stay. */
 enum { STORE_PURGE_MAX = 1000 };
 int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count);
+/* The space that trash/ takes. With many files it is an estimate from a sample. 0 on an error. */
+uint64_t store_trash_bytes(struct store *s);
 
 /* ---- durability ---- */
 

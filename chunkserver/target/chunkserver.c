@@ -154,6 +154,7 @@ static int store_start(struct chunkserver *cs, struct err_text *why)
     cs->data_fd = open(cs->config.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (cs->data_fd < 0)
         return err_set(ERR_IO, why, "data directory %.150s: %s", cs->config.data, strerror(errno));
+    device_describe(cs->data_fd, cs->device);
     status = store_suspects(cs->store, &cursor, &entry, 1, &count);
     cs->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];

@@ -350,6 +350,8 @@ static void beat_send(struct chunkserver *cs, bool failed)
                               .wall_ns = wall_now_ns(),
                               .silent_ms = disk_silent_ms(cs),
                               .relays = slice_str(relays),
+                              .directory = slice_str(cs->config.data),
+                              .device = slice_str(cs->device),
                               .flushed_index = store_flushed_index(cs->store),
                               .lacks_space = h->lacks_space,
                               .stray_worth = (uint8_t)held.worth,

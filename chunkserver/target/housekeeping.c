@@ -36,6 +36,8 @@ static int purge(struct chunkserver *cs)
     uint32_t count = 0;
     int status = store_trash_purge(cs->store, now_s > kept_s ? now_s - kept_s : 0, &count);
     cs->housekeeping.purge_more = count == STORE_PURGE_MAX;
+    if (!cs->housekeeping.purge_more)
+        atomic_store(&cs->housekeeping.moved_bytes, store_trash_bytes(cs->store));
     return status;
 }
 
@@ -56,6 +58,7 @@ void housekeeping_tell_work(struct chunkserver *cs, struct msg_heartbeat *m)
     uint64_t took_us = m->disk_latency.sum_us - h->work_told.sum_us;
     m->disk_ms = count ? (uint32_t)(took_us / count / 1000) + 1 : 0;
     h->work_told = m->disk_latency;
+    m->figures.moved_bytes = atomic_load(&h->moved_bytes);
 }
 
 static void sync_run(struct work *work)

@@ -8,6 +8,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/copy_tasks.c \
     %D%/dead_chunks.c \
     %D%/deletes.c \
+    %D%/device.c %D%/device.h \
     %D%/heartbeat.c \
     %D%/housekeeping.c \
     %D%/kept_table.c \

@@ -9,6 +9,7 @@
 #include "chunkserver/chain/allowlist.h"
 #include "chunkserver/target/chunkserver.h"
 #include "chunkserver/chain/lease.h"
+#include "chunkserver/target/device.h"
 #include "common/base/bucket.h"
 #include "common/base/bytes.h"
 #include "common/base/list.h"
@@ -273,8 +274,9 @@ struct housekeeping {
     struct work sync_work, space_work;
     bool sync_running, space_running;
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;
-    bool purge, crowded; /* what the sync work is to do besides */
-    bool purge_more;     /* the purge has hit its limit, and must continue */
+    bool purge, crowded;          /* what the sync work is to do besides */
+    bool purge_more;              /* the purge has hit its limit, and must continue */
+    _Atomic uint64_t moved_bytes; /* in trash/, after the last purge */
     struct store_space space, space_new;
     uint64_t resync_bytes_logged;
     struct work probe_work;
@@ -327,6 +329,7 @@ struct chunkserver {
     struct store_info info;
     bool has_suspects;
     int data_fd;
+    char device[DEVICE_TEXT_SIZE];
     struct rpc_identity identity;
     struct work_pool *pool;
     struct work_pool *behind; /* background work, apart so that clients never queue behind it */

@@ -135,6 +135,7 @@ typedef struct wire_shardref wire_shardref;
  *   stray_chunks, stray_bytes                of shards that have left it, to be removed
  *   scrub_bytes, scrub_ended_s               of those bytes, how many this round of its scrub has
  *                                            read; when the last one ended, by its clock, or 0
+ *   moved_bytes                              in its directory trash/; estimated once a minute
  * The others only grow, and restart with each process. */
 #define TARGET_FIGURES(X) \
     X(bytes_total, 1)     \
@@ -154,7 +155,8 @@ typedef struct wire_shardref wire_shardref;
     X(crc_errors, 1)      \
     X(blocks_repaired, 1) \
     X(scrub_bytes, 1)     \
-    X(scrub_ended_s, 1)
+    X(scrub_ended_s, 1)   \
+    X(moved_bytes, 3)
 struct wire_figures {
 #define X(name, since) uint64_t name;
     TARGET_FIGURES(X)

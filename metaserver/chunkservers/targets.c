@@ -180,6 +180,12 @@ static uint32_t next_beat(const struct metaserver *m)
     return soon ? BEAT_SOON_MS + (uint32_t)m->target_reports.count : 0;
 }
 
+static void keep_text(char *ret_text, size_t size, struct slice text)
+{
+    (void)snprintf(ret_text, size, "%.*s", (int)text.size,
+                   text.size ? (const char *)text.data : "");
+}
+
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -201,8 +207,9 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
-    (void)snprintf(h->relays, sizeof h->relays, "%.*s", (int)ask->relays.size,
-                   (const char *)ask->relays.data);
+    keep_text(h->relays, sizeof h->relays, ask->relays);
+    keep_text(h->directory, sizeof h->directory, ask->directory);
+    keep_text(h->device, sizeof h->device, ask->device);
     h->table_version = ask->table_version;
     h->index_seen = ask->index_seen;
     h->failed = ask->failed != 0;

@@ -42,6 +42,8 @@ static const struct column disk_columns[] = {
     {"disk_scrubbed_bytes", "gauge", "Read by this round of the scrub.", FIGURE(scrub_bytes)},
     {"disk_scrub_end_timestamp_seconds", "gauge", "When the last round ended; 0 means never.",
      FIGURE(scrub_ended_s)},
+    {"disk_moved_bytes", "gauge", "Old copies that it keeps for a day; an estimate.",
+     FIGURE(moved_bytes)},
 };
 enum { DISK_COLUMNS = sizeof disk_columns / sizeof disk_columns[0] };
 _Static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),

@@ -221,7 +221,9 @@ static void delete_and_quarantine(void)
     CU_ASSERT_EQUAL(put(1, 0, "new", 3, 9), 0);
     CU_ASSERT_EQUAL(store_trash_purge(f.store, 1, &count), 0);
     CU_ASSERT_EQUAL(count, 0);
+    CU_ASSERT_TRUE(store_trash_bytes(f.store) > 0);
     CU_ASSERT_EQUAL(store_trash_purge(f.store, UINT64_MAX, &count), 0);
+    CU_ASSERT_EQUAL(store_trash_bytes(f.store), 0);
     CU_ASSERT_EQUAL(count, 1);
     reopen_killed();
     struct store_space space;

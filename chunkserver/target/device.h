@@ -1,0 +1,10 @@
+/* Names the device below a directory, so that an operator finds the disk to pull. */
+#ifndef CAIRN_CHUNKSERVER_TARGET_DEVICE_H
+#define CAIRN_CHUNKSERVER_TARGET_DEVICE_H
+
+enum { DEVICE_TEXT_SIZE = 64 };
+
+/* "sdb1, serial ZA1B2C3D", "md0", or "" if the kernel names no device. Any thread; may block. */
+void device_describe(int fd, char ret_text[DEVICE_TEXT_SIZE]);
+
+#endif
