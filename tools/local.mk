@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cluster/member.c %D%/cluster/member.h \
     %D%/cluster/meta_change.c %D%/cluster/meta_change.h \
     %D%/cluster/path.c %D%/cluster/path.h \
+    %D%/cluster/succession.c %D%/cluster/succession.h \
     %D%/cluster/targets.c %D%/cluster/targets.h \
     %D%/cluster/temporary.c %D%/cluster/temporary.h \
     %D%/cmd/client.c \
@@ -28,6 +29,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/dev.c \
     %D%/cmd/dev_chunk.c \
     %D%/cmd/dev_meta.c \
+    %D%/cmd/disk.c \
     %D%/cmd/drain.c \
     %D%/cmd/du.c \
     %D%/cmd/dump.c \
@@ -46,6 +48,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/quota.c \
     %D%/cmd/remove.c \
     %D%/cmd/replicas.c \
+    %D%/cmd/retire.c \
     %D%/cmd/scrub.c \
     %D%/cmd/server.c \
     %D%/cmd/status.c \
@@ -81,6 +84,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \
     %D%/host/host.c %D%/host/host.h \
+    %D%/host/host_disks.c %D%/host/host_disks.h \
     %D%/host/host_enter.c %D%/host/host_enter.h \
     %D%/host/host_mount.c \
     %D%/host/join_line.c %D%/host/join_line.h \
@@ -102,6 +106,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \
     %D%/report/survey.c %D%/report/survey.h \
+    %D%/report/take_out.c %D%/report/take_out.h \
     %D%/trash/listing.c %D%/trash/listing.h \
     %D%/trash/removals.c %D%/trash/removals.h \
     %D%/trash/show.c %D%/trash/show.h \

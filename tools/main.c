@@ -14,15 +14,14 @@ static const struct command *const dev_commands[] = {
 };
 
 static const struct command *const server_commands[] = {
-    &command_server_ls,           &command_server_drain,
-    &command_server_decommission, &command_server_maintenance,
-    &command_server_activate,     &command_server_remove,
-    &command_server_forget,       NULL,
+    &command_server_ls,           &command_server_retire,      &command_server_drain,
+    &command_server_decommission, &command_server_maintenance, &command_server_activate,
+    &command_server_remove,       &command_server_forget,      NULL,
 };
 
 static const struct command *const target_commands[] = {
-    &command_target_ls,     &command_target_drain,  &command_target_remove,
-    &command_target_forget, &command_target_accept, NULL,
+    &command_target_ls,     &command_target_add,    &command_target_replace, &command_target_drain,
+    &command_target_remove, &command_target_forget, &command_target_accept,  NULL,
 };
 
 static const struct command *const job_commands[] = {

@@ -166,3 +166,38 @@ bool may_come_back(int status)
         return false;
     }
 }
+
+int admin_last_copies(struct blocking_client *b, const struct target_set *set, uint64_t *ret_shards,
+                      struct err_text *why)
+{
+    struct bytes bytes = {0};
+    struct msg_job_plan_r plan;
+    struct rec_job_check c;
+    int status = admin_plan(b, set, &bytes, &plan, why);
+    struct slice cursor = status == 0 ? plan.checks.raw : slice_of(NULL, 0);
+    *ret_shards = 0;
+    while (rec_job_check_next(&cursor, &c))
+        if (c.check == JOB_CHECK_LAST_COPY)
+            *ret_shards = c.need;
+    bytes_release(&bytes);
+    return status;
+}
+
+int admin_drain_start(struct blocking_client *b, const struct target_set *set, uint64_t rate_max,
+                      bool force, uint32_t *ret_job, struct err_text *why)
+{
+    char user[40];
+    struct bytes out = {0};
+    struct msg_job_start_r reply;
+    admin_user(user, sizeof user);
+    int status = admin_ask(b,
+                           MESSAGE(job_start, .kind = JOB_DRAIN, .targets = target_refs(set),
+                                   .rate_max = rate_max, .by = slice_str(user), .force = force),
+                           MSG_job_start_r, &out, why);
+    if (status == 0)
+        status = decode_job_start_r(bytes_slice(&out), &reply);
+    if (status == 0)
+        *ret_job = reply.job;
+    bytes_release(&out);
+    return status;
+}

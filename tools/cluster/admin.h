@@ -44,6 +44,13 @@ struct drain_found {
 int admin_drain_of(struct blocking_client *b, const struct msg_status_r *s,
                    const struct target_set *set, enum drain_match match,
                    struct drain_found *ret_found, struct err_text *why);
+/* Starts a drain; with `force` also if a check of its plan fails. rate_max: bytes a second, or 0.
+ */
+int admin_drain_start(struct blocking_client *b, const struct target_set *set, uint64_t rate_max,
+                      bool force, uint32_t *ret_job, struct err_text *why);
+/* Counts the shards whose only good copies are on these targets, while none of them is up. */
+int admin_last_copies(struct blocking_client *b, const struct target_set *set, uint64_t *ret_shards,
+                      struct err_text *why);
 /* Removes targets from the cluster; with `data_loss` even if their data is still needed. */
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why);

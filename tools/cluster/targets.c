@@ -71,7 +71,7 @@ static int add_target(struct target_set *set, uint32_t target, struct err_text *
     return 0;
 }
 
-static bool is_chosen(const struct target_set *set, uint32_t target)
+bool target_set_has(const struct target_set *set, uint32_t target)
 {
     for (unsigned i = 0; i < set->count; i++)
         if (set->refs[i].target == target)
@@ -86,9 +86,9 @@ static bool are_whole_servers(const struct msg_status_r *s, const struct target_
     struct rec_target_status t, other;
     while (rec_target_status_next(&cursor, &t)) {
         inner = s->targets.raw;
-        while (is_chosen(set, t.target) && rec_target_status_next(&inner, &other))
+        while (target_set_has(set, t.target) && rec_target_status_next(&inner, &other))
             if (other.state != TARGET_OUT && is_same_server(&other, &t) &&
-                !is_chosen(set, other.target))
+                !target_set_has(set, other.target))
                 return false;
     }
     return true;
@@ -184,6 +184,11 @@ static bool is_at(struct slice address, struct slice machine)
     return machine.size > 0 && slice_equal(machine_of(address), machine);
 }
 
+bool is_one_machine(struct slice a, struct slice b)
+{
+    return is_at(a, machine_of(b));
+}
+
 static bool works(const struct rec_meta_status *m)
 {
     return m->voter && m->up && !m->joining;
@@ -241,7 +246,7 @@ static bool has_namesake(const struct msg_status_r *s, const struct target_set *
     struct slice cursor = s->targets.raw;
     struct rec_target_status other;
     while (rec_target_status_next(&cursor, &other))
-        if ((other.state == TARGET_UP) == is_up && is_chosen(set, other.target) &&
+        if ((other.state == TARGET_UP) == is_up && target_set_has(set, other.target) &&
             slice_equal(other.name, t->name))
             return true;
     return false;
@@ -344,7 +349,7 @@ bool target_set_began_as(const struct msg_status_r *s, const struct target_set *
 {
     struct rec_target_status t, other;
     for (size_t i = 0; i < targets.size / 4; i++)
-        if (!is_chosen(set, target_at(targets, i)))
+        if (!target_set_has(set, target_at(targets, i)))
             return false;
     for (unsigned i = 0; i < set->count; i++) {
         bool found = false;

@@ -43,6 +43,8 @@ unsigned targets_in_use(const struct msg_status_r *before, const struct target_s
 /* An address without its port. Empty for 127.0.0.1, which is no machine: the servers of cairn dev
  * are stopped one by one. */
 struct slice machine_of(struct slice address);
+/* True if both addresses are of one machine. */
+bool is_one_machine(struct slice a, struct slice b);
 /* The metaserver that is up and votes on the machine with this address; 0 = none. */
 uint32_t metaserver_at(const struct msg_status_r *s, struct slice address);
 /* The same, if the majority needs it. Another metaserver does not count if it is down, or if its
@@ -56,6 +58,7 @@ unsigned targets_drop_successors(const struct msg_status_r *s, struct target_set
 unsigned targets_drop_predecessors(const struct msg_status_r *s, struct target_set *set);
 /* True if all disks that the set has of some server are draining. */
 bool targets_have_drained_server(const struct msg_status_r *s, const struct target_set *set);
+bool target_set_has(const struct target_set *set, uint32_t target);
 /* The set as a list for a message; it points into the set. */
 struct wire_list target_refs(const struct target_set *set);
 

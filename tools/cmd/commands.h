@@ -17,6 +17,7 @@ extern const struct command command_dev_up, command_dev_down, command_dev_status
 extern const struct command command_dev_add_chunk, command_dev_remove_chunk;
 extern const struct command command_dev_add_meta, command_dev_remove_meta;
 extern const struct command command_server_drain, command_server_decommission, command_target_drain;
+extern const struct command command_server_retire, command_target_add, command_target_replace;
 extern const struct command command_meta_dump;
 extern const struct command command_ls, command_stat, command_cat, command_mkdir, command_mv;
 extern const struct command command_fsck;

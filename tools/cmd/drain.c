@@ -114,21 +114,9 @@ static int not_started(struct drain *d, int status, const struct err_text *said)
 
 static int start(struct drain *d, uint32_t *ret_job)
 {
-    char user[40];
-    struct bytes out = {0};
-    struct msg_job_start_r reply;
     struct err_text why = {""};
-    admin_user(user, sizeof user);
-    int status = admin_ask(d->client,
-                           MESSAGE(job_start, .kind = JOB_DRAIN, .targets = target_refs(&d->set),
-                                   .rate_max = d->rate, .by = slice_str(user),
-                                   .force = option_given(d->a, "accept-degraded")),
-                           MSG_job_start_r, &out, &why);
-    if (status == 0)
-        status = decode_job_start_r(bytes_slice(&out), &reply);
-    if (status == 0)
-        *ret_job = reply.job;
-    bytes_release(&out);
+    int status = admin_drain_start(d->client, &d->set, d->rate,
+                                   option_given(d->a, "accept-degraded"), ret_job, &why);
     return status == 0 ? EXIT_GOOD : not_started(d, status, &why);
 }
 

@@ -382,29 +382,13 @@ const struct command command_target_remove = {
     .options = {OPTION_CLUSTER},
 };
 
-/* Shards of which they have the last good copy. */
-static int count_last_copies(const struct order *o, uint64_t *ret_shards, struct err_text *why)
-{
-    struct bytes bytes = {0};
-    struct msg_job_plan_r plan;
-    struct rec_job_check c;
-    int status = admin_plan(o->client, &o->set, &bytes, &plan, why);
-    struct slice cursor = status == 0 ? plan.checks.raw : slice_of(NULL, 0);
-    *ret_shards = 0;
-    while (rec_job_check_next(&cursor, &c))
-        if (c.check == JOB_CHECK_LAST_COPY)
-            *ret_shards = c.need;
-    bytes_release(&bytes);
-    return status;
-}
-
 /* Tells the operator how much would be lost, before the confirmation. */
 static int warn_of_loss(const struct order *o)
 {
     char slots[TEXT_SIZE], last[TEXT_SIZE];
     struct err_text why = {""};
     uint64_t shards = 0;
-    int status = count_last_copies(o, &shards, &why);
+    int status = admin_last_copies(o->client, &o->set, &shards, &why);
     if (status != 0)
         return complain_text(
             (enum exit_code)exit_of(status),

@@ -281,12 +281,11 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
         (void)snprintf(line, sizeof line, "%.*s/label", (int)strcspn(at + 3, "\n"), at + 3);
         is_used = is_used || access(line, F_OK) == 0;
     }
-    return is_used
-               ? err_set(ERR_REFUSED, why,
-                         "this server has other disks already; they are in %s\n  to add one: see "
-                         "\"Adding or removing a disk\" in docs/guide/operations.md",
-                         configs[DEV_CHUNK])
-               : 0;
+    return is_used ? err_set(ERR_REFUSED, why,
+                             "this server has other disks already; they are in %s\n  to add one: "
+                             "sudo cairn target add DIRECTORY",
+                             configs[DEV_CHUNK])
+                   : 0;
 }
 
 int host_write_chunk(const struct host *h, struct err_text *why)
@@ -336,14 +335,15 @@ static bool has_systemd(void)
     return access("/run/systemd/system", F_OK) == 0;
 }
 
-static bool run(const char *const *argv, bool is_silent)
+/* `silent_fd`: the output that is dropped, or -1. */
+static bool run(const char *const *argv, int silent_fd)
 {
     posix_spawn_file_actions_t files;
     pid_t pid;
     int status = 0;
     (void)posix_spawn_file_actions_init(&files);
-    if (is_silent)
-        (void)posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    if (silent_fd >= 0)
+        (void)posix_spawn_file_actions_addopen(&files, silent_fd, "/dev/null", O_WRONLY, 0);
     int error = posix_spawnp(&pid, argv[0], &files, NULL, (char *const *)(uintptr_t)argv, environ);
     (void)posix_spawn_file_actions_destroy(&files);
     return error == 0 && waitpid(pid, &status, 0) == pid && status == 0;
@@ -355,8 +355,8 @@ static int systemctl(const char *verb, enum dev_kind kind, struct err_text *why)
     const char *const argv[] = {"systemctl", "--quiet", verb, "--now", programs[kind], NULL};
     /* systemd does not start a unit that has failed too often. The reset may fail if it never
      * ran. */
-    (void)run(forgive, true);
-    if (run(argv, false))
+    (void)run(forgive, STDERR_FILENO);
+    if (run(argv, -1))
         return 0;
     return err_set(ERR_IO, why, "systemctl %s --now %s failed; see: journalctl -n 20 -u %s", verb,
                    programs[kind], programs[kind]);
@@ -404,6 +404,33 @@ int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why)
         return systemctl("disable", kind, why);
     describe(h, kind, &d);
     return launch_stop(&d.launch, SIGTERM, STOP_LIMIT_MS, why);
+}
+
+int host_reload_chunk(const struct host *h, struct err_text *why)
+{
+    /* Not "reload": the unit does that with /bin/kill, which a small system lacks. */
+    const char *const argv[] = {"systemctl", "kill", "--signal=HUP", programs[DEV_CHUNK], NULL};
+    struct own_daemon d;
+    int status = host_start(h, DEV_CHUNK, why);
+    if (status != 0)
+        return status;
+    describe(h, DEV_CHUNK, &d);
+    pid_t pid = launch_pid(&d.launch);
+    if (has_systemd() ? run(argv, -1) : pid != 0 && kill(pid, SIGHUP) == 0)
+        return 0;
+    return err_set(ERR_IO, why, "cairn-chunkserver cannot be told to reload; see its log");
+}
+
+int host_init_disk(unsigned number, struct err_text *why)
+{
+    char program[DEV_PATH_MAX + 64], word[16];
+    const char *const argv[] = {program, "--config", configs[DEV_CHUNK], "--init", word, NULL};
+    dev_program_path(DEV_CHUNK, program);
+    (void)snprintf(word, sizeof word, "%u", number);
+    launch_forget_environment();
+    return run(argv, STDOUT_FILENO)
+               ? 0
+               : err_set(ERR_IO, why, "cairn-chunkserver --init %u has failed", number);
 }
 
 static int set_aside(const char *path, const char *ending, struct err_text *why)

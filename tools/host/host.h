@@ -58,6 +58,10 @@ bool host_has_chunks(const struct host *h);
  * unit. Without it they use launch.h. */
 int host_start(const struct host *h, enum dev_kind kind, struct err_text *why);
 int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why);
+/* Makes the chunkserver serve the disks of its configuration, and starts it if need be. */
+int host_reload_chunk(const struct host *h, struct err_text *why);
+/* Makes a target of the missing or empty directory that has this number in the configuration. */
+int host_init_disk(unsigned number, struct err_text *why);
 /* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */
 int host_set_aside(const struct host *h, const char *ending, struct err_text *why);
 

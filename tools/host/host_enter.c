@@ -14,6 +14,7 @@
 #include "tools/cluster/targets.h"
 
 enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
+enum { FILL_S = 3600 }; /* an old cluster may have many gigabytes of metadata */
 
 void enter_say(const char *what, const char *format, ...)
 {
@@ -92,7 +93,7 @@ static int leave_old_address(const struct host *h, const char *address)
     return is_dead && host_has_meta(own) ? meta_remove(CLIENT_DIR_DEFAULT, own, VOTE_S) : EXIT_GOOD;
 }
 
-int enter_metadata(const struct host *h, const struct key *key)
+static int enter_up_to(const struct host *h, const struct key *key, unsigned count_max)
 {
     char address[CLIENT_ADDRESS_SIZE];
     struct err_text why = {""};
@@ -105,9 +106,11 @@ int enter_metadata(const struct host *h, const struct key *key)
     /* Not the number of one that was removed: its directory and its configuration are still here.
      */
     int status =
-        meta_enlist(CLIENT_DIR_DEFAULT, address, META_WANTED, host_meta_number(), &node, &why);
+        meta_enlist(CLIENT_DIR_DEFAULT, address, count_max, host_meta_number(), &node, &why);
     if (status == 0 && node == 0)
         return EXIT_GOOD;
+    if (status == 0 && host_meta_number() != 0 && host_meta_number() != node)
+        status = host_stop(h, DEV_META, &why); /* one that was removed may still run */
     if (status == 0)
         status = host_write_meta(h, node, true, &why);
     if (status == 0)
@@ -117,9 +120,23 @@ int enter_metadata(const struct host *h, const struct key *key)
     code = check_member(key, node, address, &votes);
     if (code != EXIT_GOOD)
         return code;
+    if (count_max > META_WANTED) {
+        enter_say("metadata", "m%u  %s", node, address);
+        return meta_add(CLIENT_DIR_DEFAULT, node, address, FILL_S);
+    }
     enter_say("metadata", "m%u  %s%s", node, address,
               votes ? "" : "   votes once there is a third metaserver");
     return votes ? meta_promote_all(CLIENT_DIR_DEFAULT, VOTE_S) : EXIT_GOOD;
+}
+
+int enter_metadata(const struct host *h, const struct key *key)
+{
+    return enter_up_to(h, key, META_WANTED);
+}
+
+int enter_voter(const struct host *h, const struct key *key)
+{
+    return enter_up_to(h, key, MEMBERS_MAX);
 }
 
 /* ---- chunks ---- */
@@ -247,5 +264,46 @@ int enter_chunks(const struct host *h, const struct key *key)
         (void)host_stop(h, DEV_CHUNK, &why); /* it must not get data that clients cannot read */
     bytes_release(&s.bytes);
     (void)blocking_stop(client);
+    return code;
+}
+
+/* Sets own[0] to the disk of this name, if it is up, and `other` to one of another server. */
+static void look_for_disk(struct blocking_client *client, const struct host *h, const char *name,
+                          struct survey *s)
+{
+    struct msg_status_r status;
+    struct rec_target_status t;
+    struct err_text why = {""};
+    bytes_clear(&s->bytes);
+    s->other.target = 0;
+    if (status_fetch(client, &s->bytes, &status, &why) != 0)
+        return;
+    while (rec_target_status_next(&status.targets.raw, &t)) {
+        if (is_up(&t) && slice_equal(t.name, slice_str(name))) {
+            s->own[0] = t;
+            s->up = 1;
+        } else if (is_up(&t) && !is_named(t.name, h->name)) {
+            s->other = t;
+        }
+    }
+}
+
+int enter_disk(struct blocking_client *client, const struct host *h, const struct key *key,
+               const char *name, uint32_t *target)
+{
+    struct survey s = {.up = 0};
+    for (uint64_t end = loop_now_ms() + ENTER_MS; s.up == 0 && loop_now_ms() < end;) {
+        (void)usleep(POLL_US);
+        look_for_disk(client, h, name, &s);
+    }
+    int code = s.up ? check_targets(key, &s)
+                    : complain_text(EXIT_NO_LEADER,
+                                    "%s is not served after %d s\n  see the log of "
+                                    "cairn-chunkserver, then the same command again",
+                                    name, ENTER_MS / 1000);
+    if (code == EXIT_GOOD)
+        say_targets(&s, false);
+    *target = s.own[0].target;
+    bytes_release(&s.bytes);
     return code;
 }

@@ -4,6 +4,7 @@
 #ifndef CAIRN_TOOLS_HOST_HOST_ENTER_H
 #define CAIRN_TOOLS_HOST_HOST_ENTER_H
 
+#include "client/api/blocking.h"
 #include "tools/host/host.h"
 
 /* Prints a finished step: a check mark, `what`, and the text. */
@@ -11,10 +12,16 @@ void enter_say(const char *what, const char *format, ...) __attribute__((format(
 
 /* Adds and starts a metaserver here, if the cluster has fewer than three. */
 int enter_metadata(const struct host *h, const struct key *key);
+/* The same however many there are; waits until it votes. */
+int enter_voter(const struct host *h, const struct key *key);
 /* Refuses if another server that is up has this machine's name. Operators drain and remove servers
  * by name. */
 int enter_check_name(const struct host *h);
 /* Starts the chunkserver, whose configuration must exist, and waits until its targets are up. */
 int enter_chunks(const struct host *h, const struct key *key);
+/* Waits until the running chunkserver serves the target of this name. *target becomes its id or 0,
+ * also on a failure. */
+int enter_disk(struct blocking_client *client, const struct host *h, const struct key *key,
+               const char *name, uint32_t *target);
 
 #endif

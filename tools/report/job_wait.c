@@ -47,6 +47,13 @@ static void on_interrupt_say(const struct job_wait *w, const char *name)
                        "  follow it: cairn job show %s     or: cairn job ls -w\n"
                        "  end it:    cairn job cancel %s\n",
                        name, name, name);
+    else if (w->is_step)
+        (void)snprintf(parting, sizeof parting,
+                       "\n"
+                       "%s continues without this command, but %s is not removed\n"
+                       "  finish it: the same command again\n"
+                       "  end it:    cairn job cancel %s\n",
+                       name, w->set->text, name);
     else
         (void)snprintf(parting, sizeof parting,
                        "\n"
@@ -226,8 +233,8 @@ static int say_needed(const struct job_wait *w, uint32_t node)
         "%s is NOT safe to power off: m%u runs there, and the metaservers could lose their "
         "majority\n"
         "  those that are down, or on a machine in maintenance or without data, do not count\n"
-        "  first start or add another one, and: cairn meta remove m%u",
-        w->set->text, node, node);
+        "  to move it: sudo cairn server retire %s",
+        w->set->text, node, w->set->text);
 }
 
 static bool may_have_lost(const struct job_wait *w, const struct msg_status_r *now)
@@ -272,6 +279,10 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     (void)printf("done: %s %s (%s) moved and verified in %s.", text_count(job->chunks_done, chunks),
                  text_plural(job->chunks_done, "chunk", "chunks"),
                  text_bytes(job->bytes_done, bytes), text_duration(ms, took));
+    if (w->is_step) {
+        (void)printf("\n");
+        return EXIT_GOOD;
+    }
     if (is_safe)
         (void)printf("  %s %s no needed data: %s", w->set->text,
                      w->words.count > 1 ? "hold" : "holds",
@@ -288,10 +299,11 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
     if (needed)
         return say_needed(w, needed);
     if (node)
-        (void)printf("note: the metaserver m%u runs there; if the machine goes for good, add "
-                     "another one, and: cairn meta remove m%u\n",
-                     node, node);
-    (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
+        (void)printf("note: the metaserver m%u runs there; if the machine goes for good: sudo "
+                     "cairn server retire %s\n",
+                     node, w->set->text);
+    else
+        (void)printf("next: cairn %s remove %s\n", is_whole ? noun(w) : "target", w->set->text);
     return EXIT_GOOD;
 }
 

@@ -13,6 +13,7 @@ struct job_wait {
     uint32_t job;
     uint8_t kind;
     bool json;
+    bool is_step; /* of a command that goes on after the drain, and gives the verdict itself */
     /* of JOB_COPIES; `status` and `set` are NULL then */
     const char *path;
     uint8_t copies;

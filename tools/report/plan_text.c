@@ -2,6 +2,7 @@
 #include "tools/report/job_text.h"
 
 #include "tools/cli/json.h"
+#include "tools/cluster/succession.h"
 
 #include "common/base/banned.h"
 
@@ -114,6 +115,17 @@ static void print_trash(FILE *out, const struct msg_status_r *s, const struct re
         (void)fprintf(out, "        " TRASH_KEEPS_REPLICAS "\n");
 }
 
+static void print_metas(FILE *out, const struct msg_status_r *s, const struct target_set *set)
+{
+    char name[TARGET_NAME_MAX];
+    struct rec_meta_status m;
+    struct rec_target_status t;
+    for (struct slice at = s->metas.raw; set->is_whole && rec_meta_status_next(&at, &m);)
+        if (targets_find_at(s, set, m.address, &t))
+            (void)fprintf(out, " ! metadata   %s also runs m%u, which cairn server retire moves\n",
+                          server_name(s, &t, name), m.node);
+}
+
 void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set *set,
                 const struct msg_job_plan_r *plan)
 {
@@ -141,6 +153,7 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
         print_fix(out, s, &c);
         print_trash(out, s, &c);
     }
+    print_metas(out, s, set);
 }
 
 static json_t *check_json(const struct msg_status_r *s, const struct rec_job_check *c)

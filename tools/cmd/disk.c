@@ -1,0 +1,317 @@
+/* cairn target add, replace: a new disk for this machine's chunkserver. They keep no state: each
+ * run sees in the configuration and in the cluster what is left to do. */
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/admin.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/host_disks.h"
+#include "tools/host/host_enter.h"
+#include "tools/report/take_out.h"
+
+#include "common/base/banned.h"
+
+enum { MOUNT_POINT_MAX = 150 }; /* the parser of configurations takes lines of 200 bytes */
+
+struct change {
+    struct host host;
+    struct key key;
+    struct host_disks disks;
+    struct blocking_client *client;
+    struct bytes bytes;
+    struct msg_status_r status;
+    char path[HOST_PATH_MAX]; /* of the new target */
+    uint32_t target;          /* the new one, once it is served */
+    struct target_set old;    /* empty for `add` */
+    bool is_old_up;
+};
+
+static int fail(int status, const struct err_text *why)
+{
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why->text) : EXIT_GOOD;
+}
+
+static int look(struct change *c)
+{
+    struct err_text why = {""};
+    int status = host_find(NULL, NULL, &c->host, &why);
+    if (status == -ERR_CONFIG)
+        status = 0; /* the chunkserver has its address already */
+    if (status == 0)
+        status = host_disks_read(&c->disks, &why);
+    if (status == 0)
+        status = host_key(&c->key, &why);
+    if (status != 0)
+        return fail(status, &why);
+    memcpy(c->host.name, c->disks.server, sizeof c->host.name);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &c->client);
+    if (code == EXIT_GOOD && (status = status_fetch(c->client, &c->bytes, &c->status, &why)) != 0)
+        code = complain(status, "no status of the cluster (%s)", why.text);
+    return code;
+}
+
+/* The best enum target_state of the targets with this name; 0 = there is none. */
+static unsigned state_of(const struct change *c, const char *name)
+{
+    struct rec_target_status t;
+    unsigned state = 0;
+    for (struct slice at = c->status.targets.raw; rec_target_status_next(&at, &t);)
+        if (slice_equal(t.name, slice_str(name)) && state != TARGET_UP && t.state != TARGET_OUT)
+            state = t.state;
+    return state;
+}
+
+/* ---- checks ---- */
+
+static bool is_on(const char *path, dev_t device)
+{
+    struct stat st;
+    return stat(path, &st) == 0 && st.st_dev == device;
+}
+
+static int check_place(struct change *c, const char *word)
+{
+    char real[PATH_MAX], label[HOST_PATH_MAX + 8];
+    struct stat st;
+    if (!realpath(word, real) || stat(real, &st) != 0 || !S_ISDIR(st.st_mode))
+        return complain_text(EXIT_NOT_FOUND, "%s: name the directory where the disk is mounted",
+                             word);
+    if (strlen(real) > MOUNT_POINT_MAX || strpbrk(real, ";\n"))
+        return complain_text(EXIT_USAGE, "%s: mount the disk at a shorter path, without a ';'",
+                             word);
+    if (is_on("/", st.st_dev) || dir_has_cairn(real))
+        return complain_text(EXIT_REFUSED,
+                             "refused: no disk is mounted at %s\n  mount it, also in /etc/fstab",
+                             word);
+    (void)snprintf(c->path, sizeof c->path, "%.*s/cairn", MOUNT_POINT_MAX, real);
+    for (const struct host_disk *d = c->disks.items; d < c->disks.items + c->disks.count; d++)
+        if (strcmp(d->path, c->path) != 0 && state_of(c, d->name) == TARGET_UP &&
+            is_on(d->path, st.st_dev))
+            return complain_text(
+                EXIT_REFUSED,
+                "refused: %s is on the same file system as %s (%s)\n  mount the new disk there",
+                word, d->name, d->path);
+    if (access(real, W_OK) != 0 || (access(c->path, W_OK) != 0 && errno != ENOENT))
+        return complain_text(EXIT_REFUSED, "refused: %s: %s\n  mount a good disk there", c->path,
+                             strerror(errno));
+    (void)snprintf(label, sizeof label, "%s/label", c->path);
+    if (!dir_is_empty(c->path) && access(label, F_OK) != 0)
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is not empty, and is no target\n  move it away", c->path);
+    return EXIT_GOOD;
+}
+
+/* The path may be that of a disk that the cluster knows. */
+static int check_line(const struct change *c, const char *word)
+{
+    const struct host_disk *line = host_disks_find(&c->disks, c->path);
+    unsigned state = line ? state_of(c, line->name) : 0;
+    if (state == 0)
+        return EXIT_GOOD;
+    bool is_old = strcmp(line->name, c->old.text) == 0, is_empty = dir_is_empty(c->path);
+    if (is_old && state == TARGET_UP)
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is still in use at %s\n  mount the new disk elsewhere, "
+                             "and name that place",
+                             line->name, word);
+    if (is_old && !is_empty)
+        return complain_text(
+            EXIT_REFUSED, "refused: %s still holds the old disk\n  mount an empty one there", word);
+    if (!is_old && (is_empty || state == TARGET_FAILED))
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is the place of %s\n  with a new disk there: sudo cairn "
+                             "target replace %s %s",
+                             word, line->name, line->name, word);
+    return EXIT_GOOD;
+}
+
+static int check_old(struct change *c, const char *name)
+{
+    char count[TEXT_SIZE];
+    struct err_text why = {""};
+    uint64_t last = 0;
+    size_t size = strlen(c->disks.server);
+    int status = targets_choose(&c->status, &name, 1, true, &c->old, &why);
+    if (status == -ERR_NO_ENTRY && host_disks_find(&c->disks, name)) { /* only its line is left */
+        (void)snprintf(c->old.text, sizeof c->old.text, "%s", name);
+        return EXIT_GOOD;
+    }
+    if (status != 0)
+        return complain_text(
+            EXIT_NOT_FOUND,
+            "no disk is called '%s'; it may be replaced already\n  try: sudo cairn target ls",
+            name);
+    if (strncmp(name, c->disks.server, size) != 0 || (name[size] != '\0' && name[size] != '.'))
+        return complain_text(EXIT_REFUSED,
+                             "refused: this machine is %s\n  run the command on the server of %s",
+                             c->disks.server, name);
+    c->is_old_up = state_of(c, name) == TARGET_UP;
+    status = admin_last_copies(c->client, &c->old, &last, &why);
+    if (status != 0 || last == 0)
+        return fail(status, &why);
+    return complain_text(EXIT_REFUSED,
+                         "refused: %s has the only good copy of %s %s; do not wipe that disk\n"
+                         "  mount it again, and restart cairn-chunkserver\n"
+                         "  or, if it is gone for ever: sudo cairn target forget %s --data-loss",
+                         name, text_count(last, count), text_plural(last, "shard", "shards"), name);
+}
+
+/* ---- steps ---- */
+
+/* The lowest, since the number decides the port. */
+static unsigned free_number(const struct change *c)
+{
+    char name[TARGET_NAME_MAX];
+    const char *server = c->disks.server;
+    unsigned number = host_disks_find(&c->disks, server) || state_of(c, server) ? 1 : 0;
+    do
+        (void)snprintf(name, sizeof name, "%s.%u", server, ++number);
+    while (host_disks_find(&c->disks, name) || state_of(c, name));
+    return number;
+}
+
+static int drop_line(struct change *c, const char *word)
+{
+    struct err_text why = {""};
+    int status = host_disks_read(&c->disks, &why);
+    if (status != 0 || !host_disks_find(&c->disks, word))
+        return fail(status, &why);
+    if (c->disks.count == 1) /* a configuration needs a disk */
+        return fail(host_stop(&c->host, DEV_CHUNK, &why), &why);
+    host_disks_drop(&c->disks, word);
+    status = host_disks_write(&c->disks, &why);
+    return fail(status ? status : host_reload_chunk(&c->host, &why), &why);
+}
+
+/* The disk must not get data that clients cannot read. The removal frees its number, so the next
+ * run takes the port that the operator has opened. The leader refuses it if the disk has copies. */
+static void withdraw(struct change *c)
+{
+    struct target_set set = {.count = 1, .refs = {{.target = c->target}}};
+    if (c->target != 0)
+        (void)targets_remove(c->client, &set, false, &(struct err_text){""});
+    (void)drop_line(c, c->path);
+}
+
+static int serve_new(struct change *c)
+{
+    struct err_text why = {""};
+    const struct host_disk *line = host_disks_find(&c->disks, c->path);
+    bool is_new = !line || !state_of(c, line->name) || strcmp(line->name, c->old.text) == 0;
+    int status = 0;
+    if (is_new) {
+        unsigned number = free_number(c);
+        host_disks_drop(&c->disks, c->path);
+        if (!c->is_old_up)
+            host_disks_drop(&c->disks, c->old.text); /* a reload would touch the dead disk */
+        status = host_disks_add(&c->disks, number, c->path, &why);
+        if (status == 0)
+            status = host_disks_write(&c->disks, &why);
+        if (status != 0)
+            return fail(status, &why);
+        line = &c->disks.items[c->disks.count - 1];
+    }
+    bool is_empty = dir_is_empty(c->path);
+    if (is_empty)
+        status = host_init_disk(line->number, &why);
+    if (status == 0) {
+        enter_say("disk", "%s%s", c->path, is_empty ? "" : "   keeps its existing data");
+        status = host_reload_chunk(&c->host, &why);
+    }
+    int code = status ? fail(status, &why)
+                      : enter_disk(c->client, &c->host, &c->key, line->name, &c->target);
+    if (code != EXIT_GOOD && is_new)
+        withdraw(c);
+    return code;
+}
+
+static int remove_old(struct change *c)
+{
+    struct job_wait wait = {
+        .client = c->client, .status = &c->status, .set = &c->old, .words = {.is_exact = true}};
+    for (unsigned i = 0; i < c->old.count; i++)
+        if (c->old.refs[i].target == c->target)
+            return complain_text(EXIT_PARTIAL,
+                                 "nothing is replaced: %s is the old disk, which serves again",
+                                 c->path);
+    int code = take_out_begin(&wait);
+    if (code == EXIT_GOOD)
+        code = job_wait(&wait);
+    return code == EXIT_GOOD ? take_out_end(c->client, &c->old) : code;
+}
+
+static int finish_replacement(struct change *c)
+{
+    int code = c->old.count > 0 ? remove_old(c) : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    int lock = host_disks_lock();
+    code = drop_line(c, c->old.text);
+    if (lock >= 0)
+        (void)close(lock);
+    if (code == EXIT_GOOD)
+        enter_say("removed", "%s   the old disk holds no needed data", c->old.text);
+    return code;
+}
+
+static int change_disk(const char *old, const char *word)
+{
+    struct change *c = xcalloc(1, sizeof *c);
+    int lock = host_disks_lock(), code = look(c);
+    if (code == EXIT_GOOD && old)
+        code = check_old(c, old);
+    if (code == EXIT_GOOD)
+        code = check_place(c, word);
+    if (code == EXIT_GOOD)
+        code = check_line(c, word);
+    if (code == EXIT_GOOD)
+        code = serve_new(c);
+    if (lock >= 0)
+        (void)close(lock);
+    if (code == EXIT_GOOD && old)
+        code = finish_replacement(c);
+    if (code == EXIT_GOOD)
+        (void)printf("The new disk gets its share in the background: sudo cairn target ls -w\n");
+    if (c->client)
+        (void)blocking_stop(c->client);
+    bytes_release(&c->bytes);
+    free(c);
+    return code;
+}
+
+static int run_target_add(const struct arguments *a)
+{
+    return change_disk(NULL, a->words[0]);
+}
+
+const struct command command_target_add = {
+    .name = "add",
+    .run = run_target_add,
+    .usage = "DIRECTORY",
+    .summary = "give this server the disk that is mounted there",
+    .examples = "sudo cairn target add /mnt/d4\n",
+    .words_min = 1,
+    .words_max = 1,
+};
+
+static int run_target_replace(const struct arguments *a)
+{
+    return change_disk(a->words[0], a->words[1]);
+}
+
+const struct command command_target_replace = {
+    .name = "replace",
+    .run = run_target_replace,
+    .usage = "NAME DIRECTORY",
+    .summary = "add a disk to this server, and remove an old one once its data is elsewhere",
+    .examples = "sudo cairn target replace n3.2 /mnt/d2\n",
+    .words_min = 2,
+    .words_max = 2,
+};

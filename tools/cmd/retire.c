@@ -1,0 +1,261 @@
+/* cairn server retire: moves the metaservers and the chunks off servers, and removes them. It keeps
+ * no state: each run sees in the leader's status what is left to do. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "tools/cli/confirm.h"
+#include "tools/cluster/admin.h"
+#include "tools/cluster/meta_change.h"
+#include "tools/cluster/succession.h"
+#include "tools/cmd/commands.h"
+#include "tools/host/host_disks.h"
+#include "tools/host/host_enter.h"
+#include "tools/report/job_text.h"
+#include "tools/report/take_out.h"
+
+#include "common/base/banned.h"
+
+enum { LEARN_S = 7 }; /* programs ask for the list of metaservers every 3 s */
+
+struct retirement {
+    const struct arguments *a;
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *client;
+    struct bytes bytes;
+    struct msg_status_r status;
+    struct target_set set;
+    struct succession metas;
+    /* This machine, if it is a server of the cluster, and the caller is root. */
+    struct host host;
+    struct key key;
+    bool is_heir, is_leaving;
+};
+
+static int look(struct retirement *r)
+{
+    struct err_text why = {""};
+    bytes_clear(&r->bytes);
+    int status = status_fetch(r->client, &r->bytes, &r->status, &why);
+    if (status != 0)
+        return complain(status, "no status of the cluster (%s)", why.text);
+    status = targets_choose(&r->status, r->a->words, r->a->word_count, false, &r->set, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status),
+                             "%s\n  a retired server is not listed any more; try: cairn server ls",
+                             why.text);
+    r->metas = succession_of(&r->status, &r->set);
+    return EXIT_GOOD;
+}
+
+static void find_self(struct retirement *r)
+{
+    struct host_disks *disks = xmalloc(sizeof *disks);
+    struct rec_target_status t, other;
+    struct err_text why = {""};
+    char name[TARGET_NAME_MAX], address[HOST_ADDRESS_SIZE];
+    bool is_server = host_disks_read(disks, &why) == 0 && host_key(&r->key, &why) == 0 &&
+                     memcmp(&r->key.cluster, &r->status.cluster, sizeof r->key.cluster) == 0;
+    for (struct slice at = r->status.targets.raw;
+         is_server && !r->is_heir && !r->is_leaving && rec_target_status_next(&at, &t);) {
+        struct slice machine = machine_of(t.address);
+        if (machine.size == 0 || !host_disks_find(disks, target_name(&r->status, t.target, name)))
+            continue;
+        (void)snprintf(address, sizeof address, "%.*s", (int)machine.size,
+                       (const char *)machine.data);
+        if (host_find(address, NULL, &r->host, &why) != 0)
+            continue;
+        r->is_heir = succession_is_heir(&r->status, &r->set, &t);
+        r->is_leaving = targets_find_at(&r->status, &r->set, t.address, &other);
+    }
+    free(disks);
+}
+
+/* ---- checks ---- */
+
+static int check_machines(const struct retirement *r)
+{
+    struct rec_target_status t, chosen;
+    char name[TARGET_NAME_MAX];
+    if (!r->set.is_whole)
+        return complain_text(EXIT_USAGE, "name whole servers\n  for a disk: cairn target drain %s",
+                             r->set.text);
+    for (struct slice at = r->status.targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state != TARGET_OUT && !target_set_has(&r->set, t.target) &&
+            targets_find_at(&r->status, &r->set, t.address, &chosen))
+            return complain_text(EXIT_REFUSED,
+                                 "refused: %s runs on the same machine\n  name it too; or keep the "
+                                 "machine, and use: cairn server drain",
+                                 server_name(&r->status, &t, name));
+    return EXIT_GOOD;
+}
+
+static int check_chunks(const struct retirement *r)
+{
+    struct bytes bytes = {0};
+    struct msg_job_plan_r plan;
+    struct drain_found drain = {0};
+    struct err_text why = {""};
+    int status = admin_drain_of(r->client, &r->status, &r->set, DRAIN_SERVER, &drain, &why);
+    if (status == 0)
+        status = admin_plan(r->client, &r->set, &bytes, &plan, &why);
+    if (status == 0) {
+        plan_print(stdout, &r->status, &r->set, &plan);
+        (void)fflush(stdout);
+        if (!plan.is_good && drain.job == 0)
+            status = err_set(ERR_REFUSED, &why, "a check has failed; nothing was changed");
+    }
+    bytes_release(&bytes);
+    return status == 0 ? EXIT_GOOD
+                       : complain_text((enum exit_code)exit_of(status), "%s cannot be retired: %s",
+                                       r->set.text, why.text);
+}
+
+/* Only the address ties a metaserver to a server. */
+static void tell_unplaced(const struct msg_status_r *s)
+{
+    struct rec_meta_status m;
+    struct rec_target_status t;
+    for (struct slice metas = s->metas.raw; rec_meta_status_next(&metas, &m);) {
+        bool is_placed = machine_of(m.address).size == 0;
+        for (struct slice at = s->targets.raw; !is_placed && rec_target_status_next(&at, &t);)
+            is_placed = is_one_machine(m.address, t.address);
+        if (!is_placed)
+            (void)printf("note: no chunkserver has the address of m%u (%.*s), so it is not moved; "
+                         "its machine must stay\n",
+                         m.node, (int)m.address.size, (const char *)m.address.data);
+    }
+}
+
+static int check_metas(const struct retirement *r)
+{
+    const struct succession *m = &r->metas;
+    if (m->lacking > m->heir_count)
+        return complain_text(EXIT_REFUSED,
+                             "refused: too few servers are up and stay for %u %s\n  add or start a "
+                             "server; or accept fewer: cairn meta remove m%u",
+                             m->wanted, text_plural(m->wanted, "metaserver", "metaservers"),
+                             m->next);
+    if (m->lacking > 0 && !r->is_heir && !m->may_remove)
+        return complain_text(EXIT_REFUSED,
+                             "nothing was changed: m%u must move, and this machine cannot take "
+                             "it\n  run the same command with sudo on one of: %s",
+                             m->next, m->heirs);
+    if (m->next != 0)
+        (void)printf(" \xe2\x9c\x93 metadata   %u will vote%s\n", m->wanted,
+                     m->lacking > 0 && r->is_heir ? "; this machine gets a metaserver" : "");
+    tell_unplaced(&r->status);
+    (void)fflush(stdout);
+    return EXIT_GOOD;
+}
+
+/* ---- steps ---- */
+
+/* The new one votes before an old one goes, so the cluster survives a failure at any moment. */
+static int move_metas(struct retirement *r)
+{
+    int code = r->metas.lacking > 0 && r->is_heir ? enter_voter(&r->host, &r->key) : EXIT_GOOD;
+    while (code == EXIT_GOOD && (code = look(r)) == EXIT_GOOD && r->metas.may_remove) {
+        (void)fflush(stdout);
+        (void)sleep(LEARN_S); /* a mount may know only those that go */
+        code = look(r);
+        if (code == EXIT_GOOD && r->metas.may_remove)
+            code = meta_remove(r->cluster, r->metas.next, REMOVE_WAIT_S);
+    }
+    return code;
+}
+
+static int check_moved(const struct retirement *r)
+{
+    if (r->metas.next == 0)
+        return EXIT_GOOD;
+    return complain_text(EXIT_PARTIAL,
+                         "NOT safe to power off yet: m%u must still move, and a machine takes only "
+                         "one metaserver\n  run the same command on one of: %s",
+                         r->metas.next, r->metas.heirs);
+}
+
+static int say_safe(const struct retirement *r)
+{
+    struct err_text why = {""};
+    enter_say("removed", "%s", r->set.text);
+    if (r->is_leaving &&
+        (host_stop(&r->host, DEV_CHUNK, &why) != 0 || host_stop(&r->host, DEV_META, &why) != 0))
+        return complain_text(
+            EXIT_PARTIAL, "safe to power off, but the daemons here are not stopped: %s", why.text);
+    if (!r->is_leaving || r->a->word_count > 1)
+        (void)printf("A retired machine joins again when it boots. To prevent that, run there:\n"
+                     "  sudo systemctl disable --now cairn-chunkserver cairn-metaserver\n");
+    (void)printf("%s: SAFE TO POWER OFF\n", r->set.text);
+    return EXIT_GOOD;
+}
+
+static int carry_out(struct retirement *r)
+{
+    struct job_wait wait = {.client = r->client, .status = &r->status, .set = &r->set};
+    int code = move_metas(r);
+    if (code == EXIT_GOOD)
+        code = take_out_begin(&wait);
+    if (code == EXIT_GOOD)
+        code = check_moved(r);
+    if (code == EXIT_GOOD)
+        code = job_wait(&wait);
+    /* A drain may take days, in which the machines can get disks or metaservers. */
+    if (code == EXIT_GOOD)
+        code = look(r);
+    if (code == EXIT_GOOD)
+        code = check_machines(r);
+    if (code == EXIT_GOOD)
+        code = check_moved(r);
+    if (code == EXIT_GOOD)
+        code = take_out_end(r->client, &r->set);
+    return code == EXIT_GOOD ? say_safe(r) : code;
+}
+
+static int retire(struct retirement *r)
+{
+    int code = look(r);
+    if (code != EXIT_GOOD)
+        return code;
+    find_self(r);
+    code = check_machines(r);
+    if (code == EXIT_GOOD)
+        code = check_chunks(r);
+    if (code == EXIT_GOOD)
+        code = check_metas(r);
+    if (code != EXIT_GOOD || option_given(r->a, "dry-run"))
+        return code;
+    if (!option_given(r->a, "yes") && isatty(STDIN_FILENO) && !confirm_on_terminal("start it?"))
+        return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
+    return carry_out(r);
+}
+
+static int run_server_retire(const struct arguments *a)
+{
+    struct retirement r = {.a = a};
+    int code = cluster_of(a, r.cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(r.cluster, &r.client);
+    if (code != EXIT_GOOD)
+        return code;
+    code = retire(&r);
+    bytes_release(&r.bytes);
+    (void)blocking_stop(r.client);
+    return code;
+}
+
+const struct command command_server_retire = {
+    .name = "retire",
+    .run = run_server_retire,
+    .usage = "NAME... [--dry-run] [--yes]",
+    .summary = "move the data and the metaservers off servers, and remove them for good",
+    .examples = "sudo cairn server retire n2 n3\n",
+    .words_min = 1,
+    .words_max = 64,
+    .options = {OPTION_CLUSTER,
+                {"dry-run", 'n', OPTION_SWITCH, NULL,
+                 "only show the plan; exit 7 if a check fails"},
+                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+};
