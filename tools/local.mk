@@ -93,6 +93,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/health.c %D%/report/health.h \
+    %D%/report/health_absence.c \
     %D%/report/health_lines.c \
     %D%/report/health_note.c \
     %D%/report/health_metas.c \

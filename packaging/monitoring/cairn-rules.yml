@@ -34,10 +34,18 @@ groups:
           summary: "{{ $labels.server }} does not answer"
           action: "Start it, or mount the disk. Stop no other server until all copies are in sync again."
 
+      # If one server or disk is the cause, health names that instead.
+      - alert: CairnLastCopy
+        expr: max by (job, severity) (cairn_problem{code="LAST_COPY", severity!="info"})
+        for: 1m
+        annotations:
+          summary: "Data of {{ $labels.job }} has one copy left, so one more failure loses files"
+          action: "Start the servers that are down, and stop no other. They are named by: cairn health"
+
       - alert: CairnError
         expr: >
           max by (job, code, server)
-          (cairn_problem{severity="critical", code!~"LOST|DAMAGED|NO_LEADER|NO_STATUS"})
+          (cairn_problem{severity="critical", code!~"LOST|DAMAGED|LAST_COPY|NO_LEADER|NO_STATUS"})
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -48,7 +56,7 @@ groups:
       - alert: CairnWarning
         expr: >
           max by (job, code, server)
-          (cairn_problem{severity="warning", code!~"(SERVER|META|DISK)_DOWN"})
+          (cairn_problem{severity="warning", code!~"(SERVER|META|DISK)_DOWN|LAST_COPY|QUOTA"})
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -9,7 +9,7 @@
 
 #include "common/base/slice.h"
 
-enum { TEXT_SIZE = 40, TABLE_COLUMNS_MAX = 16, TABLE_CELL_MAX = 64 };
+enum { TEXT_SIZE = 40, TABLE_COLUMNS_MAX = 17, TABLE_CELL_MAX = 64 };
 
 /* "0 B", "512 B", "1.5 KiB", "64.0 MiB"; three to four digits, rounded down. */
 const char *text_bytes(uint64_t bytes, char ret_text[TEXT_SIZE]);
@@ -41,7 +41,7 @@ unsigned text_terminal_height(int fd);
 struct text_table {
     unsigned columns, rows, capacity;
     char (*cells)[TABLE_CELL_MAX];
-    const char *spare; /* heads of optional columns, e.g. "RING ZONE"; or NULL */
+    const char *spare; /* heads of optional columns, e.g. "WEIGHT ZONE"; or NULL */
 };
 void text_table_init(struct text_table *t, unsigned columns);
 void text_table_release(struct text_table *t);

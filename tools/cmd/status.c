@@ -29,7 +29,7 @@ static void print_trash(const struct msg_status_r *s)
 {
     char count[TEXT_SIZE], bytes[TEXT_SIZE], time[TEXT_SIZE];
     (void)printf("trash    %s %s   %s with all copies", text_count(s->trash_names, count),
-                 text_plural(s->trash_names, "name", "names"), text_bytes(s->trash_bytes, bytes));
+                 text_plural(s->trash_names, "file", "files"), text_bytes(s->trash_bytes, bytes));
     if (s->trash_names > 0)
         (void)printf("   oldest %s", text_duration(trash_age_ms(s), time));
     if (s->trash_keep_ms == 0)
@@ -109,10 +109,12 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
     (void)printf("data     %u/%u %s up   %u/%u %s up   %s in chunks\n", r->servers_up, r->servers,
                  text_plural(r->servers, "server", "servers"), r->targets_up, r->targets,
                  text_plural(r->targets, "disk", "disks"), text_bytes(ours, a));
-    (void)printf("         disks: %s free of %s, %s used by others\n",
+    ours += f->moved_bytes;
+    (void)printf("         disks: %s free of %s, %s in moved copies, %s used by others\n",
                  text_bytes(f->bytes_total - f->bytes_used, a), text_bytes(f->bytes_total, b),
+                 text_bytes(f->moved_bytes, d),
                  text_bytes(f->bytes_used > ours ? f->bytes_used - ours : 0, c));
-    (void)printf("replicas %u   shards: full %u  under %u  last-copy %u  unavailable %u  "
+    (void)printf("replicas %u   shards: full %u  degraded %u  last-copy %u  unavailable %u  "
                  "lost chunks %llu\n",
                  s->copies, s->shards_full, s->shards_under, s->shards_last_copy,
                  s->shards_unavailable, (unsigned long long)f->lost_chunks);

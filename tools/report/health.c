@@ -54,69 +54,6 @@ add_single(struct health_report *r, const char *name, enum health health, const 
     va_end(args);
 }
 
-/* True if the target is drained, so that the operator may switch it off. */
-static bool is_done_with(const struct rec_target_status *t)
-{
-    return t->admin == TARGET_DRAINING && t->slots == 0;
-}
-
-/* True if an earlier target of the same server has the line already. A dead server gets one
- * line. */
-static bool is_told(const struct msg_status_r *s, const struct rec_target_status *t)
-{
-    struct slice cursor = s->targets.raw;
-    struct rec_target_status other;
-    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
-        if (other.state == TARGET_DOWN && !is_done_with(&other) &&
-            (other.admin == TARGET_MAINTENANCE) == (t->admin == TARGET_MAINTENANCE) &&
-            is_same_server(&other, t))
-            return true;
-    return false;
-}
-
-static void judge_maintenance(const struct rec_target_status *t, const char *name,
-                              struct health_report *r)
-{
-    char left[TEXT_SIZE];
-    if (t->admin_left_ms)
-        add_single(
-            r, name, HEALTH_OK,
-            "MAINTENANCE  %s is away; its copies wait for it for %s more, then they are rebuilt",
-            name, text_duration(t->admin_left_ms, left));
-    else
-        add_single(
-            r, name, HEALTH_OK,
-            "MAINTENANCE  %s is away; its copies wait for it until: cairn server maintenance "
-            "%s --end",
-            name, name);
-}
-
-/* Adds the line for a target that is down, alone or with its whole server. */
-static void judge_absent(const struct msg_status_r *s, const struct rec_target_status *t,
-                         struct health_report *r)
-{
-    const char *advice = s->vanished ? "" : ", or leave it: its copies are rebuilt";
-    char name[TARGET_NAME_MAX];
-    int address = (int)t->address.size;
-    bool is_disk = server_is_up(s, t);
-    if (is_done_with(t) || (!is_disk && is_told(s, t)))
-        return;
-    if (is_disk)
-        (void)target_name(s, t->target, name);
-    else
-        (void)server_name(s, t, name);
-    if (t->admin == TARGET_MAINTENANCE)
-        judge_maintenance(t, name, r);
-    else if (is_disk)
-        add_single(r, name, HEALTH_WARN,
-                   "DISK_DOWN  %s is away, its server (%.*s) is up: mount the disk%s; if it was "
-                   "replaced: cairn target remove %s",
-                   name, address, (const char *)t->address.data, advice, name);
-    else
-        add_single(r, name, HEALTH_WARN, "SERVER_DOWN  %s (%.*s) does not answer; start it%s", name,
-                   address, (const char *)t->address.data, advice);
-}
-
 static void add_figures(const struct rec_target_status *t, struct health_report *r)
 {
     r->targets++;
@@ -148,50 +85,6 @@ static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
                       (t.admin == TARGET_MAINTENANCE || (t.admin && t.slots == 0));
     }
     return on_purpose > 0 && away == on_purpose;
-}
-
-/* True if a target that is not up has slots that no other target can take. */
-static bool is_homeless(const struct msg_status_r *s)
-{
-    struct slice cursor = s->targets.raw;
-    struct rec_target_status t;
-    while (rec_target_status_next(&cursor, &t))
-        if (t.slots_blocked > 0 && t.state != TARGET_UP && t.admin != TARGET_DRAINING)
-            return true;
-    return false;
-}
-
-static void judge_hang(const struct msg_status_r *s, const struct rec_target_status *t,
-                       struct health_report *r)
-{
-    char name[TARGET_NAME_MAX], time[TEXT_SIZE];
-    if (t->hang_ms == 0 || (t->state != TARGET_UP && t->state != TARGET_DOWN))
-        return;
-    add_single(r, target_name(s, t->target, name), HEALTH_WARN,
-               "DISK_HANGS  %s (%.*s) has completed nothing for %s%s; look at the disk and at the "
-               "kernel's log",
-               name, (int)t->address.size, (const char *)t->address.data,
-               text_duration(t->hang_ms + (uint64_t)t->heard_ms, time),
-               t->pace == PACE_ASIDE ? ", so others do its work" : "");
-}
-
-/* One line for a server, however many disks it has. */
-static void judge_pace(const struct msg_status_r *s, const struct rec_target_status *t,
-                       struct health_report *r)
-{
-    struct slice cursor = s->targets.raw;
-    struct rec_target_status other;
-    char name[TARGET_NAME_MAX];
-    if (t->state != TARGET_UP || t->pace < PACE_SLOW || t->hang_ms)
-        return;
-    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
-        if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
-            return;
-    add_single(r, server_name(s, t, name), HEALTH_WARN,
-               "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks",
-               name, (int)t->address.size, (const char *)t->address.data,
-               t->pace == PACE_ASIDE ? "which take over its work where they can"
-                                     : "but not alone, so it stays in use");
 }
 
 /* The name of the server at `host`; for a client, the address itself. */
@@ -226,16 +119,16 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
 static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
-    char name[TARGET_NAME_MAX];
-    if (!t->faults || t->state == TARGET_OUT)
+    char name[TARGET_NAME_MAX], count[TEXT_SIZE];
+    if (!t->faults || t->state == TARGET_OUT || (t->state == TARGET_FAILED && !t->slots_went_back))
         return;
     (void)target_name(s, t->target, name);
     if (t->slots_went_back > 0)
         add_single(
             r, name, HEALTH_ERR,
-            "WENT_BACK  %s was rolled back to an older state, so %u %s nothing; start the other "
+            "WENT_BACK  %s was rolled back to an older state, so %s %s nothing; start the other "
             "servers or put the right disk back; else: cairn target accept %s --data-loss",
-            name, t->slots_went_back,
+            name, text_count(t->slots_went_back, count),
             text_plural(t->slots_went_back, "shard serves", "shards serve"), name);
     else if (t->faults & DISK_WENT_BACK)
         add_single(r, name, HEALTH_WARN,
@@ -248,10 +141,11 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    "cairn scrub %s --wait; then: cairn target accept %s",
                    name, name, name);
     if (t->faults & DISK_ROTTED)
-        add_single(r, name, HEALTH_WARN,
-                   "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the "
-                   "disk, or keep it: cairn target accept %s",
-                   name, name, name);
+        add_single(
+            r, name, HEALTH_WARN,
+            "ROTTING  data went bad on %s; run: cairn scrub %s --wait; then replace the disk: sudo "
+            "cairn target replace %s DIRECTORY; or keep it: cairn target accept %s",
+            name, name, name, name);
 }
 
 static bool lacks_bytes(const struct wire_figures *f)
@@ -278,44 +172,40 @@ static void judge_targets(const struct msg_status_r *s, struct health_report *r)
     while (rec_target_status_next(&cursor, &t)) {
         char name[TARGET_NAME_MAX];
         (void)snprintf(name, sizeof name, "%.*s", (int)t.name.size, (const char *)t.name.data);
-        if (t.state == TARGET_DOWN)
-            judge_absent(s, &t, r);
+        health_judge_absence(s, &t, r);
         judge_faults(s, &t, r);
-        judge_hang(s, &t, r);
-        judge_pace(s, &t, r);
+        if (t.state != TARGET_UP)
+            continue; /* its figures are old */
         judge_routes(s, &t, r);
-        if (t.state == TARGET_FAILED)
-            add_single(r, name, HEALTH_WARN,
-                       "DISK_FAILED  %s was taken out, its copies are rebuilt; replace its disk, "
-                       "then: cairn target remove %s",
-                       name, name);
         if (t.admin != TARGET_DRAINING && lacks_bytes(&t.figures))
             add_single(r, name, HEALTH_WARN,
-                       "NEARLY_FULL  %s is over 90 %% full, and balancing skips it; delete files "
-                       "or add a server",
+                       "NEARLY_FULL  %s is over 90 %% full, and writes to it will fail when only "
+                       "its reserve is left; delete files, or add a disk",
                        name);
         else if (t.admin != TARGET_DRAINING && is_at_reserve(&t.figures))
             add_single(
                 r, name, HEALTH_WARN,
                 "NEARLY_FULL  %s has little more than its reserve left, and then takes nothing "
-                "new; delete files or add a server",
+                "new; delete files, or add a disk",
                 name);
         else if (t.admin != TARGET_DRAINING && health_is_full(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s has less than 10 %% of its inodes free, and each chunk "
-                       "needs one; delete files or add a server",
+                       "needs one; delete files, or add a disk",
                        name);
     }
 }
 
-/* Counts the job's files that are blocked because they are being written. That is no problem. */
-static uint32_t count_open(const struct msg_job_list_r *jobs, uint32_t job)
+/* Counts what waits for a writer, which is no problem, or for a repair, whose cause has a line. */
+static uint32_t count_waiting(const struct msg_job_list_r *jobs, uint32_t job)
 {
     struct slice cursor = jobs->blocked.raw;
     struct rec_job_blocked row;
     uint32_t count = 0;
     while (rec_job_blocked_next(&cursor, &row))
-        count += row.job == job && row.reason == JOB_FILE_OPEN ? row.slots : 0;
+        count += row.job == job && (row.reason == JOB_FILE_OPEN || row.reason == JOB_REPAIR)
+                     ? row.slots
+                     : 0;
     return count;
 }
 
@@ -324,42 +214,18 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
 {
     struct slice cursor = jobs->jobs.raw;
     struct rec_job_info job;
-    char what[TARGETS_TEXT_MAX + 16], name[JOB_NAME_MAX];
+    char what[TARGETS_TEXT_MAX + 16], name[JOB_NAME_MAX], count[TEXT_SIZE];
     while (rec_job_info_next(&cursor, &job)) {
-        uint32_t open = count_open(jobs, job.job);
-        uint32_t blocked = job.slots_blocked > open ? job.slots_blocked - open : 0;
+        uint32_t waiting = count_waiting(jobs, job.job);
+        uint32_t blocked = job.slots_blocked > waiting ? job.slots_blocked - waiting : 0;
         if (job.state == JOB_RUNNING && blocked > 0)
             add(report, HEALTH_WARN,
-                "JOB_BLOCKED  %s (%.80s): %u %s cannot proceed; why: cairn job show %s --blocked",
+                "JOB_BLOCKED  %s (%.80s): %s %s cannot proceed; why: cairn job show %s --blocked",
                 job_name(job.kind, job.job, name),
                 /* Users choose paths, and one could pass for advice. */
-                job.kind == JOB_COPIES ? "replicas" : job_what(s, &job, what), blocked,
-                job.kind == JOB_COPIES ? "files" : "shards", name);
+                job.kind == JOB_COPIES ? "replicas" : job_what(s, &job, what),
+                text_count(blocked, count), job.kind == JOB_COPIES ? "files" : "shards", name);
     }
-}
-
-/* A last copy is an error while so many targets are away that the leader rebuilds nothing (D26).
- * The risk then does not end by itself. */
-static void judge_last_copies(const struct msg_status_r *s, bool is_on_purpose,
-                              struct health_report *r)
-{
-    struct slice cursor = s->targets.raw;
-    struct rec_target_status t;
-    struct bytes holders = {0};
-    char names[TARGETS_TEXT_MAX];
-    if (!s->shards_last_copy)
-        return;
-    while (rec_target_status_next(&cursor, &t))
-        if (t.slots_last > 0)
-            put_u32(&holders, t.target);
-    add(r,
-        s->vanished     ? HEALTH_ERR
-        : is_on_purpose ? HEALTH_OK
-                        : HEALTH_WARN,
-        "LAST_COPY  %u %s one copy left, on %.140s: do not stop them", s->shards_last_copy,
-        text_plural(s->shards_last_copy, "shard has", "shards have"),
-        targets_text(s, bytes_slice(&holders), names));
-    bytes_release(&holders);
 }
 
 /* Reports shards that wait for a target after a cold start (docs/internals/authority.md).
@@ -369,15 +235,15 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
     struct bytes awaited = {0};
-    char names[TARGETS_TEXT_MAX];
+    char names[TARGETS_TEXT_MAX], count[TEXT_SIZE];
     while (rec_target_status_next(&cursor, &t))
         if (t.slots_awaited > 0)
             put_u32(&awaited, t.target);
     if (awaited.size > 0)
         add(r, HEALTH_ERR,
-            "WAITING  %u %s copies; start %.80s, "
+            "WAITING  %s %s copies; start %.80s, "
             "or see return_wait in: cairn config show",
-            s->shards_waiting,
+            text_count(s->shards_waiting, count),
             text_plural(s->shards_waiting, "shard serves nothing until it has compared its",
                         "shards serve nothing until they have compared their"),
             targets_text(s, bytes_slice(&awaited), names));
@@ -388,12 +254,12 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
 static void judge_files(const struct msg_status_r *s, struct health_report *r)
 {
     struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
-    char age[TEXT_SIZE];
+    char age[TEXT_SIZE], count[TEXT_SIZE];
     if (checked.count > 0)
         add(r, HEALTH_ERR,
-            "DAMAGED  %llu %s lost bytes at the check of %s ago; list them, and again after "
+            "DAMAGED  %s %s lost bytes at the check of %s ago; list them, and again after "
             "restoring or deleting them: cairn damage ls",
-            (unsigned long long)checked.count, text_plural(checked.count, "file had", "files had"),
+            text_count(checked.count, count), text_plural(checked.count, "file had", "files had"),
             text_duration(checked.age_ms, age));
     if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
         add(r, HEALTH_WARN, "CHECK_DUE  %s; to find damaged files, run: cairn damage ls",
@@ -463,6 +329,7 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report)
 {
     struct health_report *r = ret_report;
+    char count[TEXT_SIZE];
     memset(r, 0, sizeof *r);
     health_judge_metas(s, r);
     judge_new_leader(s, r);
@@ -471,16 +338,16 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_shard_count(s, r);
     if (s->key_changes)
         add(r, HEALTH_WARN,
-            "KEY_CHANGES  the old key stays valid until this command has finished: sudo cairn key "
+            "KEY_CHANGES  a change of the key is not finished, so the old key stays valid; run: "
+            "sudo cairn key "
             "change");
     if (s->vanished)
         add(r, HEALTH_WARN,
-            "STORM  %u %s away at once, so no copies are rebuilt: start their servers", s->vanished,
+            "STORM  %u %s away at once, so no copies are rebuilt; start their servers", s->vanished,
             text_plural(s->vanished, "disk is", "disks are"));
-    judge_last_copies(s, is_on_purpose, r);
     if (r->figures.lost_chunks)
-        add(r, HEALTH_ERR, "LOST  %llu %s bytes that no server %s; which files: cairn damage ls",
-            (unsigned long long)r->figures.lost_chunks,
+        add(r, HEALTH_ERR, "LOST  %s %s bytes that no server %s; which files: cairn damage ls",
+            text_count(r->figures.lost_chunks, count),
             text_plural(r->figures.lost_chunks, "chunk has", "chunks have"),
             s->shards_under + s->shards_unavailable > 0
                 ? "in sync has, reading them is an error; start all servers first, one may have "
@@ -490,40 +357,37 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_files(s, r);
     judge_waiting(s, r);
     if (s->shards_unavailable > s->shards_waiting)
-        add(r, HEALTH_ERR, "UNAVAILABLE  %u %s last good copy on a dead server; start that server",
-            s->shards_unavailable - s->shards_waiting,
+        add(r, HEALTH_ERR,
+            "UNAVAILABLE  %s %s last good copy on a disk that is away, so programs that need it "
+            "wait, and then fail; start its server, or mount it again",
+            text_count(s->shards_unavailable - s->shards_waiting, count),
             text_plural(s->shards_unavailable - s->shards_waiting, "shard has its",
                         "shards have their"));
     if (s->copies_unformed && s->shards_full + s->shards_under > 0)
         add(r, HEALTH_ERR,
-            "TOO_FEW_SERVERS  files with %u %s cannot be written: start or add "
+            "TOO_FEW_SERVERS  files with %u %s cannot be written; start or add "
             "chunkservers, or set fewer: cairn replicas set",
             s->copies_unformed, text_plural(s->copies_unformed, "replica", "replicas"));
-    if (s->shards_under)
-        add(r, is_on_purpose ? HEALTH_OK : HEALTH_WARN,
-            "UNDER_REPLICATED  %u %s fewer than all copies in sync; %s", s->shards_under,
-            text_plural(s->shards_under, "shard has", "shards have"),
-            s->vanished ? "they wait for the servers that are away"
-            : is_homeless(s)
-                ? "no server can take some of them: start or add one, or set fewer replicas"
-                : "they heal by themselves");
     if (s->slots_no_room)
         add(r, HEALTH_WARN,
-            "NO_ROOM  %u %s missing, and no server that could take %s has free space; delete files "
-            "or add a server",
-            s->slots_no_room, text_plural(s->slots_no_room, "copy is", "copies are"),
+            "NO_ROOM  %s %s missing, and no server that could take %s has free space; delete "
+            "files, or add a disk",
+            text_count(s->slots_no_room, count),
+            text_plural(s->slots_no_room, "copy is", "copies are"),
             text_plural(s->slots_no_room, "it", "them"));
     if (s->shards_full + s->shards_under + s->shards_unavailable == 0)
-        add(r, HEALTH_WARN, "NOT_FORMED  no shards yet: waiting for chunkservers to register");
+        add(r, HEALTH_WARN,
+            "NOT_FORMED  no file can be written until enough chunkservers have joined; start them, "
+            "or add one: sudo cairn token");
     if (s->trash_early_ns != 0 && s->time_ns - s->trash_early_ns < INT64_C(3600) * 1000000000)
         add(r, HEALTH_WARN,
             "TRASH_SHORT  space is short, so removed files have left the trash early; delete "
-            "files, "
-            "add a server, or set a shorter time: cairn config set trash_keep");
+            "files, add a disk, or set a shorter time: cairn config set trash_keep");
     judge_backup(s, r);
     health_judge_offsite(s, r);
     judge_awaited(s, r);
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);
     judge_targets(s, r);
+    health_judge_copies(s, is_on_purpose, r);
 }

@@ -7,19 +7,21 @@
 #include "tools/cluster/targets.h"
 
 enum health { HEALTH_OK, HEALTH_WARN, HEALTH_ERR };
-enum { HEALTH_PRINTED_MAX = 16, HEALTH_LINE_MAX = 240 };
+enum { HEALTH_PRINTED_MAX = 16, HEALTH_LINE_MAX = 512 };
 
 struct health_line {
     enum health health;
     unsigned code_size;           /* of the code at the begin of the text */
     char server[TARGET_NAME_MAX]; /* or disk that it is about: m2, c3, c3.1; "" = the cluster */
+    bool costs_copies;            /* it explains why shards lack copies */
+    bool is_at_risk;              /* one more failure would lose data */
     char text[HEALTH_LINE_MAX];
 };
 
 struct health_report {
     enum health health;
     /* "CODE  what, impact; what to do": first what is about the whole cluster, then its servers and
-     * disks. There are at most a few for each disk. */
+     * disks. One cause has one line. There are at most a few for each disk. */
     struct health_line *lines;
     unsigned line_count, cluster_lines;
     unsigned metas_up, metas, servers_up, servers, targets_up, targets;
@@ -32,6 +34,15 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
 /* The parts of health_judge about metaservers, and about quotas. */
 void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *report);
+/* The part about a target that is down, failed, hung or slow. */
+void health_judge_absence(const struct msg_status_r *s, const struct rec_target_status *t,
+                          struct health_report *report);
+/* The part about missing copies. It comes last, because it joins the line of a sole cause.
+ * `is_on_purpose`: all that are away are in maintenance, or drained. */
+void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose,
+                         struct health_report *report);
+/* True if the line of a chunkserver says that this metaserver is away, too. */
+bool health_names_meta(const struct msg_status_r *s, const struct rec_meta_status *m);
 /* Adds jobs that cannot go on. */
 void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
                        struct health_report *report);

@@ -21,7 +21,7 @@ void health_insert(struct health_report *r, unsigned at, const char *server, enu
     r->lines = xrealloc(r->lines, (r->line_count + 1) * sizeof *r->lines);
     struct health_line *line = &r->lines[at];
     memmove(line + 1, line, (r->line_count++ - at) * sizeof *line);
-    line->health = health;
+    *line = (struct health_line){.health = health};
     (void)snprintf(line->server, sizeof line->server, "%s", server);
     (void)snprintf(line->text, sizeof line->text, "%s", text);
     line->code_size = (unsigned)strcspn(line->text, " ");

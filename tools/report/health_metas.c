@@ -86,9 +86,10 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
     while (rec_meta_status_next(&cursor, &m)) {
         r->metas += m.voter;
         r->metas_up += m.voter && m.up;
-        if (!m.up && m.in_maintenance)
+        bool is_untold = !m.up && !health_names_meta(s, &m);
+        if (is_untold && m.in_maintenance)
             add_meta(r, m.node, HEALTH_OK, "MAINTENANCE  m%u is away with its machine", m.node);
-        else if (!m.up)
+        else if (is_untold)
             health_judge_meta_down(m.node, m.address, r);
         judge_space(s, &m, r);
     }

@@ -9,15 +9,22 @@
 
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *r)
 {
-    char path[80], text[HEALTH_LINE_MAX];
+    char path[80], text[HEALTH_LINE_MAX], used[TEXT_SIZE], limit[TEXT_SIZE];
+    char amounts[3 * TEXT_SIZE] = "", others[2 * TEXT_SIZE] = "";
+    const char *(*format)(uint64_t, char[TEXT_SIZE]) = s->quota_is_files ? text_count : text_bytes;
     if (s->quotas_nearly_full == 0)
         return;
     (void)escape_text(s->quota_path, path, sizeof path);
+    if (s->quota_limit > 0)
+        (void)snprintf(amounts, sizeof amounts, " (%s of %s%s)", format(s->quota_used, used),
+                       format(s->quota_limit, limit), s->quota_is_files ? " files" : "");
+    if (s->quotas_nearly_full > 1)
+        (void)snprintf(others, sizeof others, ", and %u more at %d %% or above",
+                       s->quotas_nearly_full - 1, QUOTA_WARN_PERCENT);
     (void)snprintf(text, sizeof text,
-                   "QUOTA  %u %s used to %d %% or more, the fullest to %u %%%s%s; delete files "
-                   "there, or raise the limit; see: cairn quota ls",
-                   s->quotas_nearly_full,
-                   text_plural(s->quotas_nearly_full, "quota is", "quotas are"), QUOTA_WARN_PERCENT,
-                   s->quota_percent, path[0] ? ": " : "", path);
+                   "QUOTA  %s is at %u %% of its quota%s%s; %s; delete files there, or raise the "
+                   "limit; see: cairn quota ls",
+                   path[0] ? path : "a directory", s->quota_percent, amounts, others,
+                   s->quota_percent >= 100 ? "nothing more fits" : "at 100 % nothing more fits");
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

@@ -69,16 +69,24 @@ static void add_cells(struct text_table *table, char (*cells)[CELL_SIZE])
     text_table_row(table, row);
 }
 
+struct slice disk_place(const struct rec_target_status *t)
+{
+    struct slice all = t->directory, end = slice_str("/cairn");
+    bool has_end =
+        all.size > end.size && slice_equal(slice_of(all.data + all.size - end.size, end.size), end);
+    return has_end ? slice_of(all.data, all.size - end.size) : all;
+}
+
 void servers_print(const struct msg_status_r *s)
 {
-    static const char *const head[] = {"ID",      "ADDRESS", "ZONE", "STATE", "DISKS",
-                                       "CHUNKS",  "BYTES",   "FREE", "FULL",  "RING",
-                                       "RELEASE", "CLOCK",   "HEARD"};
+    static const char *const head[] = {"ID",      "ADDRESS", "ZONE",     "STATE", "DISKS",
+                                       "CHUNKS",  "BYTES",   "FREE",     "FULL",  "WEIGHT",
+                                       "RELEASE", "CLOCK",   "LAST-SEEN"};
     struct text_table table;
     unsigned count;
     struct server_row *rows = servers_of(s, &count);
     text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "RING CLOCK CHUNKS ZONE RELEASE DISKS";
+    table.spare = "WEIGHT CLOCK CHUNKS ZONE RELEASE DISKS";
     text_table_row(&table, head);
     for (unsigned i = 0; i < count; i++) {
         const struct rec_target_status *sum = &rows[i].sum;
@@ -108,14 +116,16 @@ void servers_print(const struct msg_status_r *s)
 
 void targets_print(const struct msg_status_r *s)
 {
-    static const char *const head[] = {
-        "ID",    "HOST", "STATE", "SLOTS", "IN-SYNC", "MOVING",     "BLOCKED",  "CHUNKS",
-        "BYTES", "FREE", "FULL",  "RING",  "RESYNC",  "CRC-ERRORS", "REPAIRED", "HEARD"};
+    static const char *const head[] = {"ID",        "HOST",     "STATE",  "SHARDS",     "IN-SYNC",
+                                       "MOVING",    "BLOCKED",  "CHUNKS", "BYTES",      "FREE",
+                                       "FULL",      "WEIGHT",   "RESYNC", "CRC-ERRORS", "REPAIRED",
+                                       "LAST-SEEN", "DIRECTORY"};
     struct text_table table;
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
     text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "RING RESYNC REPAIRED CHUNKS HOST SLOTS MOVING CRC-ERRORS FREE";
+    table.spare =
+        "WEIGHT RESYNC REPAIRED CHUNKS HOST SHARDS MOVING CRC-ERRORS FREE BLOCKED DIRECTORY";
     text_table_row(&table, head);
     while (rec_target_status_next(&cursor, &t)) {
         char cell[sizeof head / sizeof head[0]][CELL_SIZE];
@@ -135,6 +145,7 @@ void targets_print(const struct msg_status_r *s)
         count_text(t.figures.crc_errors, cell[13]);
         count_text(t.figures.blocks_repaired, cell[14]);
         heard_text(&t, cell[15]);
+        slice_text(t.directory.size ? t.directory : slice_str("-"), cell[16]);
         add_cells(&table, cell);
     }
     text_table_print(&table);
@@ -203,6 +214,9 @@ json_t *targets_json(const struct msg_status_r *s)
         struct server_row row = server_of_target(&t);
         json_t *json = row_json(&row);
         json_object_set_new(json, "flushed_index", json_of_number(t.flushed_index));
+        json_object_set_new(json, "directory",
+                            t.directory.size ? json_of_slice(t.directory) : json_null());
+        json_object_set_new(json, "device", t.device.size ? json_of_slice(t.device) : json_null());
         json_array_append_new(list, json);
     }
     return list;

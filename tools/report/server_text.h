@@ -13,6 +13,9 @@ json_t *servers_json(const struct msg_status_r *s);
 void targets_print(const struct msg_status_r *s);
 json_t *targets_json(const struct msg_status_r *s);
 
+/* The target's directory without a last "/cairn": where its disk is mounted. Points into `t`. */
+struct slice disk_place(const struct rec_target_status *t);
+
 enum { GONE_TEXT_MAX = TARGETS_TEXT_MAX + 128 };
 /* "c1 is removed", with `verb` as the last word. If `successors` replacement disks of the same
  * names stay in use, the text gives both counts instead. */

@@ -80,10 +80,11 @@ json_t *problems_json(const struct health_report *r)
         const struct health_line *line = &r->lines[i];
         const char *what = line->text + line->code_size;
         json_array_append_new(
-            list, json_pack("{s:o s:s s:o s:o}", "code", json_stringn(line->text, line->code_size),
-                            "health", health_name(line->health), "server",
-                            line->server[0] ? json_of_text(line->server) : json_null(), "text",
-                            json_of_text(what + strspn(what, " "))));
+            list,
+            json_pack("{s:o s:s s:b s:o s:o}", "code", json_stringn(line->text, line->code_size),
+                      "health", health_name(line->health), "at_risk", line->is_at_risk, "server",
+                      line->server[0] ? json_of_text(line->server) : json_null(), "text",
+                      json_of_text(what + strspn(what, " "))));
     }
     return list;
 }

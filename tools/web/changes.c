@@ -31,14 +31,29 @@ static bool has_problem(const struct health_report *r, const struct health_line 
     return false;
 }
 
+/* A line also vanishes when that of its cause takes it in. */
+static bool lasts(const struct msg_status_r *now, const struct health_line *line)
+{
+    struct rec_meta_status m;
+    char name[TEXT_SIZE];
+    for (struct slice at = now->metas.raw; rec_meta_status_next(&at, &m);) {
+        (void)snprintf(name, sizeof name, "m%u", m.node);
+        if (!m.up && strcmp(name, line->server) == 0)
+            return true;
+    }
+    return now->shards_under > 0 &&
+           (strncmp(line->text, "LAST_COPY ", line->code_size + 1) == 0 ||
+            strncmp(line->text, "UNDER_REPLICATED ", line->code_size + 1) == 0);
+}
+
 /* Notes the problems of `these` that `others` lacks, without their code and advice. */
 static void note_problems(struct changes *c, const struct health_report *these,
-                          const struct health_report *others, bool is_over)
+                          const struct survey *others, bool is_over)
 {
     for (unsigned i = 0; i < these->line_count; i++) {
         const struct health_line *line = &these->lines[i];
         const char *what = line->text + line->code_size + 2;
-        if (has_problem(others, line))
+        if (has_problem(&others->report, line) || (is_over && lasts(&others->status, line)))
             continue;
         changes_note(c, is_over ? HEALTH_OK : line->health, "%.*s", (int)strcspn(what, ";"), what);
         c->items[(c->count - 1) % CHANGES_MAX].is_over = is_over;
@@ -91,8 +106,8 @@ static void note_mounts(struct changes *c, const struct look *these, const struc
 void changes_compare(struct changes *c, const struct look *now, const struct look *before)
 {
     const struct survey *is = &now->survey, *was = &before->survey;
-    note_problems(c, &was->report, &is->report, true);
-    note_problems(c, &is->report, &was->report, false);
+    note_problems(c, &was->report, is, true);
+    note_problems(c, &is->report, was, false);
     if (is->status.term != was->status.term)
         changes_note(c, HEALTH_OK, "m%u was elected leader", is->status.leader);
     note_jobs(c, is, was);

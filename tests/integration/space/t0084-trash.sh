@@ -40,7 +40,7 @@ with_killed_leader() { # NAMES-BEFORE COMMAND...
 check "the leader is killed during rm -rf" with_killed_leader 0 rm -rf "$M/tree"
 check "each name is in the trash once" equal "$(names)" "$all"
 check "status counts them apart" equal "$(status_value meta.files) $(status_value meta.directories)" "0 1"
-check "and says so" sh -c "'$cairn' status | grep -E '^trash +[0-9,]+ names +[0-9.]+ .iB'"
+check "and says so" sh -c "'$cairn' status | grep -E '^trash +[0-9,]+ files +[0-9.]+ .iB'"
 check "the metadata is sound" "$cairn" fsck
 check "a dump has none of it" equal "$("$cairn" meta dump | grep -c '"kind":"inode"')" 1
 check "the leader is killed during the restore" with_killed_leader "$all" trash restore "$M/tree"

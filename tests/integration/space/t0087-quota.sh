@@ -12,8 +12,8 @@ says() { "$cairn" "${@:2}" | grep -E "$1"; } # PATTERN WORDS...
 cluster_up --meta 1 --chunk 1
 check "a second mount" "$cairn" mount "$D" "$second"
 step "two mounts fill a quota to the byte" bytes_are_exact
-check "health warns" says 'QUOTA +1 quota is used .* 100 %: /bytes' health
 check "quota ls, when the leader has freed the closed orphan" wait_for 20 says '10.0 MiB +10.0 MiB +2 +- +100% +/bytes' quota ls
+check "health warns" says 'QUOTA +/bytes is at 100 % of its quota .* of ' health
 refuse "a tool meets the limit, too" 6 'quota' "$cairn" cp "$0" cairn:/bytes/copy
 check "a higher limit" "$cairn" quota set "$M/bytes" --size 12M
 check "ends the warning" sh -c "! '$cairn' health | grep QUOTA"
@@ -51,7 +51,7 @@ as_web() { env -u CAIRN_CLUSTER "CAIRN_KEY=$(cat "$work/web.key")" "$cairn" "$@"
 check "a host that is bound to it" as_web mount "$(cut -d/ -f1 "$work/web.key")" "$bound"
 refuse "meets the quota" 1 'quota exceeded' dd if=/dev/zero of="$bound/file" bs=1M count=3
 check "and sees it" sh -c "df -k '$bound' | grep -E ' 2048 +2048 +0 '"
-is_told_no_path() { as_web status | grep QUOTA | grep -v ': /'; }
+is_told_no_path() { as_web status | grep 'QUOTA  a directory is' | grep -v /; }
 check "but learns no path" is_told_no_path
 check "it ends" "$cairn" umount "$bound"
 

@@ -65,7 +65,7 @@ os.mkdir(f'{mount}/limited')
 cairn('quota', 'set', f'{mount}/limited', '--files', '1')
 os.mkdir(f'{mount}/limited/all')
 wait_for('cairn_problem{code="QUOTA", severity="warning"}')
-wait_for('ALERTS{alertname="CairnWarning", alertstate="firing", code="QUOTA"}')
+wait_for('ALERTS{alertname="CairnQuotaIsNearlyFull", alertstate="firing"}')
 ok('an alert fires for a full quota')
 
 cairn('server', 'drain', 'c3', '--bwlimit', '1K', '--yes')

@@ -165,7 +165,12 @@ static void dead_servers_warn(void)
     healthy();
     targets[1].state = TARGET_FAILED;
     expect_one(HEALTH_WARN, "DISK_FAILED  c2");
-    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "then: cairn target remove c2"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn target replace c2 DIRECTORY"));
+    targets[1].directory = slice_str("/mnt/d2/cairn");
+    targets[1].device = slice_str("sdb, serial Z1");
+    targets[1].faults = DISK_ROTTED;
+    expect_one(HEALTH_WARN, "DISK_FAILED  c2 (/mnt/d2 on sdb, serial Z1) has failed;");
+    CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "cairn target replace c2 /mnt/d2"));
     healthy();
     targets[1].figures.bytes_used = 910;
     expect_one(HEALTH_WARN, "NEARLY_FULL  c2");
@@ -181,11 +186,34 @@ static void dead_servers_warn(void)
     expect_one(HEALTH_WARN, "BROKEN_PATH  10.9.9.9 does not reach c1, and is relayed by c2;");
 }
 
+static void a_dead_machine_is_one_warning(void)
+{
+    healthy();
+    metas[2].up = 0;
+    metas[2].address = slice_str("10.0.0.3:7001");
+    targets[1].address = slice_str("10.0.0.3:7101");
+    targets[1].state = TARGET_DOWN;
+    targets[1].figures.bytes_used = 950;
+    targets[1].heard_ms = 60000;
+    targets[1].rebuild_in_ms = 540000;
+    targets[1].slots = status.shards_full = status.shards_under = status.shards_last_copy = 4;
+    expect_one(HEALTH_WARN, "SERVER_DOWN  c2 (10.0.0.3) is down, with its metaserver m3; 50 % of "
+                            "the shards have one copy left, so stop no other server; it was last "
+                            "seen 1m00s ago; rebuilding starts in 9m00s; start");
+    CU_ASSERT_TRUE(judged.lines[0].is_at_risk);
+    metas[2].address = slice_str("10.0.0.4:7001"); /* another machine */
+    CU_ASSERT_EQUAL(judge().line_count, 2);
+    metas[2].up = 1;
+    targets[1].hang_ms = 30000;
+    expect_one(HEALTH_WARN, "DISK_HANGS  c2 ");
+}
+
 /* D26: while too many are away nothing heals by itself, and nobody is told that it does. */
 static void storm_is_told(void)
 {
     healthy();
     targets[0].state = TARGET_DOWN;
+    targets[0].slots = 1;
     CU_ASSERT_PTR_NOT_NULL(strstr(judge().lines[0].text, "rebuilt"));
     status.vanished = 2;
     struct health_report r = judge();
@@ -207,14 +235,16 @@ static void last_copies_are_named(void)
     targets[1].slots_last = 5;
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_WARN);
-    CU_ASSERT_TRUE(has_line(&r, "LAST_COPY  5 shards have one copy left, on c2: do not stop"));
+    CU_ASSERT_TRUE(
+        has_line(&r, "LAST_COPY  63 % of the shards have one copy left; do not stop c2;"));
     targets[0].slots_last = 1;
     status.vanished = 2;
     r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_ERR);
-    CU_ASSERT_TRUE(has_line(&r, "LAST_COPY  5 shards have one copy left, on c1 c2: "));
+    CU_ASSERT_TRUE(
+        has_line(&r, "LAST_COPY  63 % of the shards have one copy left; do not stop c1 c2; "));
     for (unsigned i = 0; i < r.line_count; i++)
-        CU_ASSERT_PTR_NULL(strstr(r.lines[i].text, "by themselves"));
+        CU_ASSERT_PTR_NULL(strstr(r.lines[i].text, "being made"));
 }
 
 /* A leader that has just begun says that it does not know, and accuses nobody. */
@@ -234,7 +264,7 @@ static void lost_copies_and_checkpoints(void)
     healthy();
     status.shards_full = 7;
     status.shards_under = 1;
-    expect_one(HEALTH_WARN, "UNDER_REPLICATED  1 ");
+    expect_one(HEALTH_WARN, "UNDER_REPLICATED  13 % ");
     healthy();
     status.shards_full = 7;
     status.shards_unavailable = 1;
@@ -341,9 +371,9 @@ static void orders_are_no_alarm(void)
     status.shards_under = 1;
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_OK);
-    CU_ASSERT_EQUAL(r.line_count, 2);
-    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "MAINTENANCE  c1 is away"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "27m00s"));
+    CU_ASSERT_EQUAL(r.line_count, 1);
+    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "MAINTENANCE  c1 is away"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "27m00s"));
     targets[1].state = TARGET_DOWN;
     targets[1].admin = TARGET_ACTIVE;
     CU_ASSERT_EQUAL(judge().health, HEALTH_WARN);
@@ -377,6 +407,13 @@ static void blocked_jobs_warn(void)
     CU_ASSERT_EQUAL(report.line_count, 1);
     CU_ASSERT_EQUAL(strncmp(report.lines[0].text, "JOB_BLOCKED  d-2 ", 17), 0);
     health_release(&report);
+    struct rec_job_blocked repair = {.job = 2, .reason = JOB_REPAIR, .slots = 4};
+    list.blocked = (struct wire_list){.count = 1, .items = &repair};
+    bytes_clear(&bytes);
+    encode_job_list_r(&bytes, &list);
+    CU_ASSERT_EQUAL(decode_job_list_r(bytes_slice(&bytes), &jobs), 0);
+    health_judge_jobs(&status, &jobs, &report);
+    CU_ASSERT_EQUAL(report.line_count, 0);
     bytes_release(&bytes);
 }
 
@@ -389,7 +426,7 @@ static void worst_counts(void)
     targets[0].state = TARGET_DOWN;
     struct health_report r = judge();
     CU_ASSERT_EQUAL(r.health, HEALTH_ERR);
-    CU_ASSERT_EQUAL(r.line_count, 3);
+    CU_ASSERT_EQUAL(r.line_count, 2);
 }
 
 static void lacks_room(unsigned i, uint8_t level, const char *dir)
@@ -500,6 +537,7 @@ static void old_backups_warn(void)
     T(disks_are_no_servers)                    \
     T(the_worst_is_not_hidden)                 \
     T(dead_servers_warn)                       \
+    T(a_dead_machine_is_one_warning)           \
     T(storm_is_told)                           \
     T(last_copies_are_named)                   \
     T(new_leader_does_not_know)                \

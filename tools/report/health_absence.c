@@ -1,0 +1,292 @@
+/* The lines of health about servers and disks that do not do their work, and the copies that are
+ * missing for that. Each says what the cluster will do, and when. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "tools/cli/text.h"
+#include "tools/report/health.h"
+#include "tools/report/server_text.h"
+
+#include "common/base/banned.h"
+
+enum { PHRASE_SIZE = 200 };
+
+static void __attribute__((format(printf, 5, 6)))
+add(struct health_report *r, const char *name, enum health health, bool costs_copies,
+    const char *format, ...)
+{
+    char text[HEALTH_LINE_MAX];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    health_insert(r, r->line_count, name, health, text);
+    r->lines[r->line_count - 1].costs_copies = costs_copies;
+}
+
+/* A drained target may be switched off, and one that hangs has a line of its own. */
+static bool is_missed(const struct rec_target_status *t)
+{
+    return t->state == TARGET_DOWN && !t->hang_ms && (t->admin != TARGET_DRAINING || t->slots > 0);
+}
+
+static bool is_away_with(const struct rec_meta_status *m, const struct rec_target_status *t)
+{
+    return !m->up && is_one_machine(m->address, t->address) &&
+           (m->in_maintenance != 0) == (t->admin == TARGET_MAINTENANCE);
+}
+
+bool health_names_meta(const struct msg_status_r *s, const struct rec_meta_status *m)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (is_missed(&t) && is_away_with(m, &t) && !server_is_up(s, &t))
+            return true;
+    return false;
+}
+
+/* ---- phrases ---- */
+
+static const char *metas_phrase(const struct msg_status_r *s, const struct rec_target_status *t,
+                                char ret_text[PHRASE_SIZE])
+{
+    struct rec_meta_status m;
+    size_t size = 0;
+    ret_text[0] = '\0';
+    for (struct slice at = s->metas.raw; size < PHRASE_SIZE && rec_meta_status_next(&at, &m);)
+        if (is_away_with(&m, t))
+            size += (size_t)snprintf(ret_text + size, PHRASE_SIZE - size, "%s m%u",
+                                     size ? " and" : ", with its metaserver", m.node);
+    return ret_text;
+}
+
+static const char *rebuild_phrase(const struct msg_status_r *s, const struct rec_target_status *t,
+                                  char ret_text[PHRASE_SIZE])
+{
+    char time[TEXT_SIZE];
+    if (t->slots == 0 && s->shards_under == 0)
+        return "other disks have all its copies";
+    if (s->vanished)
+        return "its copies wait for it";
+    if (t->slots_blocked > 0)
+        return "no other server can take its copies";
+    if (t->rebuild_in_ms == 0 || t->slots == 0)
+        return s->shards_unavailable ? "its copies are being rebuilt where another one is up"
+                                     : "its copies are being rebuilt";
+    (void)snprintf(ret_text, PHRASE_SIZE, "rebuilding starts in %s",
+                   text_duration(t->rebuild_in_ms, time));
+    return ret_text;
+}
+
+/* "c1.2 (/mnt/d2 on sdb, serial ZA1B2C3D)". A new leader has not heard that of a dead disk. */
+static const char *disk_phrase(const struct rec_target_status *t, char ret_text[PHRASE_SIZE])
+{
+    struct slice place = t->directory.size ? disk_place(t) : t->address;
+    (void)snprintf(ret_text, PHRASE_SIZE, "%.*s (%.*s%s%.*s)", (int)t->name.size,
+                   (const char *)t->name.data, (int)place.size, (const char *)place.data,
+                   t->device.size ? " on " : "", (int)t->device.size,
+                   t->device.size ? (const char *)t->device.data : "");
+    return ret_text;
+}
+
+/* ---- causes ---- */
+
+static void judge_maintenance(const struct rec_target_status *t, const char *name, const char *with,
+                              struct health_report *r)
+{
+    char left[TEXT_SIZE];
+    if (t->admin_left_ms)
+        add(r, name, HEALTH_OK, true,
+            "MAINTENANCE  %s is away%s; its copies wait for it for %s more, then they are rebuilt",
+            name, with, text_duration(t->admin_left_ms, left));
+    else
+        add(r, name, HEALTH_OK, true,
+            "MAINTENANCE  %s is away%s; its copies wait for it until: cairn server maintenance %s "
+            "--end",
+            name, with, name);
+}
+
+/* The first of a dead server's targets speaks for all. */
+static void judge_server(const struct msg_status_r *s, const struct rec_target_status *t,
+                         struct health_report *r)
+{
+    char name[TARGET_NAME_MAX], with[PHRASE_SIZE], rebuild[PHRASE_SIZE], time[TEXT_SIZE];
+    char seen[2 * TEXT_SIZE] = "";
+    struct rec_target_status other, sum = *t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &other);) {
+        if (other.target == t->target || !is_missed(&other) || !is_same_server(&other, t) ||
+            (other.admin == TARGET_MAINTENANCE) != (t->admin == TARGET_MAINTENANCE))
+            continue;
+        if (other.target < t->target)
+            return;
+        sum.slots += other.slots;
+        sum.slots_blocked += other.slots_blocked;
+        if (other.heard_ms < sum.heard_ms) {
+            sum.heard_ms = other.heard_ms;
+            sum.rebuild_in_ms = other.rebuild_in_ms;
+        }
+    }
+    (void)server_name(s, t, name);
+    (void)metas_phrase(s, t, with);
+    struct slice place = machine_of(t->address).size ? machine_of(t->address) : t->address;
+    if (sum.heard_ms != UINT32_MAX)
+        (void)snprintf(seen, sizeof seen, "it was last seen %s ago; ",
+                       text_duration(sum.heard_ms, time));
+    if (t->admin == TARGET_MAINTENANCE)
+        judge_maintenance(t, name, with, r);
+    else
+        add(r, name, HEALTH_WARN, true,
+            "SERVER_DOWN  %s (%.*s) is down%s; %s%s; start the server%s%s", name, (int)place.size,
+            (const char *)place.data, with, seen, rebuild_phrase(s, &sum, rebuild),
+            sum.slots ? "" : ", or run: sudo cairn server retire ", sum.slots ? "" : name);
+}
+
+static void judge_disk(const struct msg_status_r *s, const struct rec_target_status *t,
+                       const char *name, struct health_report *r)
+{
+    char disk[PHRASE_SIZE], rebuild[PHRASE_SIZE];
+    struct slice place = disk_place(t);
+    bool has_failed = t->state == TARGET_FAILED;
+    if (place.size == t->directory.size) /* not where `target replace` would put a target */
+        place = slice_str("DIRECTORY");
+    if (!has_failed && t->admin == TARGET_MAINTENANCE)
+        judge_maintenance(t, name, "", r);
+    else
+        add(r, name, HEALTH_WARN, true,
+            "%s  %s %s; %s; mount %sa new disk, and run on its server: sudo cairn target replace "
+            "%s %.*s",
+            has_failed ? "DISK_FAILED" : "DISK_DOWN", disk_phrase(t, disk),
+            has_failed ? "has failed" : "is away, but its server is up",
+            rebuild_phrase(s, t, rebuild), has_failed ? "" : "it again; or mount ", name,
+            (int)place.size, (const char *)place.data);
+}
+
+static void judge_hang(const struct msg_status_r *s, const struct rec_target_status *t,
+                       const char *name, struct health_report *r)
+{
+    char disk[PHRASE_SIZE], rebuild[PHRASE_SIZE], time[TEXT_SIZE];
+    bool is_out = t->pace == PACE_ASIDE || t->state == TARGET_DOWN;
+    add(r, name, HEALTH_WARN, is_out,
+        "DISK_HANGS  %s has completed nothing for %s; %s; look at the disk and at the kernel's log",
+        disk_phrase(t, disk), text_duration(t->hang_ms + (uint64_t)t->heard_ms, time),
+        is_out ? rebuild_phrase(s, t, rebuild) : "writes to it wait");
+}
+
+/* One line for a server, however many disks it has. */
+static void judge_pace(const struct msg_status_r *s, const struct rec_target_status *t,
+                       struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status other;
+    char name[TARGET_NAME_MAX];
+    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
+        if (other.state == TARGET_UP && other.pace == t->pace && is_same_server(&other, t))
+            return;
+    add(r, server_name(s, t, name), HEALTH_WARN, t->pace == PACE_ASIDE,
+        "SLOW  %s (%.*s) is much slower than the others, %s; look at its network and disks", name,
+        (int)t->address.size, (const char *)t->address.data,
+        t->pace == PACE_ASIDE ? "which take over its work where they can"
+                              : "but not alone, so it stays in use");
+}
+
+void health_judge_absence(const struct msg_status_r *s, const struct rec_target_status *t,
+                          struct health_report *r)
+{
+    char name[TARGET_NAME_MAX];
+    (void)snprintf(name, sizeof name, "%.*s", (int)t->name.size, (const char *)t->name.data);
+    if (t->state == TARGET_FAILED || (is_missed(t) && server_is_up(s, t)))
+        judge_disk(s, t, name, r);
+    else if (is_missed(t))
+        judge_server(s, t, r);
+    else if (t->hang_ms && t->state != TARGET_OUT)
+        judge_hang(s, t, name, r);
+    else if (t->state == TARGET_UP && t->pace >= PACE_SLOW)
+        judge_pace(s, t, r);
+}
+
+/* ---- missing copies ---- */
+
+/* Rounded up, so that one shard is not 0 %. */
+static const char *copies_phrase(const struct msg_status_r *s, char ret_text[PHRASE_SIZE])
+{
+    uint64_t all = (uint64_t)s->shards_full + s->shards_under + s->shards_unavailable;
+    uint64_t part = s->shards_last_copy ? s->shards_last_copy : s->shards_under;
+    (void)snprintf(ret_text, PHRASE_SIZE, "%u %% of the shards %s",
+                   (unsigned)((part * 100 + all - 1) / all),
+                   s->shards_last_copy ? "have one copy left" : "lack a copy");
+    return ret_text;
+}
+
+static const char *healing_phrase(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    bool waits = s->vanished != 0;
+    for (struct slice at = s->targets.raw; !s->vanished && rec_target_status_next(&at, &t);) {
+        if (t.slots_blocked > 0 && t.state != TARGET_UP && t.admin != TARGET_DRAINING)
+            return "no server can take some of the missing copies; start or add one, or set fewer "
+                   "replicas";
+        waits |= t.slots > 0 &&
+                 (t.rebuild_in_ms > 0 || (t.state == TARGET_DOWN && t.admin == TARGET_MAINTENANCE));
+    }
+    return waits              ? "the missing copies wait for the disks that are away"
+           : s->slots_no_room ? "the missing copies wait for free space"
+                              : "the missing copies are being made";
+}
+
+static void describe_alone(const struct msg_status_r *s, char ret_text[HEALTH_LINE_MAX])
+{
+    struct rec_target_status t;
+    struct bytes holders = {0};
+    char names[TARGETS_TEXT_MAX], copies[PHRASE_SIZE];
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.slots_last > 0)
+            put_u32(&holders, t.target);
+    if (s->shards_last_copy)
+        (void)snprintf(ret_text, HEALTH_LINE_MAX, "LAST_COPY  %s; do not stop %.140s; %s",
+                       copies_phrase(s, copies), targets_text(s, bytes_slice(&holders), names),
+                       healing_phrase(s));
+    else
+        (void)snprintf(ret_text, HEALTH_LINE_MAX, "UNDER_REPLICATED  %s; %s",
+                       copies_phrase(s, copies), healing_phrase(s));
+    bytes_release(&holders);
+}
+
+/* Takes the line out of the report, and returns it with the missing copies as its second clause. */
+static struct health_line join_cause(const struct msg_status_r *s, struct health_report *r,
+                                     unsigned at)
+{
+    char copies[PHRASE_SIZE];
+    struct health_line *cause = &r->lines[at], line = *cause;
+    size_t size = strcspn(cause->text, ";");
+    (void)snprintf(line.text + size, sizeof line.text - size, "; %s%s%s", copies_phrase(s, copies),
+                   s->shards_last_copy ? ", so stop no other server" : "", cause->text + size);
+    memmove(cause, cause + 1, (--r->line_count - at) * sizeof *cause);
+    return line;
+}
+
+/* A last copy is an error while so many targets are away that the leader rebuilds nothing (D26).
+ * The risk then does not end by itself. */
+void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose, struct health_report *r)
+{
+    struct health_line line = {.health = s->vanished && s->shards_last_copy ? HEALTH_ERR
+                                         : is_on_purpose                    ? HEALTH_OK
+                                                                            : HEALTH_WARN};
+    unsigned causes = 0, cause = 0, at = 0;
+    if (s->shards_under == 0)
+        return;
+    for (unsigned i = r->cluster_lines; i < r->line_count; i++)
+        if (r->lines[i].costs_copies) {
+            causes++;
+            cause = i;
+        }
+    if (causes == 1 && r->lines[cause].health >= line.health)
+        line = join_cause(s, r, cause);
+    else
+        describe_alone(s, line.text);
+    while (at < r->cluster_lines && r->lines[at].health > line.health)
+        at++;
+    r->cluster_lines++;
+    health_insert(r, at, line.server, line.health, line.text);
+    r->lines[at].is_at_risk = s->shards_last_copy > 0 && line.health != HEALTH_OK;
+}
