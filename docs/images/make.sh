@@ -42,7 +42,7 @@ from browser import browser, save_picture, text_of
 with browser() as driver:
     driver.get(sys.argv[1])
     end = time.monotonic() + 300
-    while not re.search(r'\b[4-9]\d% · .* left', text_of(driver, '#jobs')):
+    while not re.search(r'\b[4-9]\d\s% · .* left', text_of(driver, '#jobs')):
         assert time.monotonic() < end, 'the drain does not get far enough'
         time.sleep(1)
     for scheme in 'light', 'dark':

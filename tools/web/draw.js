@@ -44,7 +44,7 @@ const short = value => String(Number(value.toPrecision(3)));
 
 export const count = known(value => Math.round(value).toLocaleString('en'));
 export const plural = (number, word) => `${count(number)} ${word}${number === 1 ? '' : 's'}`;
-export const percent = known(ratio => `${Math.floor(ratio * 100)}%`);
+export const percent = known(ratio => `${Math.floor(ratio * 100)}\u00a0%`);
 // The next unit begins at 1000, so that no number has four digits.
 export const bytes = known(value => {
   const power = Math.min(5, Math.floor(Math.log2(Math.max(value * 1.0245, 1)) / 10));
@@ -58,6 +58,7 @@ export const duration = known(ms => {
   const s = Math.round(ms / 1000);
   if (s < 90) return `${s}\u00a0s`;
   if (s < 5400) return `${Math.round(s / 60)}\u00a0min`;
+  if (s > 21 * 86400) return `${Math.round(s / 604800)}\u00a0weeks`;
   return s < 172800 ? `${Math.round(s / 3600)}\u00a0h` : `${Math.round(s / 86400)}\u00a0days`;
 });
 export const clock = ms => new Date(ms).toLocaleTimeString([], {hourCycle: 'h23'});
@@ -131,6 +132,8 @@ export function graph(spec, points, spanMs, at, now) {
   const most = Math.max(spec.least, ...values);
   const top = spec.decades ? 10 ** Math.ceil(Math.log10(most)) : ceiling(most, spec.base);
   const depth = value => spec.decades ? Math.log10(top / value) / spec.decades : 1 - value / top;
+  const levels = spec.decades ? [0, 25, 50, 75, 100] : [0, 50, 100];
+  const valueAt = level => top * (spec.decades ? 0.1 ** (spec.decades * level / 100) : 1 - level / 100);
   const y = value => (Math.min(depth(value), 1) * 100).toFixed(1);
   const x = point => (100 - Math.min(point.age_ms / spanMs, 1) * 100).toFixed(2);
   const distance = point => Math.abs(x(point) - at * 100);
@@ -149,9 +152,9 @@ export function graph(spec, points, spanMs, at, now) {
     h('div.plot', {tabindex: 0, role: 'img',
                    'aria-label': `${spec.title} over time. The arrow keys choose a moment.`},
       h('svg', {viewBox: '0 0 100 100', preserveAspectRatio: 'none'},
-        [0, 25, 50, 75, 100].map(y1 => h('line.grid', {x1: 0, x2: 100, y1, y2: y1})),
+        levels.map(y1 => h('line.grid', {x1: 0, x2: 100, y1, y2: y1})),
         lines.reverse(),
         at != null && shown && h('line.cursor', {x1: x(shown), x2: x(shown), y1: 0, y2: 100})),
-      h('span.top', spec.format(top), spec.decades && ' (log scale)')),
+      levels.map(level => h('span.mark', {style: `top:${level}%`}, spec.format(valueAt(level))))),
     h('div.axis', h('span', `${duration(spanMs)} ago`), h('span', 'now')));
 }

@@ -1,4 +1,4 @@
-/* The load of the last hour. */
+/* The load of the last hour, and the growth of the last 30 days. */
 #include "tools/web/history.h"
 
 #include "common/wire/load.h"
@@ -11,10 +11,46 @@ enum {
     POINTS_MAX = 150, /* two or three pixels for each */
     /* Clients report about once a second, so one sample has one, two or three of their reports. */
     WINDOW_MIN = 3,
+    HOUR_MS = 3600000,
+    DAY_MS = 24 * HOUR_MS,
 };
+
+/* Only while all copies exist, and are counted. Else a repair would pass for growth. */
+static void add_hour(struct history *h, const struct look *now)
+{
+    const struct msg_status_r *s = &now->survey.status;
+    uint64_t bytes = 0;
+    if (s->shards_under + s->shards_unavailable > 0 ||
+        (h->hour_count > 0 &&
+         now->at_ms < h->hours[(h->hour_count - 1) % HISTORY_HOURS].at_ms + HOUR_MS))
+        return;
+    for (const struct rec_target_status *t = now->disks; t < now->disks + now->disk_count; t++) {
+        if (t->state == TARGET_UP && t->heard_ms == UINT32_MAX)
+            return;
+        bytes += t->state == TARGET_UP ? t->figures.chunk_bytes : 0;
+    }
+    bytes -= s->trash_bytes < bytes ? s->trash_bytes : bytes;
+    h->hours[h->hour_count++ % HISTORY_HOURS] = (struct history_hour){now->at_ms, bytes};
+}
+
+json_t *history_growth_json(const struct history *h)
+{
+    if (h->hour_count == 0)
+        return json_null();
+    struct history_hour first =
+        h->hours[h->hour_count > HISTORY_HOURS ? h->hour_count % HISTORY_HOURS : 0];
+    struct history_hour last = h->hours[(h->hour_count - 1) % HISTORY_HOURS];
+    uint64_t span_ms = last.at_ms - first.at_ms;
+    if (span_ms < DAY_MS)
+        return json_null();
+    return json_pack("{s:f s:o}", "bytes_a_day",
+                     ((double)last.bytes - (double)first.bytes) * DAY_MS / (double)span_ms,
+                     "span_ms", json_of_number(span_ms));
+}
 
 void history_add(struct history *h, const struct look *now, const struct look *before)
 {
+    add_hour(h, now);
     /* Each leader counts from zero. */
     if (!before || before->session_list.term != now->session_list.term)
         return;

@@ -5,6 +5,7 @@
 #include "common/wire/load.h"
 #include "tools/cli/json.h"
 #include "tools/report/quotas.h"
+#include "tools/report/server_text.h"
 #include "tools/report/sessions.h"
 #include "tools/web/replies.h"
 
@@ -16,15 +17,16 @@ static json_t *disk_json(const struct watch *w, const struct rec_target_status *
     const struct wire_figures *f = &t->figures;
     struct activity a = disk_activity(w->last, t, w->before);
     return json_pack(
-        "{s:o s:s s:b s:b s:b s:o s:o s:o s:o s:i s:o s:o s:o s:o}", "id", json_of_slice(t->name),
-        "condition", target_condition(t), "is_up", t->state == TARGET_UP, "is_full",
-        health_is_full(f), "is_slow",
+        "{s:o s:o s:o s:s s:b s:b s:b s:o s:o s:o s:o s:i s:o s:o s:o s:o}", "id",
+        json_of_slice(t->name), "place",
+        json_of_slice(t->directory.size ? disk_place(t) : t->address), "bytes_moved",
+        json_of_number(f->stray_bytes + f->moved_bytes), "condition", target_condition(t), "is_up",
+        t->state == TARGET_UP, "is_full", health_is_full(f), "is_slow",
         t->state == TARGET_UP && (t->pace >= PACE_SLOW || t->hang_ms > 0), "bytes_total",
         json_of_number(f->bytes_total), "bytes_used", json_of_number(f->bytes_used),
         "bytes_reserve", json_of_number(f->bytes_reserve), "bytes_cairn",
-        json_of_number(f->chunk_bytes + f->stray_bytes), "inodes_percent",
-        (int)figures_inodes_percent(f), "read", rate_json(a.load.read_bytes, a.ms), "write",
-        rate_json(a.load.write_bytes, a.ms), "busy",
+        json_of_number(f->chunk_bytes), "inodes_percent", (int)figures_inodes_percent(f), "read",
+        rate_json(a.load.read_bytes, a.ms), "write", rate_json(a.load.write_bytes, a.ms), "busy",
         rate_json(a.load.latency.sum_us, a.ms * 1000000), "mean_us", mean_json(&a.load.latency));
 }
 
@@ -98,8 +100,9 @@ static json_t *last_json(const struct watch *w, uint64_t now_ms)
     json_t *status = survey_json(&w->last->survey);
     json_object_del(status, "servers");
     json_object_del(status, "problems");
-    return json_pack("{s:o s:o s:o s:o s:o s:o}", "age_ms", json_of_number(now_ms - w->last->at_ms),
-                     "status", status, "backup_age_ms",
+    return json_pack("{s:o s:o s:o s:o s:o s:o s:o}", "growth", history_growth_json(&w->history),
+                     "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status,
+                     "backup_age_ms",
                      backup.is_written ? json_of_number(backup.age_ms) : json_null(), "servers",
                      servers_with_disks(w), "clients", clients_with_rates(w), "quotas",
                      quotas_json(bytes_slice(&w->last->quotas)));

@@ -20,9 +20,9 @@ const page = {
 };
 
 const HEALTH = {
-  HEALTH_OK: {tone: 'good', shape: 'check', word: 'Note', colour: '#1a7f4b'},
-  HEALTH_WARN: {tone: 'warn', shape: 'alert', word: 'Warning', colour: '#b26a00'},
-  HEALTH_ERR: {tone: 'bad', shape: 'cross', word: 'Error', colour: '#c62f35'},
+  HEALTH_OK: {tone: 'good', shape: 'check', colour: '#1a7f4b'},
+  HEALTH_WARN: {tone: 'warn', shape: 'alert', colour: '#b26a00'},
+  HEALTH_ERR: {tone: 'bad', shape: 'cross', colour: '#c62f35'},
 };
 
 // The worst first.
@@ -55,20 +55,25 @@ function firstOf(name, items) {
   return [isOpen ? items : items.slice(0, FIRST[name]),
           items.length > FIRST[name] &&
             h('button.more', {'data-list': name, 'aria-expanded': isOpen},
-              isOpen ? 'Show fewer' : `Show all ${items.length}`)];
+              isOpen ? 'Show fewer' : `Show all ${count(items.length)}`)];
 }
 
 // ---- the verdict ----
 
 // "m2" and "c3.1" are names, and keep their case.
-const sentence = text => text.replace(/^[a-z](?=[a-z]+ )(?!airn )/, first => first.toUpperCase());
+const sentence = text => text.replace(/^[a-z](?=[a-z]*:? )(?!airn )/, first => first.toUpperCase());
 
-function problem({code, health, server, text}) {
-  const [what, ...advice] = text.split(/; |, (?=on )/);
-  const {tone, shape, word} = HEALTH[health];
-  const parts = sentence(advice.join('; ')).split(/(?<=: )((?:sudo )?(?:cairn|journalctl) [^;,]*)/);
-  return h('li.problem', badge(health === 'HEALTH_OK' ? 'info' : tone,
-                               health === 'HEALTH_OK' ? 'info' : shape, word),
+// A full quota stops one directory, and endangers nothing.
+const dangerOf = ({code, health, at_risk}) => health === 'HEALTH_ERR' ? 4 : at_risk ? 3
+  : health === 'HEALTH_OK' ? 0 : code === 'QUOTA' ? 1 : 2;
+const DANGERS = [['info', 'info', 'Note'], ['quiet', 'alert', 'Limit'], ['warn', 'alert', 'Warning'],
+                 ['bad', 'alert', 'At risk'], ['bad', 'cross', 'Error']];
+
+function problem(one) {
+  const {code, server, text} = one, [what, ...advice] = text.split('; ');
+  const parts = advice.map(sentence).join('; ').split(/(?<=: )((?:sudo )?(?:cairn|journalctl) [^;,]*)/)
+    .map(part => part.replaceAll('; ', '. '));
+  return h('li.problem', badge(...DANGERS[dangerOf(one)]),
     h('div', h('strong', server && what.startsWith(server) ? what : sentence(what)),
       h('p', parts.map((part, i) => i % 2 ? h('code', part) : part))),
     h('span.code', code));
@@ -96,8 +101,8 @@ function showVerdict() {
   const {data, failure} = page;
   const {tone, shape, colour} = HEALTH[failure ? 'HEALTH_ERR' : data.health];
   const title = failure ? 'This page has lost contact with cairn web.' : headline(data);
-  // The errors first. Among equals, what names a server is the cause, and the rest follows from it.
-  const rank = p => Object.keys(HEALTH).indexOf(p.health) * 2 + (p.server ? 1 : 0);
+  // The worst first. Among equals, what names a server is the cause, and the rest follows from it.
+  const rank = p => dangerOf(p) * 2 + (p.server ? 1 : 0);
   const [problems, more] =
     firstOf('problems', failure ? [] : [...data.problems].sort((a, b) => rank(b) - rank(a)));
   element('verdict').className = tone;
@@ -115,7 +120,7 @@ function showVerdict() {
 
 function powerOff(server) {
   return h('li.job.safe', h('div', badge('good', 'power', `${server.id} is safe to power off`),
-    note('It holds no needed data. Next: ', h('code', `cairn server remove ${server.id}`))));
+    note('It holds no needed data. Next: ', h('code', `sudo cairn server retire ${server.id}`))));
 }
 
 function job(one) {
@@ -128,7 +133,7 @@ function job(one) {
       h('span.left', h('strong', percent(one.percent / 100)), ` · ${left}`)),
     bar(['info', one.percent / 100]),
     h('div', note(`${bytes(one.bytes_done)}${total}`, one.rate > 0 && ` at ${rate(one.rate)}`,
-                  one.blocked.map(b => `; ${b.shards} blocked (${b.reason.replace('_', ' ')})`)),
+                  one.blocked.map(b => `; ${count(b.shards)} blocked (${b.reason.replace('_', ' ')})`)),
       isDrain && h('span.left.note', 'Do not power off yet')));
 }
 
@@ -142,21 +147,42 @@ function jobs({status, servers}) {
 
 // ---- capacity and graphs ----
 
-function capacity({status, servers}) {
+// The parts of a disk, which add up to its size.
+function partsOf(disk) {
+  const {bytes_total: total, bytes_used: used} = disk;
+  const files = Math.min(disk.bytes_cairn, used), moved = Math.min(disk.bytes_moved, used - files);
+  const reserve = Math.min(disk.bytes_reserve, total - used);
+  return {files, moved, reserve, other: used - files - moved,
+          [/^drain/.test(disk.condition) ? 'leaving' : 'free']: total - used - reserve};
+}
+
+const PARTS = [['files', 'info', 'Files, all copies'], ['moved', 'moved', 'Moved copies'],
+               ['other', 'other', 'Overhead, other data'], ['leaving', 'leaving', 'Free, but drained'],
+               ['reserve', 'quiet', 'Reserve'], ['free', 'free', 'Free']];
+
+function forecast(growth, room) {
+  if (!growth) return 'Known after a day';
+  const days = room / growth.bytes_a_day;
+  return growth.bytes_a_day <= 0 ? 'Not growing'
+    : days > 365 ? 'Room for over a year' : `Full in ${duration(days * 86400000)}`;
+}
+
+function capacity({status, servers, growth}) {
   const disks = servers.flatMap(server => server.disks).filter(disk => disk.is_up);
-  const total = sum(disks, 'bytes_total'), used = sum(disks, 'bytes_used');
-  const ours = sum(disks, 'bytes_cairn'), others = Math.max(used - ours, 0);
-  const free = disks.filter(disk => !/^drain/.test(disk.condition)).reduce((all, disk) =>
-    all + Math.max(disk.bytes_total - disk.bytes_used - disk.bytes_reserve, 0), 0);
+  const total = sum(disks, 'bytes_total'), parts = disks.map(partsOf);
+  const shown = PARTS.filter(([key]) => sum(parts, key) > 0);
+  // As in df, the trash counts as free.
+  const room = sum(parts, 'free') + Math.min(status.trash.bytes, sum(parts, 'files'));
+  const replicas = status.replicas.wanted || 1;
   const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
-  return card('capacity', 'Capacity', total > 0 && `${percent(used / total)} used`,
-    h('p.large', bytes(free), note(` free of ${bytes(total)}`)),
-    bar(['info', ours / total], ['other', others / total]),
-    h('dl.rows', row('swatch.info', 'Cairn, all copies', bytes(ours)),
-      row('swatch.other', 'Other data on the disks', bytes(others)),
-      row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'name')}`),
+  return card('capacity', 'Capacity', `${bytes(total)} of disks are up`,
+    h('p.large', bytes(room / replicas), note(` free at ${plural(replicas, 'replica')}`)),
+    bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
+    h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
+      row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'file')}`),
       row('', 'Files', count(status.meta.files)),
-      row('', 'Directories', count(status.meta.directories))));
+      row('', 'Directories', count(status.meta.directories)),
+      row('', growth ? `Trend of ${duration(growth.span_ms)}` : 'Trend', forecast(growth, room))));
 }
 
 const GRAPHS = [
@@ -191,11 +217,11 @@ function stateOf(disk) {
 const worstOf = server => server.disks.map(stateOf).sort((a, b) => rankOf(a) - rankOf(b))[0];
 
 function diskTable(servers) {
-  const columns = [['Disk'], ['State'], ['Used', 'wide'], ['Free', 'number.spare'],
+  const columns = [['Disk', 'name'], ['State'], ['Used', 'wide'], ['Free', 'number.spare'],
                    ['Read', 'number.spare'], ['Write', 'number.spare'], ['Busy', 'number'],
                    ['Latency', 'number.spare']];
   return table(columns, servers.flatMap(server => sorted(server.disks).map(disk => [
-    [disk.id, servers.length > 1 && note(server.address)], stateBadge(stateOf(disk)),
+    [disk.id, note(disk.place)], stateBadge(stateOf(disk)),
     h('span.meter', bar([disk.is_full ? 'warn' : disk.is_up ? 'info' : 'other', fullness(disk)]),
       percent(fullness(disk))),
     bytes(disk.is_up ? disk.bytes_total - disk.bytes_used : null), figure(rate, disk.read),
@@ -208,7 +234,7 @@ function tile(disk) {
   const isBusy = state === 'active' && disk.busy >= 0.8;
   return h(`span.tile.${state === 'active' ? 'level' : tone}`,
     {title: `${disk.id}: ${word}, ${percent(fullness(disk))} used`,
-     style: `--level:${percent(fullness(disk))}`},
+     style: `--level:${Math.floor(fullness(disk) * 100)}%`},
     state !== 'active' && icon(shape), isBusy && icon('dot'));
 }
 
@@ -298,7 +324,7 @@ function metaservers({metaservers: list, last}) {
             lag == null ? '–' : count(lag)];
   });
   return card('metaservers', 'Metaservers', meta ? null : page.failure ? 'old figures' : 'no leader',
-              table([['Server'], ['State'], ['Entries behind', 'number']], rows));
+              table([['Server', 'name'], ['State'], ['Behind', 'number']], rows));
 }
 
 // This and the next two return [tone, text].
@@ -329,7 +355,7 @@ function safety({status, servers, backup_age_ms}) {
   return card('safety', 'Data safety', null, h('dl.rows',
     row('Redundancy', ...redundancy(status.replicas)),
     row('Replicas by default', '', status.replicas.wanted),
-    row('Scrub', '', `${scrub_percent}% of this round`,
+    row('Scrub', '', `${scrub_percent}\u00a0% of this round`,
         scrub_age_ms != null && `; last ${ago(scrub_age_ms)}`),
     row('Check of files', ...damage(status)),
     row('Backup of metadata', ...duty(backup_age_ms, 'BACKUP_OLD')),

@@ -72,7 +72,7 @@ def failures():
     is_well('it is back')
 
     leader = cairn('dev', 'kill', 'leader').split()[1]
-    shows('a killed leader', SHOWN_S, verdict=rf'{leader} \(.*META_DOWN', metaservers=rf'(?=.*Leader).*{leader}\S*\s+Down')
+    shows('a killed leader', SHOWN_S, verdict=rf'{leader} \(.*META_DOWN', metaservers=rf'(?=.*Leader).*{leader}\s\S*\s+Down')
     other = 'm2' if leader == 'm1' else 'm1'
     cairn('dev', 'kill', other)
     shows('no majority, and the figures are marked as old', SHOWN_S, verdict=rf'No majority(?=.*{leader} \().*{other} \(', age='old',
@@ -109,7 +109,7 @@ def damaged_file():
     cairn('scrub', '--wait', check=False)
     shows('a damaged file', SHOWN_S, verdict='1 file had lost bytes.*cairn damage ls.*DAMAGED', safety='1 file damaged')
     os.remove(f'{mount}/victim')
-    shows('it is in the trash', SHOWN_S, capacity=r'In the trash\s+[1-9][\d.]*\sKiB, 1\sname')
+    shows('it is in the trash', SHOWN_S, capacity=r'In the trash\s+[1-9][\d.]*\sKiB, 1\sfile')
     cairn('trash', 'purge', mount, '--yes')
     cairn('damage', 'ls')
     for disk in 'c1', 'c2', 'c3', 'c4':
@@ -121,7 +121,7 @@ def drain():
     for n in range(32):
         write(f'data{n}', 1 << 20)
     cairn('server', 'drain', 'c3', '--bwlimit', '100K', '--yes')
-    shows('a running drain', SHOWN_S, jobs=r'Drain c3.*\d%.*Do not power off', servers=r'c3\S*\s+Draining')
+    shows('a running drain', SHOWN_S, jobs=r'Drain c3.*\d\s%.*Do not power off', servers=r'c3\S*\s+Draining')
     assert 'safe to power off' not in text_of(driver, 'body')
     cairn('job', 'set', re.search(r'd-\d+', text_of(driver, '#jobs'))[0], '--bwlimit', '0')
     shows('its end', MENDED_S, jobs=r'^Jobs\s+c3 is safe to power off')

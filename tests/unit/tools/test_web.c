@@ -147,11 +147,31 @@ static void history_keeps_an_hour(void)
     json_decref(points);
 }
 
+/* 20 days without growth, 30 with 1,000 bytes an hour, and then one in which copies are missing. */
+static void growth_is_that_of_30_days(void)
+{
+    static struct history h;
+    struct rec_target_status disk = {.state = TARGET_UP};
+    struct look now = {.disks = &disk, .disk_count = 1};
+    for (unsigned hour = 0; hour < 51 * 24; hour++) {
+        now.at_ms += 3600000;
+        now.survey.status.shards_under = hour >= 50 * 24;
+        disk.figures.chunk_bytes = hour < 20 * 24 || hour >= 50 * 24 ? 0 : (hour - 20 * 24) * 1000;
+        history_add(&h, &now, NULL);
+        if (hour == 23)
+            CU_ASSERT_TRUE(json_is_null(history_growth_json(&h)));
+    }
+    json_t *growth = history_growth_json(&h);
+    CU_ASSERT_DOUBLE_EQUAL(json_real_value(json_object_get(growth, "bytes_a_day")), 24000, 1);
+    json_decref(growth);
+}
+
 #define TESTS(T)                        \
     T(power_off_is_safe_only_when_true) \
     T(a_needed_metaserver_forbids_it)   \
     T(old_figures_are_not_current)      \
     T(names_stay_in_their_labels)       \
+    T(growth_is_that_of_30_days)        \
     T(history_keeps_an_hour)
 CU_TestInfo tests_web[] = {
 #define T(name) {#name, name},
