@@ -263,6 +263,10 @@ int keys_read(const char *path, struct keys *ret_keys, struct err_text *why)
     int error = errno;
     if (fd >= 0)
         (void)close(fd);
+    if (size < 0 && error == EACCES)
+        return err_set(ERR_IO, why,
+                       "only root and its owner may read the key %.130s; try the command with sudo",
+                       path);
     if (size < 0)
         return err_set(ERR_IO, why, "cannot read the key %.150s: %s", path, strerror(error));
     if ((st.st_mode & (S_IRWXG | S_IRWXO)) != 0)

@@ -74,6 +74,30 @@ static int send_set(struct blocking_client *b, const struct msg_quota_set *set,
     }
 }
 
+static void say_use(struct blocking_client *b, const char *path, uint64_t dir)
+{
+    char used[TEXT_SIZE], limit[TEXT_SIZE], size[3 * TEXT_SIZE] = "", files[3 * TEXT_SIZE] = "";
+    struct bytes out = {0};
+    struct msg_quota_list_r page;
+    struct rec_quota_info q;
+    struct err_text why = {""};
+    if (admin_ask(b, MESSAGE(quota_list, .after = dir - 1), MSG_quota_list_r, &out, &why) != 0 ||
+        decode_quota_list_r(bytes_slice(&out), &page) != 0) {
+        text_print_line(stdout, "%s: the quota is changed", path);
+    } else if (!rec_quota_info_next(&page.quotas.raw, &q) || q.dir != dir) {
+        text_print_line(stdout, "%s: no quota", path);
+    } else {
+        if (q.bytes_max)
+            (void)snprintf(size, sizeof size, "%s of %s", text_bytes(q.bytes, used),
+                           text_bytes(q.bytes_max, limit));
+        if (q.files_max)
+            (void)snprintf(files, sizeof files, "%s of %s files", text_count(q.files, used),
+                           text_count(q.files_max, limit));
+        text_print_line(stdout, "%s: %s%s%s", path, size, *size && *files ? ", " : "", files);
+    }
+    bytes_release(&out);
+}
+
 static int change_at(const char *cluster, const char *path, struct msg_quota_set set)
 {
     struct blocking_client *b;
@@ -86,6 +110,8 @@ static int change_at(const char *cluster, const char *path, struct msg_quota_set
     if (code != EXIT_GOOD)
         return code;
     int status = send_set(b, &set, &why);
+    if (status == 0)
+        say_use(b, path, set.dir);
     (void)blocking_stop(b);
     if (status == -ERR_LOCKED)
         return complain_text(EXIT_REFUSED,
@@ -162,7 +188,7 @@ const struct command command_quota_set = {
     .run = run_quota_set,
     .usage = "DIRECTORY... [--size SIZE] [--files N]",
     .summary = "limit what lies below a directory; a limit that is not named stays",
-    .examples = "cairn quota set /mnt/cairn/home/bob --size 200G --files 1M\n",
+    .examples = "sudo cairn quota set cairn:/home/bob --size 200G --files 1M\n",
     .words_min = 1,
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
@@ -180,7 +206,7 @@ const struct command command_quota_rm = {
     .run = run_quota_rm,
     .usage = "DIRECTORY...",
     .summary = "remove the quota of a directory",
-    .examples = "cairn quota rm /mnt/cairn/home/bob\n",
+    .examples = "sudo cairn quota rm cairn:/home/bob\n",
     .words_min = 1,
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER},

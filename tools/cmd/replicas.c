@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include "common/base/xalloc.h"
 #include "tools/cli/json.h"
@@ -224,15 +225,61 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
     return status == 0 ? EXIT_GOOD : complain(status, "%s", path);
 }
 
+/* ---- get through a mount, which tells only the number ---- */
+
+/* 0: the path is in no mount of Cairn, or cannot be read. */
+static uint8_t copies_in_mount(const char *path)
+{
+    char text[4];
+    return getxattr(path, "user.cairn.replicas", text, sizeof text) == 1 ? (uint8_t)(text[0] - '0')
+                                                                         : 0;
+}
+
+static bool lacks_key(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct client_cluster named;
+    return cluster_of_path(a->words[0], cluster) == 0 &&
+           client_cluster_parse(cluster, &named, &(struct err_text){""}) != 0;
+}
+
+static int get_in_mount(struct view *v, const char *word)
+{
+    char origin[PATH_MAX];
+    struct client_places *p = xcalloc(1, sizeof *p);
+    p->copies = realpath(word, origin) ? copies_in_mount(origin) : 0;
+    int code = p->copies ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
+    for (char *slash; p->copies && (slash = strrchr(origin, '/'));) {
+        *slash = '\0';
+        if (copies_in_mount(origin) != p->copies) {
+            *slash = '/';
+            break;
+        }
+    }
+    if (p->copies && v->list)
+        (void)json_array_append_new(v->list, json_pack("{s:o s:i s:o}", "path", json_of_text(word),
+                                                       "replicas", (int)p->copies, "from",
+                                                       json_of_text(origin)));
+    else if (p->copies)
+        add_table(v, word, origin, p);
+    free(p);
+    return code;
+}
+
 static int run_replicas_get(const struct arguments *a)
 {
     struct view v = {.list = NULL};
     bool json = a->is_json;
     v.list = json ? json_array() : NULL;
-    text_table_init(&v.table, 5);
+    bool is_keyless = lacks_key(a);
+    text_table_init(&v.table, is_keyless ? 3 : 5);
     text_table_row(&v.table,
                    (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
-    int code = places_each(a, 0, get_each, &v);
+    int code = is_keyless ? EXIT_GOOD : places_each(a, 0, get_each, &v);
+    for (unsigned i = 0; is_keyless && i < a->word_count; i++) {
+        int its = get_in_mount(&v, a->words[i]);
+        code = its ? its : code;
+    }
     if (json) {
         (void)json_dumpf(v.list, stdout, 0);
         (void)putchar('\n');
