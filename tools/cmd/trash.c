@@ -35,7 +35,9 @@ struct run {
     struct trash_listing listing;
     struct trash_undo undo;
     unsigned refusals;
-    bool was_off; /* in a directory that has come back */
+    size_t dirs_back;
+    bool has_vanished; /* a name may have left the trash since it was listed */
+    bool was_off;      /* in a directory that has come back */
 };
 typedef int run_fn(struct run *r); /* returns an exit code */
 
@@ -187,6 +189,8 @@ static void on_name(void *arg, const struct trash_item *item, int status)
 {
     struct run *r = arg;
     struct bytes path = {0};
+    r->dirs_back += status == 0 && S_ISDIR(item->entry.mode);
+    r->has_vanished |= status == -ERR_NO_ENTRY;
     if (status == 0 && (item->entry.flags & TRASH_WAS_OFF)) {
         r->was_off = true;
         text_print_line(stderr, "%s: not whole: the trash is off there",
@@ -203,10 +207,14 @@ static void on_name(void *arg, const struct trash_item *item, int status)
 
 static void tell_result(const struct run *r, const struct trash_restore *job)
 {
-    char names[2 * TEXT_SIZE], count[TEXT_SIZE], by[REMOVER_TEXT_SIZE];
+    char count[TEXT_SIZE], by[REMOVER_TEXT_SIZE];
     const struct trash_undo *u = &r->undo;
-    (void)printf("%s %s", job->is_dry ? "would restore" : "restored",
-                 names_text(job->restored, names));
+    size_t files = job->restored - r->dirs_back;
+    (void)printf("%s %s %s", job->is_dry ? "would restore" : "restored", text_count(files, count),
+                 text_plural(files, "file", "files"));
+    if (r->dirs_back > 0)
+        (void)printf(" and %s %s", text_count(r->dirs_back, count),
+                     text_plural(r->dirs_back, "directory", "directories"));
     if (u->count == 1)
         text_print_line(stdout, ", removed %s", trash_remover_text(u->newest, by));
     else
@@ -257,7 +265,12 @@ static int tell_missing(struct run *r, const struct trash_restore *job)
         code = complain_text(
             EXIT_PARTIAL, "not whole: expired or purged, of all that the command had removed: %s",
             names_text(r->undo.gone, names));
-    if (job->left > 0)
+    if (job->left > 0 && r->has_vanished)
+        code = complain_text(EXIT_PARTIAL,
+                             "not restored by this command: %s; another one may have restored or "
+                             "purged them\n  to see what is left: cairn trash ls",
+                             names_text(job->left, names));
+    else if (job->left > 0)
         code = complain_text(
             EXIT_PARTIAL,
             "not restored, and still in the trash: %s\n  to go on with this removal: --id %s",

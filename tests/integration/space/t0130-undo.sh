@@ -78,4 +78,9 @@ refuse "a directory of another group takes nothing" 6 "in use" "$cairn" trash re
 check "each restore goes further back" eval 'chgrp 0 "$M/group" && trash restore "$M/group" && trash restore "$M/group" && ls "$M"/group/{old,f}'
 mkdir -p "$M/src/build" && trash off "$M/src/build" > /dev/null && touch "$M/src/build/f" && rm -r "$M/src"
 refuse "a directory without a trash is named" 6 "build: not whole" "$cairn" trash restore "$M/src"
+mkdir "$M/race" && touch "$M"/race/{1..300} && rm -r "$M/race"
+race() { { trash restore "$M/race" & trash restore "$M/race"; wait; } 2>&1 | tee "$work/race"; ! grep "still in the trash" "$work/race"; }
+check "the loser of two restores does not say that the files are in the trash" race
+grep 'restored' "$work/race" | sed 's/^/# /'
+check "they are back" equal "$(find "$M/race" -type f | wc -l)" 300
 check "the metadata is sound" "$cairn" fsck
