@@ -46,6 +46,19 @@ static void answer_table(struct metaserver *m, struct rpc_request *take_request)
     bytes_release(&out);
 }
 
+static void on_config_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_config_set ask;
+    struct err_text why = {""};
+    int status = decode_config_set(take_request->body, &ask);
+    if (status == 0)
+        status = fs_config_check(m->fs, &ask, &why);
+    if (status != 0)
+        rpc_reply_error(take_request, status, why.text, NULL);
+    else
+        changes_on_request(m, take_request);
+}
+
 static void on_raft_message(struct metaserver *m, struct rpc_request *take_request)
 {
     raft_driver_on_message(m->driver, take_request);

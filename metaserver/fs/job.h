@@ -83,7 +83,7 @@ uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total);
 enum { DOWN_OUT_MAX_MS = 7 * 86400 * 1000 };
 
 enum config_key {
-#define X(name, kind, since, fallback, min, max, help) CONFIG_##name,
+#define X(name, kind, since, fallback, min, max, range, help) CONFIG_##name,
 #include "metaserver/fs/config.tbl"
 #undef X
     CONFIG_COUNT
@@ -92,5 +92,7 @@ enum config_key {
 /* As of the last applied entry: what was set, or else the default. Bytes, milliseconds or a number.
  */
 uint64_t fs_config(const struct fs *fs, enum config_key key);
+/* For the leader, before it proposes a value. -ERR_CONFIG or -ERR_RANGE; `why` has the range. */
+int fs_config_check(const struct fs *fs, const struct msg_config_set *m, struct err_text *why);
 
 #endif

@@ -1,6 +1,7 @@
 /* cairn config get, set, show: the policy of the whole cluster, which the metaservers keep. */
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/conf.h"
 #include "tools/cli/json.h"
@@ -168,6 +169,19 @@ const struct command command_config_get = {
     .options = {OPTION_CLUSTER},
 };
 
+/* After a reset of down_out, the leader puts its own option there with its next tick. */
+static const struct rec_config_entry *fetch_settled(struct policy *p, const char *name)
+{
+    enum { TRIES = 30, POLL_US = 100000 };
+    for (unsigned try = 1;; try++) {
+        const struct rec_config_entry *e = fetch(p) == EXIT_GOOD ? find(p, name) : NULL;
+        if (!e || try == TRIES || strcmp(name, "down_out") != 0 ||
+            !slice_equal(e->value, e->initial))
+            return e;
+        (void)usleep(POLL_US);
+    }
+}
+
 static int run_config_set(const struct arguments *a)
 {
     struct policy p;
@@ -193,9 +207,10 @@ static int run_config_set(const struct arguments *a)
         bool is_bad = status == -ERR_INVALID || status == -ERR_CONFIG || status == -ERR_RANGE;
         code = complain_text(is_bad ? EXIT_USAGE : (enum exit_code)exit_of(status),
                              "%s cannot be set: %s\n  try: cairn config show", name, why.text);
-    } else if (fetch(&p) == EXIT_GOOD && find(&p, name)) {
-        const struct rec_config_entry *e = find(&p, name);
-        (void)printf("%s = %.*s\n", name, (int)e->value.size, (const char *)e->value.data);
+    } else {
+        const struct rec_config_entry *e = fetch_settled(&p, name);
+        if (e)
+            (void)printf("%s = %.*s\n", name, (int)e->value.size, (const char *)e->value.data);
     }
     policy_end(&p);
     return code;
