@@ -20,7 +20,7 @@ for script in $(for number in $longest $few t0; do ls tests/integration/*/"$numb
     fi
     limit=900 settings=() isolate=(tests/lib/own_network.sh)
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-8]-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-8]-* | t0150-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}") ;;&

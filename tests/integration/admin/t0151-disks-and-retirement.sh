@@ -1,0 +1,58 @@
+#!/bin/bash
+# target add, target replace and server retire where things go wrong: each refuses what would do harm, and goes on after an interruption.
+# t0150 has the plain way, with the packages.
+. "$(dirname "$0")/../../lib/small_machines.sh"
+begin_machines t0151-disks-and-retirement
+check "four servers" servers_up n1 n2 n3 n4
+mkdir "$work/files" && for n in $(seq 60); do head -c 50K /dev/urandom > "$work/files/$n"; done
+check "files with one replica" on n1 sh -c "cairn mkdir cairn:/one && cairn replicas set 1 cairn:/one && cairn cp -r '$work/files' cairn:/one/files"
+refuse "without the key, a command says what helps" 2 "with sudo$" on n1 setpriv --reuid 65534 cairn status
+refuse "a policy names its range" 2 "it takes 1s to 7d" on n1 cairn config set down_out 1ms
+check "and its default" says '= 10m$' config set down_out --default
+check "a quota says its use" says '^/one: 2.9 MiB of 47.6 MiB$' quota set cairn:/one --size 50MB
+
+mkdir /mnt/n1/more
+refuse "a disk is not added twice" 7 "same file system as n1" on n1 cairn target add /mnt/n1/more
+new_disk /mnt/b
+nft "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 7102 reject"
+refuse "nor behind a closed port" 5 "open this port here" on n1 cairn target add /mnt/b
+nft delete table inet wall
+check "then it is added, at that port" says :7102 target add /mnt/b
+check "once more changes nothing" on n1 cairn target add /mnt/b
+check "five disks" says ' 5/5 disks up' status
+
+new_disk /mnt/c
+refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn target replace n1 /mnt/c
+refuse "and not by itself" 7 "still in use" on n1 cairn target replace n1 /mnt/n1
+interrupt() { # PATTERN COMMAND...: kills it when it has said that
+    "${@:2}" > "$work/said" 2>&1 &
+    wait_for 60 grep "$1" "$work/said" && kill -9 $! || ! cat "$work/said"
+}
+on n1 cairn config set background_bandwidth 1K > /dev/null
+check "the replacement of a working disk is interrupted" interrupt ^draining on n1 cairn target replace n1 /mnt/c
+on n1 cairn config set background_bandwidth --default > /dev/null
+check "and goes on" on n1 timeout 120 cairn target replace n1 /mnt/c
+check "the old disk is free" wait_for 30 umount /mnt/n1
+
+check "n2 has data" wait_for 60 has_chunks n2
+kill "$(cat "$work/n2/lib/chunkserver.pid")"
+check "its chunkserver has stopped" wait_for 30 says UNAVAILABLE health
+new_disk /mnt/d
+refuse "a disk with a last copy is not replaced" 7 "only good copy" on n2 cairn target replace n2 /mnt/d
+refuse "nor is its server retired" 7 "a check has failed" on n4 cairn server retire n2
+chown root /mnt/n2/cairn/label
+refuse "the log names a wrong owner" 1 "belongs to root, but the daemon runs as cairn" on n2 cairn target add /mnt/n2
+chown cairn /mnt/n2/cairn/label
+check "the disk is back" wait_for 30 on n2 cairn target add /mnt/n2
+check "and all is well" wait_for 60 on n1 cairn health
+
+refuse "two servers cannot keep three metaservers" 7 "too few servers" on n4 cairn server retire n2 n3
+refuse "a machine takes no second metaserver" 7 "on one of: n4$" on n1 cairn server retire n3
+check "a retirement is interrupted at four metaservers" interrupt "4 metaservers vote" on n4 cairn server retire n3
+check "another machine finishes it" says "n3: SAFE TO POWER OFF" server retire n3
+check "the chunkserver says why it ends" wait_for 30 grep -Pzo '(?s)target.removed.* stop clean=yes' "$work/n3/lib/chunkserver.log"
+check "it can join again" on n3 cairn join "$line" --address "$(address n3)" --disk /mnt/n3
+check "and take a metaserver, though its old one still runs" on n3 timeout 120 cairn server retire n2
+power_off n2
+check "three metaservers are up" says '^meta +3/3 up' status
+check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"
