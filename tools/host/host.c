@@ -408,8 +408,7 @@ int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why)
 
 int host_reload_chunk(const struct host *h, struct err_text *why)
 {
-    /* Not "reload": the unit does that with /bin/kill, which a small system lacks. */
-    const char *const argv[] = {"systemctl", "kill", "--signal=HUP", programs[DEV_CHUNK], NULL};
+    const char *const argv[] = {"systemctl", "reload", programs[DEV_CHUNK], NULL};
     struct own_daemon d;
     int status = host_start(h, DEV_CHUNK, why);
     if (status != 0)
