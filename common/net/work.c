@@ -99,6 +99,7 @@ static void *worker_main(void *arg)
     if (pool->is_behind)
         (void)setpriority(PRIO_PROCESS, 0, NICE_BEHIND); /* on Linux: of this thread */
     lock(pool);
+    CHECK(pthread_cond_signal(&pool->available) == 0); /* for await_idle */
     for (;;) {
         while (list_empty(&pool->ready) && !pool->is_closing) {
             pool->idle_count++;
@@ -144,6 +145,16 @@ static void start_thread(struct work_pool *pool)
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
 }
 
+/* A starting thread holds locks of the allocator, and the caller may fork next. Not every allocator
+ * unlocks them in the child; that of ASan does not. */
+static void await_idle(struct work_pool *pool)
+{
+    lock(pool);
+    while (pool->idle_count == 0)
+        CHECK(pthread_cond_wait(&pool->available, &pool->lock) == 0);
+    unlock(pool);
+}
+
 static struct work_pool *create(struct loop *loop, unsigned thread_count, unsigned queue_limit,
                                 bool is_behind)
 {
@@ -163,6 +174,8 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
 
     pool->threads = xcalloc(thread_count, sizeof pool->threads[0]);
     start_thread(pool);
+    if (!is_behind) /* on a busy machine that one starts late */
+        await_idle(pool);
     return pool;
 }
 
