@@ -467,17 +467,19 @@ static void start_first(struct program *p)
         refuse_start(strerror(-status));
     (void)descriptors_raise();      /* a connection for each disk */
     (void)signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, waitpid would tell nothing */
+    bool has_failed = false;
     if (!o->foreground) {
         daemonise(p);
-        supervisor_run(&p->estate.anchor,
-                       &(struct supervisor_options){
-                           .mount_point = p->mount_point, .detach = detach_supervisor, .arg = p});
+        has_failed = supervisor_run(&p->estate.anchor,
+                                    &(struct supervisor_options){.mount_point = p->mount_point,
+                                                                 .detach = detach_supervisor,
+                                                                 .arg = p});
     }
     p->is_successor = anchor_is_full(&p->estate.anchor);
     bool is_readable = estate_open(&p->estate);
-    if (p->is_successor && (!is_readable || process->was_replaced))
-        (void)estate_exec(&p->estate,
-                          -1); /* if the program is gone, the old code is better than none */
+    /* If the installed program is gone or broken, the old code is better than none. */
+    if (p->is_successor && (!is_readable || (process->was_replaced && !has_failed)))
+        (void)estate_exec(&p->estate, -1);
     if (!is_readable)
         fail_to_follow(p, "its ledger is damaged");
 }

@@ -17,9 +17,14 @@
  * instead of waiting for ever. */
 enum { FAILURES_MAX = 6, EARLY_MS = 10000 };
 
-/* Exits, unless the child shall have a successor. Returns the new number of early failures. */
-static unsigned await_death(pid_t child, const struct anchor *anchor, const char *path,
-                            unsigned failures)
+struct failures {
+    unsigned count;   /* early ones in a row */
+    bool is_of_start; /* the last child has exited early: it lacks a library or its key, say */
+};
+
+/* Exits, unless the child shall have a successor. */
+static void await_death(pid_t child, const struct anchor *anchor, const char *path,
+                        struct failures *f)
 {
     uint64_t started_ms = loop_now_ms();
     int status = 0;
@@ -28,19 +33,21 @@ static unsigned await_death(pid_t child, const struct anchor *anchor, const char
     if (!anchor_is_full(anchor))
         _exit(0);
     int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
-    failures = loop_now_ms() >= started_ms + EARLY_MS ? 0 : failures + (number != SIGKILL);
-    log_error("mount.crashed", "path=%s signal=%d: %s", path, number,
-              failures == FAILURES_MAX
+    f->count = loop_now_ms() >= started_ms + EARLY_MS ? 0 : f->count + (number != SIGKILL);
+    f->is_of_start = f->count > 0 && number == 0;
+    log_error("mount.crashed", "path=%s signal=%d exit=%d: %s", path, number, WEXITSTATUS(status),
+              f->count == FAILURES_MAX
                   ? "it crashes too often; calls fail until it is mounted again"
                   : "locks and unsent writes are lost; a new process goes on");
-    if (failures == FAILURES_MAX)
+    if (f->count == FAILURES_MAX)
         _exit(1);
-    return failures;
+    if (f->is_of_start)
+        (void)sleep(1u << (f->count - 1)); /* a package manager may be at work */
 }
 
-void supervisor_run(const struct anchor *anchor, const struct supervisor_options *o)
+bool supervisor_run(const struct anchor *anchor, const struct supervisor_options *o)
 {
-    unsigned failures = 0;
+    struct failures failures = {0};
     (void)signal(SIGHUP, SIG_IGN); /* as the mount does */
     title_set("cairn-watcher", o->mount_point);
     for (unsigned count = 0;; count++) {
@@ -50,7 +57,8 @@ void supervisor_run(const struct anchor *anchor, const struct supervisor_options
             break;
         if (count == 0)
             o->detach(o->arg);
-        failures = await_death(child, anchor, o->mount_point, failures);
+        await_death(child, anchor, o->mount_point, &failures);
     }
     title_restore();
+    return failures.is_of_start;
 }

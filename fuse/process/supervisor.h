@@ -13,7 +13,7 @@ struct supervisor_options {
 
 /* Forks, and returns in the child only: once at the start, and again whenever a child ends and
  * leaves the anchor full. The calling process stays as the supervisor. It exits when the anchor is
- * empty, or its children keep failing. */
-void supervisor_run(const struct anchor *anchor, const struct supervisor_options *options);
+ * empty, or its children keep failing. True: the last child has failed to start. */
+bool supervisor_run(const struct anchor *anchor, const struct supervisor_options *options);
 
 #endif

@@ -38,6 +38,7 @@ refuse "another user cannot ask" 1 "only the user" setpriv --reuid 1001 "$progra
 refuse "nor is any directory a mount" 1 "not mounted there" "${replace[@]}" "$work"
 install_it /bin/false
 refuse "a broken program does not take over" 1 "failed its trial" "${replace[@]}" "$at"
+check "nor does it end the mount after a kill" eval 'crash KILL && grep -x kept "$volume/file"'
 printf '#!/bin/sh\nread line < "%s"\n' "$volume/file" > "$work/needy" && install_it "$work/needy"
 refuse "nor one that needs the mount" 1 "needs files of this mount" "${replace[@]}" "$at"
 install_it
