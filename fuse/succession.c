@@ -119,6 +119,7 @@ static void look_at_trial(struct handover *h)
  * It hands over only after a turn without reading: an interrupt comes once, and acts by a timer. */
 static void look_for_rest(struct handover *h)
 {
+    enum { STILL_MS = 3000, BREAK_MS = 500 };
     struct mount *m = h->m;
     bool is_at_rest = client_come_to_rest(m->client) && fence_is_at_rest(m->fence);
     bool is_invalidating = invalidations_are_pending(m->invalidations);
@@ -126,7 +127,9 @@ static void look_for_rest(struct handover *h)
         hand_over(h);
         return;
     }
-    h->is_reading = is_invalidating && h->was_invalidating;
+    /* One file on a stuck chunkserver must not stop all other calls for the whole STEP_MS. */
+    bool is_break = (loop_now_ms() + STEP_MS - h->until_ms) % (STILL_MS + BREAK_MS) >= STILL_MS;
+    h->is_reading = is_break || (is_invalidating && h->was_invalidating);
     h->was_invalidating = is_invalidating;
     loop_watch_read(&m->watch, h->is_reading);
 }

@@ -134,6 +134,19 @@ def a_handover_leaves_no_credit_behind():
 
 
 @case
+def a_stuck_handover_lets_other_calls_pass():
+    file = make('file', b'a')
+    os.fsync(file)
+    with stopped('c1'), stopped('c2'):
+        os.write(file, b'b')
+        replacing = start(replace)
+        for n in range(100):
+            os.mkdir(f'{n}'), time.sleep(0.01)
+    replacing.join(60)
+    assert replacing.exitcode == 0
+
+
+@case
 def a_crash_tells_what_it_has_lost():
     clean, dirty = make('clean', b'safe'), make('dirty', b'safe')
     directory = os.open('.', os.O_RDONLY)
