@@ -1,15 +1,15 @@
 """What an operator does, as docs/guide/operations.md tells it. A command may be refused; what it has begun must end."""
-import itertools, os, re, signal, subprocess, time
+import glob, itertools, os, re, signal, subprocess, time
 
 import journal
 from cluster import wait_for
 from events import PATIENCE_S, Busy, Row
 from faults import all_of
-from machines import CHUNK, META, MOUNT, join_line, read_text
+from machines import CHUNK, META, MOUNT, join_line, read_text, run
 from workloads import DIRECTORIES, QUOTA
 
 NOT_FOUND, REFUSED, NOTHING_TO_DO = 3, 7, 10  # exit codes
-meta_numbers = itertools.count(100)           # above those that `cairn join` gives
+meta_numbers = itertools.count(100, 5)        # `join` and `retire` give the numbers between
 
 
 def activate(e, server):
@@ -33,26 +33,48 @@ def drain(e):
     activate(e, server)
 
 
-def retire(e):
-    """A server is switched off when its drain says that this is safe. It returns with a new disk for chunks."""
-    server = e.chance.choice(e.site.servers)
-    e.claim('drain', 'members', (server, 'admin'))
-    e.begin(server)
+def drain_fully(e, server):
+    """Its metaserver stays a member."""
+    e.begin(server, 'by a drain')
     try:
         if e.site.admin.cairn('server', 'drain', server, '--yes', '--wait', limit_s=90).returncode != 0:
             raise Busy
         e.claim(*all_of(server), within_s=60)
     except Busy:
         activate(e, server)
-        return
+        raise
+
+
+def hand_over(e, server):
+    """No fault may restart its chunkserver: once removed, that would join as a new one."""
+    heir = e.chance.choice([other for other in e.site.servers if other is not server and not other.meta_number])
+    e.claim(*all_of(server), (heir, META), (heir, 'system'), (heir, 'admin'), within_s=20)
+    e.begin(server, 'from', heir)
+    server.running.discard(CHUNK)
+    e.see_through('server', 'retire', server, host=heir, good=(0, NOT_FOUND))
+    if server.meta_number:
+        heir.meta_number = int(re.search(r'^id = (\d+)', read_text(heir.config(META)), re.M)[1])
+        heir.running.add(META)
+        server.meta_number = None
+    e.release((heir, META), (heir, 'system'), (heir, 'admin'))
+
+
+def retire(e):
+    """A server is switched off when a command says that this is safe. It returns with a new disk for chunks."""
+    server = e.chance.choice(e.site.servers)
+    e.claim('drain', 'members', (server, 'admin'))
+    e.chance.choice([drain_fully, hand_over, hand_over])(e, server)
     server.lose_power()
     server.switch_off()
     server.format('disk')
-    os.remove(f'{server.directory}/config/chunkserver.conf')
+    os.remove(server.config(CHUNK))
     e.hold()
     server.boot()
     if server.meta_number:
         server.start(META)
+    else:  # without a leader, `join` would start a former one
+        run('rm', '-rf', server.config(META), *glob.glob(f'{server.place("system")}/m[0-9]*'))
+        run('sync', '-f', server.place('system'))
     e.insist('server', 'remove', server, good=(0, NOT_FOUND))
     lines = []
     wait_for(PATIENCE_S, lambda: lines.append(join_line(server.cairn('token', is_quiet=True))) or lines[-1], 2)
@@ -60,13 +82,39 @@ def retire(e):
     server.running.add(CHUNK)
 
 
+def second_disk(e):
+    """It is added, replaced, and removed. The commands start a chunkserver that is down, so no fault may do that too."""
+    def line_of(disk):
+        return re.search(rf'^(\d+) = .*/{disk}/cairn\n', read_text(server.config(CHUNK)), re.M)
+
+    server = e.chance.choice(e.site.servers)
+    e.claim('drain', (server, 'admin'), (server, CHUNK))
+    e.begin('of', server)
+    for disk in 'added', 'successor':
+        server.format(disk)
+        server.mount(disk)
+    e.see_through('target', 'add', server.place('added'), host=server)
+    e.hold()
+    e.see_through('target', 'replace', f'{server}.{line_of("added")[1]}', server.place('successor'), host=server, good=(0, NOT_FOUND))
+    server.unmount('added')
+    e.hold()
+    line = line_of('successor')
+    e.see_through('target', 'drain', f'{server}.{line[1]}', '--yes', '--wait')
+    e.see_through('target', 'remove', f'{server}.{line[1]}', good=(0, NOT_FOUND))
+    with open(server.config(CHUNK), 'w') as file:
+        file.write(line.string.replace(line[0], ''))
+    server.send(CHUNK, signal.SIGHUP)
+    server.unmount('successor')
+
+
 def replace_metaserver(e):
     """A fourth one is added, and any one is removed."""
     e.claim('members')
-    new, number = e.chance.choice([server for server in e.site.servers if not server.meta_number]), next(meta_numbers)
+    new = e.chance.choice([server for server in e.site.servers if not server.meta_number])
+    number = next(number for number in meta_numbers if all(number > server.meta_number for server in e.site.metas()))
     e.claim((new, META), (new, 'system'))
     e.begin(f'm{number} on', new)
-    with open(f'{new.directory}/config/metaserver.conf', 'w') as file:
+    with open(new.config(META), 'w') as file:
         file.write(f'[node]\nid = {number}\ndata = /var/lib/cairn/m{number}\njoin = yes\n[net]\nlisten = {new.address}:7001\n')
     new.start(META)
     wait_for(PATIENCE_S, lambda: f'meta.start id=m{number} ' in read_text(new.log(META)))  # a first start needs room
@@ -152,6 +200,7 @@ def fsck(e):
 ACTIONS = [
     Row(drain, 2, is_gentle=True),
     Row(retire, 2),
+    Row(second_disk),
     Row(replace_metaserver, 2),
     Row(maintenance, 2),
     Row(change_key),

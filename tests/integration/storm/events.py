@@ -87,3 +87,10 @@ class Event:
         host = host or self.site.admin
         if not wait_for(PATIENCE_S, lambda: host.cairn(*words).returncode in good, 2):
             journal.finding('it never succeeds: cairn', *words, since=self.begun)
+
+    def see_through(self, *words, host=None, good=(0,)):
+        """For a command that moves data. Faults may hold it up for as long as the storm lasts."""
+        while (host or self.site.admin).cairn(*words).returncode not in good:
+            if self.stage.over.wait(2):
+                self.insist(*words, host=host, good=good)
+                return

@@ -128,7 +128,6 @@ class Server(Host):
         super().__init__(site, name, address)
         self.meta_number = None  # while it has a metaserver
         for disk in self.DISKS:
-            os.makedirs(self.place(disk))
             self.format(disk)
         os.symlink('disk/cairn', f'{self.directory}/data')  # for chunk_files
         self.boot()
@@ -137,6 +136,9 @@ class Server(Host):
             os.symlink(f'{self.directory}/{program}.pid', f'{self.place("system")}/{program}.pid')
         run('sync', '-f', self.place('system'))
 
+    def config(self, program):
+        return f'{self.directory}/config/{program}.conf'
+
     def place(self, disk):
         return f'{self.directory}/{disk}'
 
@@ -144,14 +146,26 @@ class Server(Host):
         return [META, CHUNK] if self.meta_number else [CHUNK]
 
     def format(self, disk):
+        os.makedirs(self.place(disk), exist_ok=True)
         with open(f'{self.place(disk)}.img', 'wb') as image:
             image.truncate(DISK_BYTES)
         run('mkfs.ext4', '-q', '-m', 0, '-E', 'lazy_itable_init,lazy_journal_init', image.name)
 
+    def mount(self, disk):
+        run('mount', '-o', 'loop,noinit_itable', f'{self.place(disk)}.img', self.place(disk))
+
+    def unmount(self, disk):
+        def is_free():
+            subprocess.run(['umount', self.place(disk)], stderr=subprocess.DEVNULL)
+            return not subprocess.check_output(['losetup', '-j', f'{self.place(disk)}.img'])
+
+        if not wait_for(END_S, is_free):
+            raise RuntimeError(f'the {disk} of {self} stays in use')
+
     def boot(self):
         """Starts no daemon."""
         for disk in self.DISKS:
-            run('mount', '-o', 'loop,noinit_itable', f'{self.place(disk)}.img', self.place(disk))
+            self.mount(disk)
         self.switch_on([('system', '/var/lib/cairn'), ('disk', '/mnt')])
         self.plug(True)
 
@@ -171,10 +185,6 @@ class Server(Host):
             os.close(fd)
 
     def switch_off(self):
-        def is_free(disk):
-            subprocess.run(['umount', self.place(disk)], stderr=subprocess.DEVNULL)
-            return not subprocess.check_output(['losetup', '-j', f'{self.place(disk)}.img'])
-
         for program in META, CHUNK:
             self.end(program)
         for pid in self.pids():  # the keeper, and commands
@@ -182,8 +192,7 @@ class Server(Host):
                 os.kill(pid, signal.SIGKILL)
         self.keeper.wait()
         for disk in self.DISKS:
-            if not wait_for(END_S, lambda: is_free(disk)):
-                raise RuntimeError(f'the {disk} of {self} stays in use')
+            self.unmount(disk)
 
 
 class Client(Host):
