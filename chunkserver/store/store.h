@@ -119,7 +119,8 @@ void store_abandon(struct store *s);
 int store_failed(struct store *s, struct err_text *why);
 
 /* Checks that the disk still responds, by reading the label. -ERR_IO: it does not. `again`: the
- * last probe failed, too. Then a write decides, and may give -ERR_TARGET_FAILED. */
+ * last probe failed, too. Then a write decides, and may give -ERR_TARGET_FAILED. A deleted label
+ * gives that at once. */
 int store_probe(struct store *s, bool again);
 
 /* Highest term and highest index of the metadata service's log seen (hazard D4): the daemon refuses

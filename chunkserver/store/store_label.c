@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -235,9 +236,17 @@ bool store_disk_answers(struct store *s)
     return label_read(s->label_fd, &l, NULL) == 0;
 }
 
+int store_check_present(struct store *s)
+{
+    struct stat st;
+    if (fstat(s->label_fd, &st) == 0 && st.st_nlink == 0)
+        return store_fail(s, "the label was deleted", ENOENT);
+    return store_failed(s, NULL);
+}
+
 int store_probe(struct store *s, bool again)
 {
-    int status = store_failed(s, NULL);
+    int status = store_check_present(s);
     if (status != 0 || store_disk_answers(s))
         return status;
     if (!again)

@@ -61,6 +61,9 @@ bool label_tells_failure(int fd, uint64_t incarnation);
 /* True if the label can be read past the page cache. Another read error then means a bad sector,
  * not a missing disk. */
 bool store_disk_answers(struct store *s);
+/* As store_failed, but first fails a target whose label was deleted. After `rm -r` the open label
+ * and the index still answer, for chunks that are gone. */
+int store_check_present(struct store *s);
 /* io_read of a chunk's file. -ERR_CORRUPT: that place cannot be read. -ERR_IO: the disk gives
  * nothing at all, not even its label, or there is no memory: nothing is known of what is there. */
 int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t offset,

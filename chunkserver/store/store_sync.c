@@ -242,6 +242,8 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
 {
     uint32_t count, due = 0;
     CHECK_OBJ(s, STORE_MAGIC);
+    if (store_check_present(s) != 0) /* a resync may have touched no file */
+        return -ERR_TARGET_FAILED;
     struct chunk **dirty = cache_all(s, true, &count);
     for (uint32_t i = 0; i < count; i++) {
         lock_mutex(&s->cache.lock);

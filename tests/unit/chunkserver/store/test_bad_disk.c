@@ -176,6 +176,25 @@ static void probes_find_a_dead_disk(void)
     CU_ASSERT_EQUAL(store_probe(f.store, false), -ERR_TARGET_FAILED);
 }
 
+static void delete_label(void)
+{
+    char path[400];
+    (void)snprintf(path, sizeof path, "%s/label", f.path);
+    CU_ASSERT_EQUAL(unlink(path), 0);
+}
+
+static void a_probe_finds_a_deleted_target(void)
+{
+    delete_label();
+    CU_ASSERT_EQUAL(store_probe(f.store, false), -ERR_TARGET_FAILED);
+}
+
+static void a_deleted_target_ends_no_resync(void)
+{
+    delete_label();
+    CU_ASSERT_EQUAL(store_sync_shard(f.store, 2, 0), -ERR_TARGET_FAILED);
+}
+
 /* The open descriptor of a chunk that was just written must not answer for the disk. */
 static void forgetting_finds_a_removed_file(void)
 {
@@ -200,6 +219,8 @@ static void forgetting_finds_a_removed_file(void)
     T(bad_header_sector_is_damage)     \
     T(disk_that_is_gone_loses_nothing) \
     T(forgetting_finds_a_removed_file) \
+    T(a_probe_finds_a_deleted_target)  \
+    T(a_deleted_target_ends_no_resync) \
     T(probes_find_a_dead_disk)
 CU_TestInfo store_bad_disk_tests[] = {
 #define T(name) {#name, name},
