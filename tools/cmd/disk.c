@@ -1,5 +1,7 @@
 /* cairn target add, replace: a new disk for this machine's chunkserver. They keep no state: each
  * run sees in the configuration and in the cluster what is left to do. */
+#include <dirent.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,6 +78,19 @@ static bool is_on(const char *path, dev_t device)
     return stat(path, &st) == 0 && st.st_dev == device;
 }
 
+/* What a failed `cairn-chunkserver --init` leaves does not count. */
+static bool is_blank(const char *path)
+{
+    DIR *dir = opendir(path);
+    unsigned entries = 0;
+    if (!dir)
+        return errno == ENOENT;
+    for (const struct dirent *d; (d = readdir(dir)) != NULL;)
+        entries += strcmp(d->d_name, "intents") != 0 && strcmp(d->d_name, "label.new") != 0;
+    (void)closedir(dir);
+    return entries == 2; /* "." and ".." */
+}
+
 static int check_place(struct change *c, const char *word)
 {
     char real[PATH_MAX], label[HOST_PATH_MAX + 8];
@@ -102,7 +117,7 @@ static int check_place(struct change *c, const char *word)
         return complain_text(EXIT_REFUSED, "refused: %s: %s\n  mount a good disk there", c->path,
                              strerror(errno));
     (void)snprintf(label, sizeof label, "%s/label", c->path);
-    if (!dir_is_empty(c->path) && access(label, F_OK) != 0)
+    if (!is_blank(c->path) && access(label, F_OK) != 0)
         return complain_text(EXIT_REFUSED,
                              "refused: %s is not empty, and is no target\n  move it away", c->path);
     return EXIT_GOOD;
@@ -115,7 +130,12 @@ static int check_line(const struct change *c, const char *word)
     unsigned state = line ? state_of(c, line->name) : 0;
     if (state == 0)
         return EXIT_GOOD;
-    bool is_old = strcmp(line->name, c->old.text) == 0, is_empty = dir_is_empty(c->path);
+    bool is_old = strcmp(line->name, c->old.text) == 0, is_empty = is_blank(c->path);
+    if (is_empty && state == TARGET_UP)
+        return complain_text(EXIT_REFUSED,
+                             "refused: the chunkserver still has the old disk of %s open\n  "
+                             "restart cairn-chunkserver; then: sudo cairn target replace %s %s",
+                             line->name, line->name, word);
     if (is_old && state == TARGET_UP)
         return complain_text(EXIT_REFUSED,
                              "refused: %s is still in use at %s\n  mount the new disk elsewhere, "
@@ -200,6 +220,17 @@ static void withdraw(struct change *c)
     (void)drop_line(c, c->path);
 }
 
+/* Only for a directory that is_blank. */
+static void clear_failed_init(const char *path)
+{
+    int dir = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (dir < 0)
+        return;
+    (void)unlinkat(dir, "intents", 0);
+    (void)unlinkat(dir, "label.new", 0);
+    (void)close(dir);
+}
+
 static int serve_new(struct change *c)
 {
     struct err_text why = {""};
@@ -218,9 +249,11 @@ static int serve_new(struct change *c)
             return fail(status, &why);
         line = &c->disks.items[c->disks.count - 1];
     }
-    bool is_empty = dir_is_empty(c->path);
-    if (is_empty)
+    bool is_empty = is_blank(c->path);
+    if (is_empty) {
+        clear_failed_init(c->path);
         status = host_init_disk(line->number, &why);
+    }
     if (status == 0) {
         enter_say("disk", "%s%s", c->path, is_empty ? "" : "   keeps its existing data");
         status = host_reload_chunk(&c->host, &why);

@@ -14,12 +14,18 @@ check "a quota says its use" says '^/one: 2.9 MiB of 47.6 MiB$' quota set cairn:
 mkdir /mnt/n1/more
 refuse "a disk is not added twice" 7 "same file system as n1" on n1 cairn target add /mnt/n1/more
 new_disk /mnt/b
+mount -o remount,size=4k /mnt/b
+refuse "nor a full one" 1 "No space left" on n1 cairn target add /mnt/b
+mount -o remount,size=600m /mnt/b
 nft "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 7102 reject"
 refuse "nor behind a closed port" 5 "open this port here" on n1 cairn target add /mnt/b
 nft delete table inet wall
 check "then it is added, at that port" says :7102 target add /mnt/b
 check "once more changes nothing" on n1 cairn target add /mnt/b
 check "five disks" says ' 5/5 disks up' status
+new_disk /mnt/b
+refuse "a disk was swapped under the daemon" 7 "restart cairn-chunkserver" on n1 cairn target replace n1.2 /mnt/b
+umount /mnt/b
 
 new_disk /mnt/c
 refuse "a disk is replaced on its own server" 7 "this machine is n2" on n2 cairn target replace n1 /mnt/c
