@@ -132,6 +132,11 @@ static void tell_unplaced(const struct msg_status_r *s)
 static int check_metas(const struct retirement *r)
 {
     const struct succession *m = &r->metas;
+    if (m->voters == 2 && m->next != 0) /* a half-done move of one, or the rest of three? */
+        return complain_text(EXIT_REFUSED,
+                             "refused: only 2 metaservers vote\n  run the line of cairn token on a "
+                             "server that has none; or accept fewer: cairn meta remove m%u",
+                             m->next);
     if (m->lacking > m->heir_count)
         return complain_text(EXIT_REFUSED,
                              "refused: too few servers are up and stay for %u %s\n  add or start a "
@@ -156,6 +161,7 @@ static int check_metas(const struct retirement *r)
 /* The new one votes before an old one goes, so the cluster survives a failure at any moment. */
 static int move_metas(struct retirement *r)
 {
+    unsigned promised = r->metas.wanted;
     int code = r->metas.lacking > 0 && r->is_heir ? enter_voter(&r->host, &r->key) : EXIT_GOOD;
     while (code == EXIT_GOOD && (code = look(r)) == EXIT_GOOD && r->metas.may_remove) {
         (void)fflush(stdout);
@@ -164,6 +170,11 @@ static int move_metas(struct retirement *r)
         if (code == EXIT_GOOD && r->metas.may_remove)
             code = meta_remove(r->cluster, r->metas.next, REMOVE_WAIT_S);
     }
+    if (code == EXIT_GOOD && r->metas.voters < promised && r->metas.voters < 3)
+        return complain_text(EXIT_PARTIAL,
+                             "not finished: another command has removed a metaserver too, and "
+                             "fewer than 3 vote\n  run the line of cairn token on a server that "
+                             "stays and has none; then the same command again");
     return code;
 }
 

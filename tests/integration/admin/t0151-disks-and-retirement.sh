@@ -62,3 +62,5 @@ check "and take a metaserver, though its old one still runs" on n3 timeout 120 c
 power_off n2
 check "three metaservers are up" says '^meta +3/3 up' status
 check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"
+check "one metaserver is removed by hand" on n1 cairn meta remove m5
+refuse "two do not become one" 7 "only 2 metaservers vote" on n3 cairn server retire n4
