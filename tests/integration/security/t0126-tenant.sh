@@ -10,6 +10,7 @@ hostile() { "$build/tests/integration/security/hostile" "$D" "$@"; }
 wants() { [[ " ${ATTACKS:-$1} " = *" $1 "* ]]; }
 # begins ATTACK...: one that goes on until it is killed.
 begins() {
+    : > "$work/attack.out" # the last attack has said "waiting", too
     "$build/tests/integration/security/hostile" "$D" "$@" > "$work/attack.out" 2>&1 &
     attacker=$!
     wait_for 60 grep -q waiting "$work/attack.out"
@@ -53,7 +54,7 @@ fi
 
 if wants silence; then
     check "two tenants have sessions" begins silence
-    for export in silent silent-reader; do "$cairn" cp "$0" "cairn:/$export/file" > /dev/null 2>&1; done
+    for export in silent silent-reader; do check "a file in $export" "$cairn" cp "$0" "cairn:/$export/file"; done
     "$cairn" dev kill m1 > /dev/null && "$cairn" dev start m1 > /dev/null
     check "they tell the new leader nothing, and hold up no file outside" timeout 25 sh -c 'echo third >> "$0" && sync "$0"' "$old"
     for export in silent silent-reader; do sh -c 'echo a > "$0" && sync "$0"' "$M/$export/file" & done
