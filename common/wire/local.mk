@@ -4,5 +4,6 @@ noinst_LIBRARIES += %D%/libwire.a
     %D%/codec.c %D%/codec.h %D%/messages.tbl \
     %D%/frame.c %D%/frame.h \
     %D%/load.c %D%/load.h \
+    %D%/lock_row.c %D%/lock_row.h \
     %D%/prim.c %D%/prim.h \
     %D%/types.h

@@ -1,42 +1,15 @@
 /* Locks of files: flock and fcntl. A session's locks in one file are one row; they end with it. */
+#include "common/wire/lock_row.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
 
-/* Of one session in one file: the row is rewritten with each change. */
-enum { LOCKS_MAX = 1024 };
-
-static bool is_sane(const struct rec_lock *l)
-{
-    return (l->kind == LOCK_FLOCK || l->kind == LOCK_FCNTL) && l->type <= LOCK_EXCLUSIVE &&
-           l->first <= l->last && l->last <= LOCK_END;
-}
-
-static bool is_same_owner(const struct rec_lock *a, const struct rec_lock *b)
-{
-    return a->kind == b->kind && a->owner == b->owner;
-}
-
 bool locks_are_sane(struct slice row)
 {
-    struct rec_lock l;
-    if (row.size == 0)
-        return false;
-    while (row.size > 0)
-        if (!rec_lock_next(&row, &l) || !is_sane(&l) || l.type == LOCK_NONE)
-            return false;
-    return true;
+    return row.size > 0 && lock_row_is_sane(row);
 }
 
 /* ---- conflicts ---- */
-
-static bool is_in_the_way(const struct fs_lock *wanted, uint64_t session, const struct rec_lock *l)
-{
-    const struct rec_lock *w = &wanted->lock;
-    return w->kind == l->kind && w->first <= l->last && l->first <= w->last &&
-           (w->type == LOCK_EXCLUSIVE || l->type == LOCK_EXCLUSIVE) &&
-           (wanted->session != session || w->owner != l->owner);
-}
 
 int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock *ret)
 {
@@ -50,26 +23,25 @@ int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock
         struct fs_lock other = {.session = key_u64(key, 9), .inode = wanted->inode};
         if (other.session != wanted->session && !session_exists(v, other.session))
             continue; /* a leftover */
-        while (rec_lock_next(&value, &other.lock))
-            if (is_in_the_way(wanted, other.session, &other.lock) &&
-                (!is_found || other.lock.first < ret->lock.first)) {
-                *ret = other;
-                is_found = true;
-            }
+        if (lock_row_find(value, &wanted->lock, other.session == wanted->session, &other.lock) &&
+            (!is_found || other.lock.first < ret->lock.first)) {
+            *ret = other;
+            is_found = true;
+        }
     }
     return is_found && status == -ERR_NO_ENTRY ? 0 : status;
 }
 
 bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other)
 {
-    return wanted->inode == other->inode && wanted->lock.type != LOCK_NONE &&
-           other->lock.type != LOCK_NONE && is_in_the_way(wanted, other->session, &other->lock);
+    return wanted->inode == other->inode &&
+           lock_conflicts(&wanted->lock, &other->lock, wanted->session == other->session);
 }
 
 int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 {
     struct fs_lock other, wanted = FS_LOCK_OF(m);
-    int status = is_sane(&wanted.lock) ? fs_find_lock(q->view, &wanted, &other) : -ERR_INVALID;
+    int status = lock_is_sane(&wanted.lock) ? fs_find_lock(q->view, &wanted, &other) : -ERR_INVALID;
     if (status && status != -ERR_NO_ENTRY)
         return status;
     if (status == 0 && other.session != wanted.session)
@@ -80,42 +52,6 @@ int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 }
 
 /* ---- changes ---- */
-
-static void put_part(struct bytes *row, struct rec_lock l, uint64_t first, uint64_t last)
-{
-    l.first = first;
-    l.last = last;
-    put_rec_lock(row, &l);
-}
-
-/* Builds the row in which `taken` replaces its owner's locks in that range. Adjacent locks of the
- * same owner and type are merged. Returns the number of locks. */
-static unsigned replace(struct slice row, const struct rec_lock *taken, struct bytes *ret_row)
-{
-    struct rec_lock l, whole = *taken;
-    while (rec_lock_next(&row, &l)) {
-        bool is_apart = l.last < taken->first || taken->last < l.first;
-        bool touches = l.last + 1 >= taken->first && taken->last + 1 >= l.first;
-        if (is_same_owner(&l, taken) && l.type == taken->type && touches) {
-            whole.first = l.first < whole.first ? l.first : whole.first;
-            whole.last = l.last > whole.last ? l.last : whole.last;
-        } else if (is_apart || !is_same_owner(&l, taken)) {
-            put_rec_lock(ret_row, &l);
-        } else {
-            if (l.first < taken->first)
-                put_part(ret_row, l, l.first, taken->first - 1);
-            if (l.last > taken->last)
-                put_part(ret_row, l, taken->last + 1, l.last);
-        }
-    }
-    if (whole.type != LOCK_NONE)
-        put_rec_lock(ret_row, &whole);
-    struct slice all = bytes_slice(ret_row);
-    unsigned count = 0;
-    while (rec_lock_next(&all, &l))
-        count++;
-    return count;
-}
 
 void locks_drop(struct op *o, uint64_t session, uint64_t inode)
 {
@@ -139,7 +75,7 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
     struct slice old = {NULL, 0};
     struct inode i;
     wanted.lock.pid = m->pid;
-    if (!is_sane(&wanted.lock))
+    if (!lock_is_sane(&wanted.lock))
         return -ERR_INVALID;
     int status = wanted.lock.type == LOCK_NONE ? 0 : inode_get(o->view, m->inode, &i);
     if (status)
@@ -151,11 +87,11 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
     if (status && status != -ERR_NO_ENTRY)
         return status;
     struct bytes row = {0};
-    bool is_too_many = replace(old, &wanted.lock, &row) > LOCKS_MAX;
-    if (!is_too_many && !o->check_only) {
-        put_locks(o, wanted.session, m->inode, status == -ERR_NO_ENTRY, bytes_slice(&row));
+    status = lock_row_replace(old, &wanted.lock, &row);
+    if (status == 0 && !o->check_only) {
+        put_locks(o, wanted.session, m->inode, old.size == 0, bytes_slice(&row));
         o->result->unlocked_inode = wanted.lock.type == LOCK_EXCLUSIVE ? 0 : m->inode;
     }
     bytes_release(&row);
-    return is_too_many ? -ERR_NO_LOCKS : reply_done(o);
+    return status ? status : reply_done(o);
 }

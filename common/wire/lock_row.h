@@ -1,0 +1,28 @@
+/* A lock row: the locks of one session in one file, as a sequence of encoded struct rec_lock. These
+ * functions hold the rules of POSIX for conflicts, and for splitting and merging ranges. Pure; any
+ * thread. */
+#ifndef CAIRN_WIRE_LOCK_ROW_H
+#define CAIRN_WIRE_LOCK_ROW_H
+
+#include "common/wire/codec.h"
+
+enum { LOCK_ROW_MAX = 1024 }; /* locks; each change rewrites the row */
+
+/* True for a lock or an unlock that a program can ask for. */
+bool lock_is_sane(const struct rec_lock *lock);
+/* True if `held` keeps the owner of `wanted` from taking it. Owners are numbered by session. */
+bool lock_conflicts(const struct rec_lock *wanted, const struct rec_lock *held,
+                    bool is_same_session);
+
+/* True if the row has only sane locks, and no unlock. An empty row is sane. */
+bool lock_row_is_sane(struct slice row);
+unsigned lock_row_count(struct slice row);
+/* Finds the conflicting lock with the lowest offset. False if there is none. */
+bool lock_row_find(struct slice row, const struct rec_lock *wanted, bool is_same_session,
+                   struct rec_lock *ret_lock);
+/* Writes the row in which `taken` replaces its owner's locks in that range to the empty `out`.
+ * Merges adjacent locks of one owner and type. -ERR_NO_LOCKS beyond LOCK_ROW_MAX. The caller
+ * releases `out` in any case. */
+int lock_row_replace(struct slice row, const struct rec_lock *taken, struct bytes *out);
+
+#endif
