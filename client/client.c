@@ -10,6 +10,7 @@
 #include "client/core/table.h"
 #include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
+#include "client/ops/lock_deleg.h"
 #include "client/ops/open_ahead.h"
 #include "common/base/xalloc.h"
 
@@ -238,12 +239,19 @@ static void release_file(struct client_file *f, void *arg)
         client_release(CONTAINER_OF(node, struct client_handle, node));
 }
 
+static void forget_lock_deleg(struct client_file *f, void *arg)
+{
+    (void)arg;
+    lock_deleg_forget(f);
+}
+
 static void destroy(struct client *c)
 {
     c->closing = true;
     if (!c->no_session)
         session_stop(c);
     queue_release(c);
+    files_each(c, forget_lock_deleg, NULL);
     /* A callback may start another call; each ends at once, so this comes to an end. */
     while (!meta_calls_cancel_all(c))
         ;

@@ -49,6 +49,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/write_buf.c \
     %D%/file/write_send.c \
     %D%/ops/lock.c \
+    %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
     %D%/ops/namespace.c \
     %D%/ops/open.c \
     %D%/ops/open_ahead.c %D%/ops/open_ahead.h \

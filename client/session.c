@@ -7,6 +7,7 @@
 #include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/pause_driver.h"
+#include "client/ops/lock_deleg.h"
 #include "client/ops/write_behind.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
@@ -205,6 +206,22 @@ static bool may_reclaim(const struct client_session *s)
     return s->reclaim_wanted && s->nameless == 0 && !s->is_returning && !s->recalls_wait;
 }
 
+static void return_file(struct client *c, uint64_t inode)
+{
+    struct client_file *f = file_find(c, inode);
+    if (f)
+        lock_deleg_return(f);
+    delegs_recalled(c, inode);
+}
+
+static void return_all_files(struct client *c)
+{
+    c->session.is_returning = true;
+    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node)
+        lock_deleg_return(f);
+    delegs_recall_all(c, false);
+}
+
 /* The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
  * then keep-alives report the recall as not done, and the leader repeats it. So the client still
  * hears further recalls meanwhile, perhaps of a delegation. */
@@ -223,10 +240,8 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     loop_timer_start_ms(&c->delegs.silence, META_LEASE_MS);
     if (r->leased != s->leased)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
-    if (r->leased != s->leased && s->leased != 0) {
-        s->is_returning = true;
-        delegs_recall_all(c, false);
-    }
+    if (r->leased != s->leased && s->leased != 0)
+        return_all_files(c);
     while (rec_recall_next(&cursor, &recall)) {
         bool is_news = (int32_t)(number++ - s->recalls_heard) >= 0;
         uint64_t inode = recall.inode == s->root ? ROOT_INODE : recall.inode;
@@ -235,7 +250,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         else if (is_news && recall.inode == 0)
             write_behind_recalled(c);
         else if (is_news)
-            delegs_recalled(c, recall.inode);
+            return_file(c, recall.inode);
     }
     s->recalls_heard = r->recall_count;
     if (s->recalls_wait)

@@ -5,6 +5,7 @@
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/map_load.h"
+#include "client/ops/lock_deleg.h"
 #include "client/ops/ops.h"
 #include "client/ops/write_behind.h"
 #include "client/core/clock.h"
@@ -24,7 +25,8 @@ static void settle_file(struct client_file *f, void *arg)
 {
     bool *is_at_rest = arg;
     bool is_busy = file_data_is_busy(f) || (f->data && f->data->gate_closed);
-    *is_at_rest = *is_at_rest && !f->dirty && !is_busy;
+    *is_at_rest = *is_at_rest && !f->dirty && !is_busy && !f->lock_deleg;
+    lock_deleg_return(f); /* the ledger has no types of locks */
     if (f->dirty && f->data && !f->data->gate_closed && list_empty(&f->data->flushes))
         flush_start(f->data, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
 }

@@ -38,12 +38,18 @@ static bool is_void(const struct meta_call *call)
            call->asked_in != 0 && call->asked_in != call->c->session.id;
 }
 
+static bool is_about_locks(const struct meta_call *call)
+{
+    return call->code == MSG_meta_lock || call->code == MSG_meta_lock_take ||
+           call->code == MSG_meta_lock_return;
+}
+
 /* L39: a program's change that is about to be sent in a session for the first time. The program may
  * have lost a lock since it asked. */
 static bool must_ask_again(const struct meta_call *call)
 {
     bool is_own = call->code == MSG_meta_many || call->code == MSG_meta_commit ||
-                  call->code == MSG_meta_lock || call->code == MSG_meta_credit ||
+                  is_about_locks(call) || call->code == MSG_meta_credit ||
                   call->code == MSG_meta_numbers;
     return call->kind == META_CHANGE && !is_own && call->session != call->c->session.id &&
            call->lock_losses != call->c->lock_losses;
@@ -230,12 +236,13 @@ static bool is_told(void *arg, uint64_t *inode)
 
 /* Returns how many queued changes the call must wait for; its reply includes them. A change always
  * waits, or a power cut could keep it and lose earlier ones. A query waits if it refers to an inode
- * that the leader may not know yet. */
+ * that the leader may not know yet. The return of a lock delegation changes no file, and other
+ * mounts wait for it. */
 static uint64_t after_of(const struct meta_call *call)
 {
     struct client *c = call->c;
     bool is_behind = c->queue.added != c->queue.answered && call->code != MSG_meta_many &&
-                     call->kind != META_PLAIN;
+                     call->code != MSG_meta_lock_return && call->kind != META_PLAIN;
     if (is_behind && call->kind != META_CHANGE)
         is_behind =
             msg_each_inode(call->code, bytes_slice(&call->body), is_told, c, NULL) == -ERR_REFUSED;
@@ -277,7 +284,7 @@ void meta_calls_go_on(struct client *c)
 void meta_calls_stop_behind(struct client *c)
 {
     LIST_EACH_OF(struct meta_call, call, &c->calls.queued[META_CHANGE], node) {
-        bool is_alone = call->code == MSG_meta_lock || call->code == MSG_meta_commit;
+        bool is_alone = is_about_locks(call) || call->code == MSG_meta_commit;
         if (is_alone || call->after <= c->queue.answered)
             continue;
         call->after = AFTER_LOSS;
@@ -307,7 +314,9 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
     op_init(&call->op, kind == META_CHANGE, call->deadline_ms);
     call->after = after_of(call);
     bool is_behind = call->after > c->queue.answered;
-    if (code == MSG_meta_many || (has_room(c, kind) && !is_behind)) {
+    bool has_spare = code == MSG_meta_lock_return &&
+                     c->calls.count[kind] < CLIENT_CHANGES_MAX + CLIENT_RETURNS_MAX;
+    if (code == MSG_meta_many || has_spare || (has_room(c, kind) && !is_behind)) {
         /* L24: changes that wait for other clients must not block what those clients wait for. */
         begin(call);
         return;

@@ -28,10 +28,11 @@ enum {
     CLIENT_CHANGES_MAX = 256,
     CLIENT_PLAIN_MAX = 128,
     CLIENT_WAITS_MAX = 64,
+    CLIENT_RETURNS_MAX = 16, /* of lock delegations, beyond the other changes */
 };
 
 _Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIENT_PLAIN_MAX +
-                       CLIENT_WAITS_MAX + 1 <
+                       CLIENT_WAITS_MAX + CLIENT_RETURNS_MAX + 1 <
                    1024,
                "one for meta_many, which waits for no room");
 
@@ -272,6 +273,12 @@ struct client_file {
     /* ops/lock.c */
     struct list lockers;
     unsigned unlocks; /* in flight, with no caller waiting */
+
+    /* ops/lock_deleg.c */
+    struct lock_deleg *lock_deleg; /* NULL = the leader judges the file's locks */
+    unsigned lock_rpcs;            /* questions and waiters at the leader */
+    unsigned lock_changes;         /* sent to the leader since the last take */
+    uint64_t lock_calm_ms;         /* no take before this time */
 
     /* The data path writes these. file/file.c reads them for getattr. */
     bool dirty;                   /* data unflushed, or size, mtime or chunks uncommitted */

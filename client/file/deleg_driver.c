@@ -132,8 +132,7 @@ static bool needs_none(const struct data_call *call)
     return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
 }
 
-/* True if the leader has heard this client lately, so its delegations are still valid. */
-static bool delegs_are_sure(const struct client *c)
+bool delegs_are_sure(const struct client *c)
 {
     return client_lease_ms() < c->cache.until_ms;
 }
@@ -621,6 +620,13 @@ bool client_has_deleg(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = deleg_find(c, inode);
     return t && t->deleg.hold != DELEG_MODE_NONE;
+}
+
+bool delegs_is_alone(const struct client *c, uint64_t inode)
+{
+    const struct file_deleg *t = deleg_find(c, inode);
+    return t && t->deleg.hold == DELEG_MODE_WRITE && t->deleg.phase == DELEG_STEADY &&
+           !t->deleg.is_recalled;
 }
 
 bool delegs_bar_writers(const struct client *c, uint64_t inode)

@@ -12,6 +12,8 @@ struct data_call;
 
 void delegs_init(struct client *c);
 void delegs_release(struct client *c);
+/* True if the leader has heard this client lately, so its delegations are still valid. */
+bool delegs_are_sure(const struct client *c);
 
 /* ---- for the gate ---- */
 
@@ -42,6 +44,8 @@ void delegs_closed(const struct client_file *f);
 /* Its last name was removed here, and it is not open. `is_said`: to the leader, with the removal.
  */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said);
+/* True if the mount has WRITE, and no other mount has asked for the file. */
+bool delegs_is_alone(const struct client *c, uint64_t inode);
 /* True if the mount has or requests READ. An open for writing must wait. */
 bool delegs_bar_writers(const struct client *c, uint64_t inode);
 /* True if the leader may have revoked the delegation while the kernel still has pages. An open must

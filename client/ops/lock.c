@@ -1,4 +1,4 @@
-/* File locks. Taking a lock is an ordinary change, which the leader refuses if another owner has a
+/* File locks. The judge (lock_deleg.h) refuses a lock if another owner has a
  * conflicting lock. A waiter asks the leader to report when the lock is free, and then tries again.
  * So a waiter can always be interrupted, and never has a lock without knowing it. */
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 
 #include "client/core/clock.h"
 #include "client/file/file.h"
+#include "client/ops/lock_deleg.h"
 #include "client/ops/ops.h"
 #include "client/pure/byte_set.h"
 
@@ -49,32 +50,20 @@ struct lock_call {
     void *arg;
 };
 
-static struct msg_meta_lock message(const struct client_file *f, const struct client_lock *l)
+static struct rec_lock record_of(const struct client_lock *l)
 {
-    return (struct msg_meta_lock){.caller = meta_caller(&(struct client_caller){0}),
-                                  .inode = f->inode,
-                                  .owner = l->owner,
-                                  .kind = (uint8_t)l->kind,
-                                  .type = (uint8_t)l->type,
-                                  .first = l->first,
-                                  .last = l->last,
-                                  .pid = l->pid};
+    return (struct rec_lock){.owner = l->owner,
+                             .kind = (uint8_t)l->kind,
+                             .type = (uint8_t)l->type,
+                             .first = l->first,
+                             .last = l->last,
+                             .pid = l->pid};
 }
 
 static struct msg_meta_lock_find question(const struct client_file *f, const struct client_lock *l)
 {
-    return (struct msg_meta_lock_find){.caller = meta_caller(&(struct client_caller){0}),
-                                       .inode = f->inode,
-                                       .owner = l->owner,
-                                       .kind = (uint8_t)l->kind,
-                                       .type = (uint8_t)l->type,
-                                       .first = l->first,
-                                       .last = l->last};
-}
-
-static struct meta_op *new_op(const struct client_file *f, meta_finish_fn *finish, void *arg)
-{
-    return meta_op_new(f->c, finish, arg);
+    struct rec_lock lock = record_of(l);
+    return lock_find_message(f, &lock);
 }
 
 /* ---- lock owners ---- */
@@ -131,13 +120,13 @@ static void drop_locker(struct locker *take_l)
     free(take_l);
 }
 
-/* Replies may arrive out of log order. */
+/* Replies may arrive out of log order. `index` as in struct lock_verdict. */
 static void note(const struct lock_call *call, uint64_t index)
 {
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
     if (call->lock.type == LOCK_NONE) {
-        if (l && index > l->index)
+        if (l && (index == 0 || index > l->index))
             byte_set_remove(&l->bytes, range_of(&call->lock));
         if (l && l->bytes.count == 0)
             drop_locker(l);
@@ -175,6 +164,7 @@ void locks_lost(struct client_file *f)
 {
     LIST_EACH(node, &f->lockers)
         lose(f->c, CONTAINER_OF(node, struct locker, node));
+    lock_deleg_forget(f);
 }
 
 void locks_restore(struct client_handle *h, const struct ledger_record *record, bool has_session)
@@ -248,18 +238,17 @@ static void finish_unlocking(struct unlocking *take_u)
 
 static void send_unlock(struct unlocking *u);
 
-static void on_unlocked(struct meta_op *op, int status, struct rpc_reply *reply)
+static void on_unlocked(void *arg, const struct lock_verdict *verdict)
 {
-    struct unlocking *u = op->arg;
+    struct unlocking *u = arg;
     struct client_handle *h = u->h;
-    (void)reply;
     if (!h) {
         finish_unlocking(u);
         return;
     }
-    u->done(u->arg, status);
+    u->done(u->arg, verdict->status);
     u->h = NULL;
-    if (status != 0 && !op->c->closing)
+    if (verdict->status != 0 && !u->f->c->closing)
         send_unlock(u); /* the caller no longer waits, but others wait for the lock */
     else
         finish_unlocking(u);
@@ -268,11 +257,11 @@ static void on_unlocked(struct meta_op *op, int status, struct rpc_reply *reply)
 
 static void send_unlock(struct unlocking *u)
 {
-    struct meta_op *op = new_op(u->f, on_unlocked, u);
-    struct msg_meta_lock m = message(u->f, &u->lock);
-    encode_meta_lock(&op->call.body, &m);
-    op->call.deadline_ms = u->h ? 0 : loop_now_ms() + PATIENCE_MS;
-    meta_op_start(op, META_CHANGE, MSG_meta_lock);
+    uint64_t deadline_ms = u->h ? client_deadline(u->f->c) : loop_now_ms() + PATIENCE_MS;
+    lock_judge(u->f, (struct lock_question){.lock = record_of(&u->lock),
+                                            .deadline_ms = deadline_ms,
+                                            .done = on_unlocked,
+                                            .arg = u});
 }
 
 static void unlock(struct client_file *f, const struct client_lock *lock, struct client_handle *h,
@@ -322,6 +311,8 @@ void locks_release(const struct client_handle *h)
         else if (l->handle == h)
             unlock_all(f, l, NULL, NULL, NULL);
     }
+    if (list_empty(&f->handles))
+        lock_deleg_return(f);
 }
 
 /* ---- locking ---- */
@@ -359,6 +350,7 @@ static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
     struct lock_call *call = op->arg;
     (void)reply;
     call->question = NULL;
+    call->h->file->lock_rpcs--;
     if (call->is_interrupted || op->c->closing)
         end(call, call->is_interrupted ? -ERR_INTERRUPTED : -ERR_CANCELLED);
     else if (status == 0)
@@ -369,18 +361,21 @@ static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
         loop_timer_start_ms(&call->pause, PAUSE_MS);
 }
 
-/* Waiters have a limit of their own, so that they do not use up the capacity for other calls. */
+/* Waiters have a limit of their own, so that they do not use up the capacity for other calls. Only
+ * the leader orders waiters and finds deadlocks, so it needs the locks back. */
 static void wait(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     struct client *c = f->c;
+    lock_deleg_return(f);
     if (c->calls.count[META_WAIT] >= CLIENT_WAITS_MAX) {
         loop_timer_start_ms(&call->pause, PAUSE_MS);
         return;
     }
     struct msg_meta_lock_find m = question(f, &call->lock);
     m.wait = call->number = ++c->lock_waits;
-    call->question = new_op(f, on_free, call);
+    call->question = meta_op_new(f->c, on_free, call);
+    f->lock_rpcs++;
     encode_meta_lock_find(&call->question->call.body, &m);
     call->question->call.deadline_ms = loop_now_ms() + WAIT_MS;
     meta_op_start(call->question, META_WAIT, MSG_meta_lock_find);
@@ -434,34 +429,40 @@ static bool unlocks_lost(struct lock_call *call)
     return true;
 }
 
-static void on_taken(struct meta_op *op, int status, struct rpc_reply *reply)
+static void on_taken(void *arg, const struct lock_verdict *verdict)
 {
-    struct lock_call *call = op->arg;
-    struct msg_done_r done = {0};
+    struct lock_call *call = arg;
+    const struct client *c = call->h->file->c;
+    int status = verdict->status;
     if (unlocks_lost(call))
         return;
-    if (status == 0)
-        status = decode_done_r(reply->body, &done);
     if (status == -ERR_LOCKED) {
         on_refused(call);
         return;
     }
-    bool is_final = reply && reply->is_remote && err_retry(status) == RETRY_NEVER;
-    bool has_ended = op->call.session != op->c->session.id; /* the reply came late */
+    bool is_final = verdict->is_final;
+    bool has_ended = verdict->session != c->session.id; /* the reply came late */
     if (status == 0 && call->lock.type != LOCK_NONE && (has_ended || builds_on_lost(call))) {
         status = -ERR_IO;
         is_final = false;
     }
     if (status == 0)
-        note(call, done.index);
-    else if (!is_final && !op->c->closing)
+        note(call, verdict->index);
+    else if (!is_final && !c->closing)
         give_up(call);
     if (call->h->released)
         locks_release(call->h);
     end(call, status);
 }
 
-static void look(struct lock_call *call);
+static void on_found(void *arg, const struct lock_verdict *verdict)
+{
+    const struct rec_lock *l = &verdict->found;
+    end_with(
+        arg, verdict->status,
+        &(struct client_lock){
+            .type = (enum lock_type)l->type, .first = l->first, .last = l->last, .pid = l->pid});
+}
 
 /* This host's pending unlocks of the file go first, or they would conflict with the new lock. */
 static void start(struct lock_call *call)
@@ -476,14 +477,12 @@ static void start(struct lock_call *call)
     }
     if (call->is_behind)
         return;
-    if (call->found) {
-        look(call);
-        return;
-    }
-    struct meta_op *op = new_op(f, on_taken, call);
-    struct msg_meta_lock m = message(f, &call->lock);
-    encode_meta_lock(&op->call.body, &m);
-    meta_op_start(op, META_CHANGE, MSG_meta_lock);
+    loop_timer_stop(&call->pause);
+    lock_judge(f, (struct lock_question){.lock = record_of(&call->lock),
+                                         .is_query = call->found != NULL,
+                                         .deadline_ms = client_deadline(f->c),
+                                         .done = call->found ? on_found : on_taken,
+                                         .arg = call});
 }
 
 static void begin(struct lock_call as)
@@ -507,6 +506,12 @@ void client_lock(struct client_handle *h, const struct client_lock *lock, bool w
     begin((struct lock_call){.h = h, .lock = *lock, .waits = waits, .done = done, .arg = arg});
 }
 
+void client_lock_find(struct client_handle *h, const struct client_lock *lock, client_lock_fn *done,
+                      void *arg)
+{
+    begin((struct lock_call){.h = h, .lock = *lock, .found = done, .arg = arg});
+}
+
 /* ---- giving up ---- */
 
 static void on_left(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -518,7 +523,7 @@ static void on_left(struct meta_op *op, int status, struct rpc_reply *reply)
  * others. */
 static void leave(const struct client_file *f, const struct client_lock *lock, uint64_t number)
 {
-    struct meta_op *op = new_op(f, on_left, NULL);
+    struct meta_op *op = meta_op_new(f->c, on_left, NULL);
     struct msg_meta_lock_find m = question(f, lock);
     m.type = LOCK_NONE;
     m.wait = number;
@@ -551,38 +556,4 @@ void client_locks_cancel(struct client *c)
 {
     while (!list_empty(&c->lock_calls))
         end(CONTAINER_OF(c->lock_calls.next, struct lock_call, node), -ERR_CANCELLED);
-}
-
-/* ---- looking ---- */
-
-static void on_found(struct meta_op *op, int status, struct rpc_reply *reply)
-{
-    struct msg_meta_lock_r r;
-    struct rec_lock found = {.type = LOCK_NONE};
-    if (status == 0 && reply->code != MSG_meta_lock_r)
-        status = -ERR_PROTOCOL;
-    if (status == 0)
-        status = decode_meta_lock_r(reply->body, &r);
-    if (status == 0)
-        (void)rec_lock_next(&r.locks.raw, &found);
-    end_with(op->arg, status,
-             &(struct client_lock){.type = (enum lock_type)found.type,
-                                   .first = found.first,
-                                   .last = found.last,
-                                   .pid = found.pid});
-}
-
-static void look(struct lock_call *call)
-{
-    struct meta_op *op = new_op(call->h->file, on_found, call);
-    struct msg_meta_lock_find m = question(call->h->file, &call->lock);
-    loop_timer_stop(&call->pause);
-    encode_meta_lock_find(&op->call.body, &m);
-    meta_op_start(op, META_READ, MSG_meta_lock_find);
-}
-
-void client_lock_find(struct client_handle *h, const struct client_lock *lock, client_lock_fn *done,
-                      void *arg)
-{
-    begin((struct lock_call){.h = h, .lock = *lock, .found = done, .arg = arg});
 }

@@ -21,6 +21,8 @@ bool lock_conflicts(const struct rec_lock *wanted, const struct rec_lock *held,
 {
     if (wanted->type == LOCK_NONE || held->type == LOCK_NONE)
         return false;
+    if (held->kind == LOCK_DELEGATED)
+        return true;
     return wanted->kind == held->kind && wanted->first <= held->last &&
            held->first <= wanted->last &&
            (wanted->type == LOCK_EXCLUSIVE || held->type == LOCK_EXCLUSIVE) &&

@@ -10,7 +10,8 @@ enum { LOCK_ROW_MAX = 1024 }; /* locks; each change rewrites the row */
 
 /* True for a lock or an unlock that a program can ask for. */
 bool lock_is_sane(const struct rec_lock *lock);
-/* True if `held` keeps the owner of `wanted` from taking it. Owners are numbered by session. */
+/* True if `held` keeps the owner of `wanted` from taking it. Owners are numbered by session. A lock
+ * delegation conflicts with every lock. */
 bool lock_conflicts(const struct rec_lock *wanted, const struct rec_lock *held,
                     bool is_same_session);
 

@@ -260,6 +260,7 @@ enum {
     LEVEL_REMOVALS = 3,      /* brought removals, evictions, and orphans that count for quotas */
     LEVEL_XATTRS_BEHIND = 3, /* brought meta_set_xattr in a meta_many */
     LEVEL_OFFSITE = 3,       /* brought NOTE_OFFSITE */
+    LEVEL_LOCK_DELEGS = 3,   /* brought meta_lock_take */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
     REMOVAL_OF_SCRATCH = 1,
     REMOVAL_PROGRAM_MAX = 15, /* bytes, as the kernel keeps the name of a process */
@@ -268,6 +269,8 @@ enum {
 
 /* Locks of files. The two kinds do not know of each other, as on a local file system. */
 enum lock_kind { LOCK_FLOCK = 1, LOCK_FCNTL };
+/* The kind of the only record in a row F whose session has the lock delegation. */
+enum { LOCK_DELEGATED = LOCK_FCNTL + 1 };
 enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 #define LOCK_END \
     ((uint64_t)INT64_MAX) /* the last byte of a lock that reaches to the end of the file */

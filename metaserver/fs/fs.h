@@ -287,7 +287,8 @@ struct fs_lock {
                                .type = (m)->type,     \
                                .first = (m)->first,   \
                                .last = (m)->last}})
-/* Finds the conflicting lock of another owner that has the lowest offset; -ERR_NO_ENTRY. */
+/* Finds the conflicting lock of another owner that has the lowest offset, or the file's lock
+ * delegation; -ERR_NO_ENTRY. */
 int fs_find_lock(struct fs_view *view, const struct fs_lock *wanted, struct fs_lock *ret);
 /* True if the two locks conflict. Neither needs to be held yet. */
 bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other);

@@ -29,6 +29,11 @@ struct lock_wait {
     uint64_t until_ms;           /* next check, or end of its reservation; 0 = now */
 };
 
+struct lock_recall {
+    uint64_t session;            /* that has the lock delegation */
+    uint64_t since_ms, asked_ms; /* the first recall, and the last */
+};
+
 static void drop(struct lock_wait *take_w)
 {
     list_remove(&take_w->node);
@@ -44,11 +49,46 @@ static void refuse(struct lock_wait *take_w, int status)
 
 void locks_freed(struct metaserver *m, uint64_t inode)
 {
+    if (inode != 0)
+        free(map_remove(&m->sessions->lock_recalls, inode));
     LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (w->request && (inode == 0 || w->wanted.inode == inode)) {
             w->until_ms = 0;
             sessions_go_on(m);
         }
+    }
+}
+
+/* `other` is in the way of `wanted`. A lock delegation is recalled, and a holder that is silent or
+ * does not return it loses its session. Retries repeat the recall, because a new lease number drops
+ * recalls; but not each one, or a flood of requests would pile them up (S32). */
+static void want(struct metaserver *m, const struct fs_lock *wanted, const struct fs_lock *other)
+{
+    if (other->lock.kind != LOCK_DELEGATED) {
+        sessions_want(m, other->session, 0);
+        return;
+    }
+    uint64_t now = loop_now_ms();
+    struct lock_recall *r = map_get(&m->sessions->lock_recalls, other->inode);
+    if (!r)
+        (void)map_put(&m->sessions->lock_recalls, other->inode, r = xcalloc(1, sizeof *r));
+    if (r->session != other->session)
+        *r = (struct lock_recall){.session = other->session, .since_ms = now};
+    if (now < r->asked_ms + META_TICK_MS)
+        return;
+    r->asked_ms = now;
+    if (other->session != wanted->session) /* else the return is on its way */
+        leases_recall_contents(m->sessions->leases, other->session, other->inode);
+    sessions_go_on(m);
+    sessions_want(m, other->session, r->since_ms);
+}
+
+void locks_tick(struct metaserver *m)
+{
+    MAP_EACH(e, &m->sessions->lock_recalls) {
+        const struct lock_recall *r = e->value;
+        if (loop_now_ms() > r->asked_ms + 2 * LOOK_MS) /* no client wants it any more */
+            free(map_remove(&m->sessions->lock_recalls, e->key));
     }
 }
 
@@ -107,7 +147,7 @@ static void look(struct metaserver *m, struct lock_wait *w)
     if (status == 0 && closes_circle(m, w, other))
         refuse(w, -ERR_DEADLOCK);
     else if (status == 0)
-        sessions_want(m, other.session, 0);
+        want(m, &w->wanted, &other);
     else if (status != -ERR_NO_ENTRY)
         refuse(w, status);
     else if (!is_promised(m, &w->wanted))
@@ -170,11 +210,28 @@ static struct lock_wait *place_for(struct metaserver *m, const struct rpc_remote
     return w;
 }
 
+/* The query fails with -ERR_BUSY while a mount has the lock delegation. */
+static void find_now(struct metaserver *m, struct rpc_request *take_request,
+                     const struct fs_lock *wanted)
+{
+    struct fs_lock other;
+    if (fs_find_lock(meta_view(m), wanted, &other) != 0 || other.lock.kind != LOCK_DELEGATED) {
+        answers_on_query(m, take_request);
+        return;
+    }
+    rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
+    want(m, wanted, &other);
+}
+
 void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock_find ask;
-    if (decode_meta_lock_find(take_request->body, &ask) != 0 || ask.wait == 0) {
+    if (decode_meta_lock_find(take_request->body, &ask) != 0) {
         answers_on_query(m, take_request);
+        return;
+    }
+    if (ask.wait == 0) {
+        find_now(m, take_request, &FS_LOCK_OF(&ask));
         return;
     }
     bool is_known = sessions_exists(m, ask.caller.session);
@@ -190,7 +247,8 @@ void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
     look(m, w);
 }
 
-static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
+/* Returns 0, -ERR_LOCKED, or -ERR_BUSY while only a mount knows the file's locks. */
+static int check_free(struct metaserver *m, const struct fs_lock *wanted)
 {
     struct fs_lock other;
     LIST_EACH_OF(struct lock_wait, w, &m->sessions->lock_waits, node) {
@@ -198,15 +256,35 @@ static bool is_free(struct metaserver *m, const struct fs_lock *wanted)
             drop(w); /* the woken waiter takes its lock now */
     }
     if (fs_find_lock(meta_view(m), wanted, &other) != 0)
-        return !is_promised(m, wanted);
-    sessions_want(m, other.session, 0);
-    return false;
+        return is_promised(m, wanted) ? -ERR_LOCKED : 0;
+    want(m, wanted, &other);
+    return other.lock.kind == LOCK_DELEGATED ? -ERR_BUSY : -ERR_LOCKED;
 }
 
 void locks_on_lock(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_lock ask;
-    if (decode_meta_lock(take_request->body, &ask) == 0 && !is_free(m, &FS_LOCK_OF(&ask)))
+    int refusal =
+        decode_meta_lock(take_request->body, &ask) == 0 ? check_free(m, &FS_LOCK_OF(&ask)) : 0;
+    if (refusal != 0)
+        changes_refuse(m, take_request, refusal, "");
+    else
+        changes_on_request(m, take_request);
+}
+
+static bool is_awaited(const struct metaserver *m, uint64_t inode)
+{
+    LIST_EACH_OF(const struct lock_wait, w, &m->sessions->lock_waits, node) {
+        if (w->wanted.inode == inode)
+            return true;
+    }
+    return false;
+}
+
+void locks_on_take(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_meta_lock_take ask;
+    if (decode_meta_lock_take(take_request->body, &ask) == 0 && is_awaited(m, ask.inode))
         changes_refuse(m, take_request, -ERR_LOCKED, "");
     else
         changes_on_request(m, take_request);
@@ -225,6 +303,7 @@ void locks_session_ended(struct metaserver *m, uint64_t session)
 
 void locks_stop(struct metaserver *m, struct sessions *ended)
 {
+    map_release_and_free(&ended->lock_recalls);
     LIST_EACH_OF(struct lock_wait, w, &ended->lock_waits, node) {
         if (w->request)
             meta_refuse(m, w->request);

@@ -363,6 +363,7 @@ void sessions_tick(struct metaserver *m)
     }
     leases_tick(m->sessions->leases, now);
     delegs_tick(m);
+    locks_tick(m);
     sessions_go_on(m);
 }
 

@@ -64,7 +64,8 @@ struct sessions {
     struct list private_waiters;
     uint64_t private_ends; /* counts releases of private inodes, and ends of their blocks */
 
-    struct list lock_waits; /* locks.c */
+    struct list lock_waits;  /* locks.c */
+    struct map lock_recalls; /* locks.c: inode -> struct lock_recall */
     struct pausing pausing;
 
     /* quotas.c */

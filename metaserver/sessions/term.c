@@ -66,6 +66,7 @@ void sessions_start(struct metaserver *m)
     uint64_t first_number = m->leader_term << 32; /* above all those of earlier leaders */
     map_init(&all->by_id, m->identity.instance);
     map_init(&all->pins, m->identity.instance);
+    map_init(&all->lock_recalls, m->identity.instance);
     list_init(&all->proposals);
     list_init(&all->commands);
     list_init(&all->waiting_claims);

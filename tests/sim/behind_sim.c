@@ -72,6 +72,12 @@ bool pauses_happen(void)
     return the_seed % 4 == 3;
 }
 
+/* These seeds run at the newest level. */
+bool locks_happen(void)
+{
+    return the_seed % 3 != 0;
+}
+
 /* ---- waiting ---- */
 
 typedef bool wait_fn(void);
@@ -494,6 +500,9 @@ int main(void)
     }
     printf("# calls=%lu kills=%lu, lost sessions=%lu, changes=%lu\n", (unsigned long)calls,
            (unsigned long)kills, (unsigned long)losses, (unsigned long)lost);
+    printf("# locks=%lu, under a delegation=%lu\n", (unsigned long)lock_counts.granted,
+           (unsigned long)lock_counts.local);
+    CHECK(seeds < 10 || lock_counts.local > 0);
     printf("ok sim/behind %lu seeds, 0 violations\n", (unsigned long)seeds);
     return EXIT_SUCCESS;
 }

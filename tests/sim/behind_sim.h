@@ -22,6 +22,7 @@
 #include "common/wire/codec.h"
 
 struct rpc_request;
+struct client;
 
 enum { MOUNTS = 3 };
 
@@ -64,6 +65,7 @@ bool leader_is_dead(const struct chunk_id *id);
 /* What the last applied entry has left. */
 bool leader_finds(uint64_t parent, char name, struct wire_attr *ret_attr);
 void leader_check(void);
+uint64_t leader_lock_file(void); /* the inode; the oracle's tree does not have it */
 
 /* ---- behind_sim_tree.c: the oracle ---- */
 enum { NAMES = 4, DEPTH = 4, NODES = 1024 };
@@ -142,10 +144,19 @@ bool mount_is_done(unsigned mount, struct result *ret);
 bool mount_lost_session(unsigned mount);  /* since it was asked last */
 uint64_t mount_told_lost(unsigned mount); /* changes, so far */
 
+/* ---- behind_sim_locks.c ---- */
+extern struct lock_counts {
+    uint64_t granted, local; /* local: under a lock delegation */
+} lock_counts;
+/* The caller frees the result when the client is closed. */
+struct lockers *lockers_start(struct client *client, unsigned mount);
+void lockers_stop(struct lockers *all);
+
 /* ---- behind_sim.c ---- */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool refusals_happen(void); /* in this seed */
 bool pauses_happen(void);
+bool locks_happen(void);
 
 #endif

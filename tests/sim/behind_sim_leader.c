@@ -14,6 +14,7 @@
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/sessions.h"
 
 struct proposal {
@@ -138,7 +139,7 @@ void raft_driver_propose(struct raft_driver *d, struct buf *take_buf, struct sli
 {
     struct proposal *p = calloc(1, sizeof *p);
     struct raft_entry *e = append(RAFT_ENTRY_COMMAND);
-    CHECK(p != NULL && (d->leads || d->applied == 0));
+    CHECK(p != NULL && (d->leads || d->term == 1));
     struct buf *spoiled = d->spoils ? spoil(payload, &payload) : NULL;
     if (spoiled)
         buf_unref(take_buf);
@@ -272,6 +273,12 @@ void leader_serves(struct rpc_request *take_request)
         private_on_batch(&m, take_request);
     else if (code == MSG_meta_open)
         answers_on_open(&m, take_request);
+    else if (code == MSG_meta_lock)
+        locks_on_lock(&m, take_request);
+    else if (code == MSG_meta_lock_find)
+        locks_on_find(&m, take_request);
+    else if (code == MSG_meta_lock_take)
+        locks_on_take(&m, take_request);
     else if (fs_is_query(code))
         answers_on_query(&m, take_request);
     else if (fs_is_command(code))
@@ -366,6 +373,39 @@ static void command(uint16_t code, struct bytes *take_body)
     bytes_release(take_body);
 }
 
+static uint16_t level_of_seed(void)
+{
+    if (locks_happen())
+        return this_program.level_max;
+    return pauses_happen() ? LEVEL_SUMS : 1;
+}
+
+static void make_lock_file(void)
+{
+    struct bytes body = {0};
+    struct fs_session row;
+    encode_session_open(&body, &(struct msg_session_open){.client = uuid_make()});
+    command(MSG_session_open, &body);
+    on_commit(NULL);
+    CHECK(fs_next_session(meta_view(&m), 0, &row) == 0);
+    encode_meta_mknod(&body,
+                      &(struct msg_meta_mknod){
+                          .caller = {.session = row.id, .sequence = 1, .lowest_unanswered = 1},
+                          .parent = ROOT_INODE,
+                          .name = slice_str("z"),
+                          .mode = S_IFREG | 0666});
+    command(MSG_meta_mknod, &body);
+    encode_session_close(&body, &(struct msg_session_close){.session = row.id});
+    command(MSG_session_close, &body);
+}
+
+uint64_t leader_lock_file(void)
+{
+    struct wire_attr attr;
+    CHECK(leader_finds(ROOT_INODE, 'z', &attr));
+    return attr.inode;
+}
+
 void leader_begin(void)
 {
     struct bytes body = {0};
@@ -378,11 +418,9 @@ void leader_begin(void)
     CHECK(fs_open(kv_mem_create(), &m.fs) == 0 && fs_view_begin(m.fs, &m.view) == 0);
     m.results = meta_results_create();
     meta_apply_init(&m);
-    encode_cluster_init(&body,
-                        &(struct msg_cluster_init){.copies = 1,
-                                                   .shard_count = 8,
-                                                   .initial_targets = 1,
-                                                   .level = pauses_happen() ? LEVEL_SUMS : 1});
+    encode_cluster_init(
+        &body, &(struct msg_cluster_init){
+                   .copies = 1, .shard_count = 8, .initial_targets = 1, .level = level_of_seed()});
     command(MSG_cluster_init, &body);
     encode_target_register(&body, &(struct msg_target_register){.uuid = uuid_make(),
                                                                 .incarnation = 1,
@@ -392,6 +430,8 @@ void leader_begin(void)
     command(MSG_target_register, &body);
     encode_shards_form(&body, &(struct msg_shards_form){.copies = 1});
     command(MSG_shards_form, &body);
+    if (locks_happen())
+        make_lock_file();
     loop_timer_stop(&raft.commit);
     on_commit(NULL);
     on_tick(NULL);

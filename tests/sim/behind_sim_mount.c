@@ -13,6 +13,7 @@ enum { CLOSE_MS = 60000 };
 struct life {
     struct client *client;
     unsigned mount;
+    struct lockers *lockers;
     bool is_dead, lost_session;
     uint64_t session, told_lost, losses_told;
 };
@@ -327,6 +328,7 @@ static void on_ready(void *arg, int status, struct client *client, const char *w
     life->client = client;
     client_on_inval(client, on_inval, life);
     client_on_news(client, on_news, life);
+    life->lockers = lockers_start(client, life->mount);
 }
 
 void mount_begin(unsigned mount)
@@ -346,8 +348,10 @@ void mount_begin(unsigned mount)
 
 static void on_closed(void *arg, int status)
 {
+    struct life *life = arg;
     (void)status;
-    free(arg);
+    free(life->lockers);
+    free(life);
     open_count--;
 }
 
@@ -355,6 +359,7 @@ void mount_close(unsigned mount)
 {
     struct life *life = lives[mount];
     lives[mount] = NULL;
+    lockers_stop(life->lockers);
     client_close(life->client, on_closed, life);
 }
 

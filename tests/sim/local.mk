@@ -85,6 +85,7 @@ check_PROGRAMS += %D%/sim-behind
 %C%_sim_behind_SOURCES = \
     %D%/behind_sim.c %D%/behind_sim.h \
     %D%/behind_sim_leader.c \
+    %D%/behind_sim_locks.c \
     %D%/behind_sim_loop.c \
     %D%/behind_sim_mount.c \
     %D%/behind_sim_net.c \

@@ -35,6 +35,11 @@ check "fdatasync of an overwrite commits nothing" entries_below 20 python3 -c "
 import os
 file = os.open('$M/pages', os.O_RDWR)
 for i in range(100): os.pwrite(file, b'x' * 4096, i * 4096), os.fdatasync(file)"
+check "SQLite's locks stay in the mount" entries_below 100 python3 -c "
+import sqlite3
+base = sqlite3.connect('$M/base', isolation_level=None)
+base.execute('create table t (a)')
+for i in range(500): base.execute('select * from t').fetchall()"
 
 # without_leader COMMAND...
 without_leader() {

@@ -5,6 +5,8 @@ usage: locks.py MOUNT OTHER excludes          each kind of lock, byte ranges, F_
        locks.py MOUNT OTHER gone PID SIGNAL   the other mount, of this process, is killed (9) or stands still (19) with a lock
        locks.py MOUNT OTHER counts CYCLES FILE   six programs count under a lock, until so many cycles are done and FILE is there
        locks.py MOUNT OTHER sqlite JOURNAL TIMES     four programs change one database, so often each
+       locks.py MOUNT OTHER delegated         what a mount has locked without the leader holds against the other
+       locks.py MOUNT OTHER ping_pong ROUNDS  four programs chase each other round a ring of locked counters
 """
 import errno
 import fcntl
@@ -251,6 +253,55 @@ def counts(mounts, wanted, mark):
     sys.exit(lines != list(range(1, sum(cycles) + 1)))
 
 
+def take_delegation(kind, file):
+    for _ in range(20):
+        expect("lock and unlock", [lock(kind, file, fcntl.F_WRLCK), lock(kind, file, fcntl.F_UNLCK)], [0, 0])
+
+
+def delegated(mounts):
+    for kind in KINDS:
+        for how in ["tries", "looks", "waits", "is_local"]:
+            name = f"delegated-{kind}-{how}"
+            first, second = open_both([mounts[0], mounts[how != "is_local"]], name)
+            take_delegation(kind, first)
+            expect(name, lock(kind, first, fcntl.F_WRLCK, 10, 5), 0)
+            if how == "looks" and kind != "flock":
+                expect(name, find(second, fcntl.F_RDLCK), (fcntl.F_WRLCK, 10, 5, 0))
+            other = "flock" if kind == "flock" else "ofd"  # another owner also on the same mount
+            if how != "waits":
+                expect(name, lock(other, second, fcntl.F_RDLCK), "EAGAIN")
+            events = []
+            threading.Timer(0.1, lambda: (events.append("closed"), os.close(first))).start()
+            expect(name, (lock(other, second, fcntl.F_WRLCK, waits=True), events), (0, ["closed"]))
+            os.close(second)
+
+
+def chase(path, places, rounds):
+    """As Samba's ping_pong -rw: lock the next place, count there, unlock the last."""
+    file = os.open(path, os.O_RDWR)
+    for step in range(places * rounds):
+        at = step % places * LINE
+        expect("lock", lock("fcntl", file, fcntl.F_WRLCK, at, LINE, waits=True), 0)
+        os.pwrite(file, b"%7d\n" % (int(os.pread(file, LINE, at)) + 1), at)
+        expect("unlock", lock("fcntl", file, fcntl.F_UNLCK, (step - 1) % places * LINE, LINE), 0)
+
+
+def ping_pong(mounts, rounds):
+    """The first program runs longer, and alone at first: the others meet its delegation."""
+    places, shares = 5, [20 * int(rounds)] + 3 * [int(rounds)]
+    with open(f"{mounts[0]}/ring", "w+b", buffering=0) as file:
+        file.write(b"%7d\n" % 0 * places)
+        programs = [multiprocessing.Process(target=chase, args=(f"{mounts[n % 2]}/ring", places, share)) for n, share in enumerate(shares)]
+        for program in programs:
+            program.start()
+            while programs[0].is_alive() and int(os.pread(file.fileno(), LINE, 0)) < 3:
+                time.sleep(0.001)
+        for program in programs:
+            program.join()
+            expect("a program's end", program.exitcode, 0)
+        expect("the counters", os.pread(file.fileno(), 99, 0), b"%7d\n" % sum(shares) * places)
+
+
 def transact(path, number, times):
     base = sqlite3.connect(path, timeout=60, isolation_level=None)
     for turn in range(times):
@@ -285,4 +336,5 @@ def sqlite(mounts, journal, times):
 
 
 if __name__ == "__main__":
-    {"excludes": excludes, "waits": waits, "gone": gone, "counts": counts, "sqlite": sqlite}[sys.argv[3]](sys.argv[1:3], *sys.argv[4:])
+    {"excludes": excludes, "waits": waits, "gone": gone, "counts": counts, "sqlite": sqlite,
+     "delegated": delegated, "ping_pong": ping_pong}[sys.argv[3]](sys.argv[1:3], *sys.argv[4:])

@@ -11,6 +11,8 @@ locks() { timeout $((100 + CYCLES / 10)) python3 "$here/locks.py" "$M" "$second"
 mount_pid() { pgrep -f "^cairn-mount .*$second\$"; }
 check "each kind excludes the other mount" locks excludes
 check "who waits is woken, interrupted or killed" locks waits
+check "so do locks under a lock delegation" locks delegated
+check "ping_pong counts right" locks ping_pong 20
 kill_leaders() {
     for _ in $(seq "$LEADERS"); do
         "$cairn" dev kill --dir "$D" leader

@@ -520,6 +520,8 @@ class Bank(Workload):
         try:
             with self.connect(self.client) as db:
                 db.execute('pragma synchronous=extra')
+                for _ in range(self.chance.choice([0, 10])):  # the mount may take the lock delegation
+                    self.judge_sum(self.client, db)
                 db.execute('begin immediate')
                 self.judge_sum(self.client, db)
                 for sign in 1, -1:

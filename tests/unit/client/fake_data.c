@@ -413,3 +413,15 @@ bool write_buffer_is_small(const struct client_data *data)
     (void)data;
     return true;
 }
+
+bool delegs_are_sure(const struct client *c)
+{
+    (void)c;
+    return true;
+}
+
+bool delegs_is_alone(const struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+    return false;
+}

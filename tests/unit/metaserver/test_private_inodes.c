@@ -19,6 +19,11 @@ void mounts_check(void)
 {
 }
 
+bool locks_happen(void)
+{
+    return false;
+}
+
 bool pauses_happen(void)
 {
     return false;

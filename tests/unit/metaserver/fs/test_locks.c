@@ -187,11 +187,50 @@ static void refusals(void)
     end();
 }
 
+static int take(unsigned session)
+{
+    m.session = sessions[session];
+    return APPLY(&m, meta_lock_take, caller_of(&m, 0, 0), file);
+}
+
+static int give_back(const struct fs_lock *l)
+{
+    m.session = l->session;
+    return APPLY(&m, meta_lock_return, caller_of(&m, 0, 0), file, {.count = 1, .items = &l->lock});
+}
+
+/* L49: one session at a time has the delegation, and only that one can bring locks with a return.
+ */
+static void delegation(void)
+{
+    struct msg_meta_lock_r taken;
+    begin();
+    struct fs_lock kept = lock_of(0, LOCK_EXCLUSIVE, 5, 6), forged = lock_of(1, LOCK_SHARED, 5, 6);
+    struct fs_lock insane = lock_of(0, LOCK_SHARED, 6, 5);
+    CU_ASSERT_EQUAL(lock(0, LOCK_SHARED, 0, 0), 0);
+    CU_ASSERT_EQUAL(give_back(&kept), -ERR_INVALID);
+    CU_ASSERT_EQUAL(take(1), -ERR_LOCKED);
+    CU_ASSERT_EQUAL(take(0), 0);
+    CU_ASSERT_TRUE(decode_meta_lock_r(m.result.body, &taken) == 0 && taken.locks.count == 1);
+    machine_check(&m);
+    CU_ASSERT_TRUE(take(0) == -ERR_LOCKED && take(1) == -ERR_LOCKED);
+    CU_ASSERT_EQUAL(lock(1, LOCK_SHARED, 9, 9), -ERR_BUSY);
+    CU_ASSERT_EQUAL(lock(0, LOCK_NONE, 0, LOCK_END), -ERR_BUSY);
+    CU_ASSERT_TRUE(give_back(&forged) == -ERR_INVALID && give_back(&insane) == -ERR_INVALID);
+    CU_ASSERT_EQUAL(give_back(&kept), 0);
+    CU_ASSERT_EQUAL(lock(1, LOCK_SHARED, 6, 9), -ERR_LOCKED);
+    CU_ASSERT_EQUAL(take(0), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, session_expire, sessions[0]), 0);
+    CU_ASSERT_EQUAL(lock(1, LOCK_EXCLUSIVE, 0, LOCK_END), 0);
+    end();
+}
+
 #define TESTS(T)               \
     T(ranges_follow_the_model) \
     T(kinds_are_apart)         \
     T(end_with_the_session)    \
     T(taken_once)              \
+    T(delegation)              \
     T(refusals)
 
 CU_TestInfo lock_tests[] = {
