@@ -27,6 +27,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/core/queue.c %D%/core/queue.h \
     %D%/core/state.c %D%/core/state.h \
     %D%/core/table.c %D%/core/table.h \
+    %D%/core/tail.c %D%/core/tail.h \
     %D%/core/upcalls.h \
     %D%/file/atime.c \
     %D%/file/attr.c %D%/file/attr.h \

@@ -62,6 +62,8 @@ void client_size_told(struct client *c, uint64_t inode, uint64_t size);
 /* Reports that the kernel gets new attributes of the inode, or loses its old ones. It then discards
  * the end that a waiting read would show it (L35). */
 void client_attr_replaced(struct client *c, uint64_t inode);
+/* Reports that the kernel has dropped the inode with all its pages. */
+void client_pages_dropped(struct client *c, uint64_t inode);
 /* True if the page cache may contain a part of the bytes [from, end). */
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end);
 

@@ -11,6 +11,7 @@ void client_inodes_init(struct client *c)
     map_init(&c->inodes.table, prng_next(&c->prng));
     list_init(&c->inodes.files);
     list_init(&c->inodes.aging);
+    list_init(&c->inodes.tails);
 }
 
 void client_inodes_release(struct client *c)
@@ -110,6 +111,7 @@ static void check_inode(const struct client_inode *inode)
     chunk_map_check(map);
     CHECK(map->state != CHUNK_MAP_LOADED || f);
     CHECK(map->state != CHUNK_MAP_PARKED || inode->deleg);
+    CHECK(!inode->tail || inode->deleg);
     CHECK(map->state != CHUNK_MAP_UNKNOWN || !map->slots);
     CHECK(!has_data || inode->writes);
     if (inode->writes) {

@@ -26,7 +26,7 @@ struct inode_writes {
  *   - An inode has a file, a delegation, writes or an error. Else it is freed.
  *   - The file has a reference, points back to the inode, and is in inodes.files.
  *   - A loaded map needs the file. A file with a handle or dirty data needs a loaded map.
- *   - A parked map needs the delegation: without it, another mount may change the chunks.
+ *   - A parked map and a tail need the delegation: without it, another mount may change the file.
  *   - An unknown map has no slots.
  *   - A file with a struct file_data has `writes`. All other `writes` age. They have at least one
  *     chunk, and each chunk only waits for a sync.
@@ -36,6 +36,7 @@ struct client_inode {
     struct client_file *file;    /* file/file.c; NULL while the file is not in use */
     struct file_deleg *deleg;    /* file/deleg_driver.c; or NULL */
     struct inode_writes *writes; /* file/unsynced.c; or NULL */
+    struct tail *tail;           /* core/tail.c; or NULL */
     struct chunk_map map;
     int error; /* a loss that no sync has reported; or 0 */
 };

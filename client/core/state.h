@@ -86,6 +86,8 @@ struct client_inodes {
     struct map table;  /* number -> struct client_inode */
     struct list files; /* struct client_file; far fewer than inodes, and visited often */
     struct list aging; /* struct inode_writes, the oldest first */
+    struct list tails; /* struct tail, the oldest first */
+    size_t tail_bytes;
     size_t file_count, deleg_count, aging_count, error_count; /* of inodes with such a part */
 };
 

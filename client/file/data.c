@@ -1,6 +1,7 @@
 /* The data of one file: its life, the order of its operations. */
 #include "client/core/kept.h"
 #include "client/core/queue.h"
+#include "client/core/tail.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
@@ -174,6 +175,7 @@ bool file_data_is_busy(const struct client_file *f)
 
 void file_data_forget_read(struct client_file *f)
 {
+    tail_drop(f->c, f->inode);
     if (f->data)
         read_ahead_drop(f->data, 0, UINT64_MAX);
 }
@@ -195,6 +197,7 @@ void file_data_abandon(struct client_file *f, int status)
     }
     file_hold(f);
     fd->abandons++;
+    tail_drop(f->c, f->inode);
     struct list waiting;
     list_take_all(&waiting, &fd->waiting);
     write_send_abandon(fd, status);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/core/meta_op.h"
+#include "client/core/tail.h"
 #include "client/file/map_load.h"
 #include "client/file/data.h"
 
@@ -82,8 +83,9 @@ static struct file_deleg *deleg_get(struct client *c, uint64_t inode)
 }
 
 /* The delegation ends, so other mounts may change the chunks. */
-static void drop_parked_map(struct client_inode *owner)
+static void drop_cached(struct client *c, struct client_inode *owner)
 {
+    tail_drop(c, owner->number);
     if (owner->map.state == CHUNK_MAP_PARKED)
         chunk_map_release(&owner->map);
 }
@@ -94,7 +96,7 @@ static void deleg_destroy(struct file_deleg *t)
     loop_timer_stop(&t->timer);
     list_remove(&t->node);
     list_remove(&t->queued);
-    drop_parked_map(owner);
+    drop_cached(t->c, owner);
     owner->deleg = NULL;
     t->c->inodes.deleg_count--;
     client_inode_tidy(t->c, owner);
@@ -331,7 +333,7 @@ static void claim(struct file_deleg *t)
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
     uint8_t hold = t->deleg.mode_requested;
-    drop_parked_map(client_inode_find(c, t->inode));
+    drop_cached(c, client_inode_find(c, t->inode));
     if (f) {
         file_data_forget_read(f);
         file_data_forget_made(f); /* what could not be committed is lost, and was told */

@@ -4,6 +4,7 @@
 
 #include "client/core/kept.h"
 #include "client/core/queue.h"
+#include "client/core/tail.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -201,6 +202,7 @@ void file_lost(struct client *c, uint64_t inode, int status)
         f->error = status;
         f->error_count++;
     }
+    tail_drop(c, inode);
     client_inode_keep_error(c, inode, status);
     keep_inode(c, inode);
 }

@@ -8,6 +8,7 @@
 #include "client/core/clock.h"
 #include "client/core/kept.h"
 #include "client/core/queue.h"
+#include "client/core/tail.h"
 #include "client/file/attr.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
@@ -417,6 +418,7 @@ void flush_check(struct file_data *fd)
         if (fd->f->dirty_end > fd->f->attr.size)
             delegs_set_unclean(fd->f->c, fd->f->inode, true);
         fd->f->dirty_end = fd->fail_floor;
+        tail_drop(fd->f->c, fd->f->inode);
     }
     fd->fail_floor = UINT64_MAX;
     LIST_EACH_OF(struct flush, flush, &fd->flushes, node) {

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "client/core/tail.h"
 #include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
@@ -270,6 +271,7 @@ static void run_call(struct data_call *call)
         flush_start(fd, call->flush, call->deadline_ms, call->done, call->arg);
         return;
     case CALL_RESIZE:
+        tail_drop(call->f->c, call->f->inode);
         call->resize->growth = growth_by(call);
         close_gate(fd);
         resize_start(call->resize, call->deadline_ms);

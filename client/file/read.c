@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/core/tail.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
@@ -259,6 +260,14 @@ static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t g
     }
 }
 
+/* Returns where the file's tail begins if the read puts all of it into the page cache; else r->end.
+ */
+static uint64_t tail_offset(const struct read *r)
+{
+    const struct tail *t = r->f->owner->tail;
+    return t && r->is_for_pages && r->offset <= t->offset && r->end == t->end ? t->offset : r->end;
+}
+
 static void begin(struct read *r)
 {
     struct client_file *f = r->f;
@@ -275,9 +284,9 @@ static void begin(struct read *r)
         read_ahead_drop(fd, r->offset, r->end);
     else if (r->end > r->offset)
         (void)read_ahead_note(fd, r->offset, r->end, &until);
-    while (at < r->end) {
+    for (uint64_t end = tail_offset(r); at < end;) {
         struct stretch stretch;
-        write_buf_look(fd, at, r->end, &stretch);
+        write_buf_look(fd, at, end, &stretch);
         uint64_t stop = at + stretch.size;
         if (stretch.buf) {
             struct segment *s = segment_new(r, at, stretch.size);
@@ -287,6 +296,10 @@ static void begin(struct read *r)
             add_stored(r, at, stop, until);
         }
         at = stop;
+    }
+    if (at < r->end) {
+        segment_new(r, at, r->end - at)->buf = buf_ref(f->owner->tail->buf);
+        tail_drop(f->c, f->inode);
     }
     if (until > r->end)
         read_ahead_run(fd, r->end, until);

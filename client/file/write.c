@@ -1,6 +1,7 @@
 /* Writes and appends: from the caller to the gate (gate.c), and from there into the buffer. */
 #include <stdlib.h>
 
+#include "client/core/tail.h"
 #include "client/file/data.h"
 
 #include "client/core/clock.h"
@@ -107,6 +108,7 @@ void write_run(struct data_call *call)
         return;
     }
     uint64_t end = call->offset + call->size;
+    tail_write(f, file_size(f), call->offset, slice_of(call->buf->data + call->at, call->size));
     write_buf_put(fd, call->offset, call->buf, call->at, call->size);
     buf_unref(call->buf);
     file_data_dirty(fd, &writer, call->offset, end);

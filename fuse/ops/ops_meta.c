@@ -165,6 +165,7 @@ void ops_forget(fuse_req_t req, fuse_ino_t inode, uint64_t count)
 {
     (void)count; /* the kernel forgets all its lookups at once, when it drops the inode */
     ledger_drop(request_mount(req)->ledger, KEPT_ACL, inode);
+    client_pages_dropped(request_mount(req)->client, inode);
     moved_forget(&request_mount(req)->names, inode);
     fuse_reply_none(req);
 }

@@ -344,7 +344,59 @@ static void a_refusal_fails_one_call(void)
     client_release(df.handle);
 }
 
+/* Makes a file of 300 bytes whose tail is known. */
+static void write_tail(void)
+{
+    CU_ASSERT_EQUAL(data_truncate(0), 0);
+    CU_ASSERT_TRUE(data_write(0, 100, 1) == 0 && data_write(100, 200, 2) == 0 && data_fsync() == 0);
+}
+
+static void a_tail_is_read_here_once(void)
+{
+    write_one();
+    write_tail();
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned reads = df.cluster->reads;
+        CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+        CU_ASSERT(df.read_size == 300 && data_is_pattern(0, 100, 1) &&
+                  data_is_pattern(100, 200, 2));
+        CU_ASSERT_EQUAL(df.cluster->reads, reads + i);
+    }
+    client_release(df.handle);
+}
+
+/* L50: after an overwrite, a truncate, a failed write, and another mount's write. */
+static void a_tail_is_never_stale(void)
+{
+    write_one();
+    write_tail();
+    CU_ASSERT(data_write(0, 100, 3) == 0 && data_read(0, 4096) == 0 && data_is_pattern(0, 100, 3));
+    write_tail();
+    CU_ASSERT(data_truncate(100) == 0 && data_truncate(300) == 0);
+    CU_ASSERT(data_read(0, 4096) == 0 && data_is_zero(100, 200));
+
+    write_tail();
+    uint64_t inode = client_handle_inode(df.handle);
+    struct fake_target *head = fake_cluster_member(df.cluster, inode, 0, 0);
+    head->fail_status = -ERR_NO_SPACE;
+    head->fail_count = 1;
+    CU_ASSERT(data_write(0, 300, 4) == 0 && data_fsync() == -ERR_NO_SPACE);
+    CU_ASSERT(data_read(0, 4096) == 0 && data_is_pattern(0, 100, 1));
+
+    write_tail();
+    client_release(df.handle);
+    delegs_recalled(df.client, inode);
+    for (unsigned i = 0; i < WAITS_MAX && client_has_deleg(df.client, inode); i++)
+        data_sleep_ms(WAIT_MS);
+    fake_cluster_write(df.cluster, inode, 0, 300, 0);
+    data_open(inode);
+    CU_ASSERT(data_read(0, 4096) == 0 && data_is_zero(0, 300));
+    client_release(df.handle);
+}
+
 #define TESTS(T)                               \
+    T(a_tail_is_read_here_once)                \
+    T(a_tail_is_never_stale)                   \
     T(a_retry_checks_earlier_steps)            \
     T(a_refusal_fails_one_call)                \
     T(a_vote_waits_for_no_write)               \
