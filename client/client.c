@@ -132,7 +132,8 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->read_ahead_bytes = options->read_ahead_bytes ? options->read_ahead_bytes : READ_AHEAD_BYTES;
     c->copies = 1;
     prng_init(&c->prng, random_u64());
-    attr_cache_init(&c->cache, ATTR_CACHE_ENTRIES, prng_next(&c->prng));
+    attr_cache_init(&c->cache, options->cached_inodes ? options->cached_inodes : ATTR_CACHE_ENTRIES,
+                    prng_next(&c->prng));
     client_inodes_init(c);
     meta_calls_init(c);
     list_init(&c->opens_waiting);

@@ -405,6 +405,7 @@ static void run(struct program *p)
                       .deadline_ms = o->timeout_ms,
                       .write_buffer_bytes = o->write_buffer_bytes,
                       .read_ahead_bytes = o->read_ahead_bytes,
+                      .cached_inodes = o->cached_inodes ? o->cached_inodes : OPTIONS_CACHED_INODES,
                       .waits = o->sync_metadata || (o->flags & (MS_SYNCHRONOUS | MS_DIRSYNC)),
                   },
                   on_client, p);

@@ -60,6 +60,7 @@ struct client_options {
      * file, client_write delays its callback. */
     uint64_t write_buffer_bytes;
     uint64_t read_ahead_bytes; /* limit of prefetched data over all files; 0 = 64 MiB */
+    unsigned cached_inodes;    /* limit of the metadata cache; 0 = 65,536 */
     /* For a mount (succession.h); borrowed; or NULL. If a predecessor has written to it,
      * client_create waits for no server. */
     struct ledger *ledger;

@@ -15,7 +15,7 @@ enum {
     FADE_MS = 1000,      /* a call counts half as much for "busiest" after each such time */
     IDLE_MS = 10000,     /* nobody is busiest after that */
     PATH_KEPT_MS = 5000, /* a rename shows after that */
-    PATH_BUDGET = ATTR_CACHE_ENTRIES, /* entries that one search may look at: about 1 ms */
+    PATH_BUDGET = 65536, /* entries that one search may look at: about 1 ms */
 };
 
 void client_load_begin(struct client *c)

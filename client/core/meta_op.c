@@ -98,6 +98,22 @@ bool meta_is_removing(struct client *c, uint64_t inode)
            removes(&c->calls.queued[META_CHANGE], inode);
 }
 
+static bool changes_entries(struct list *calls, uint64_t dir)
+{
+    LIST_EACH_OF(struct meta_call, call, calls, node) {
+        const struct meta_op *op = CONTAINER_OF(call, struct meta_op, call);
+        if (op->parent == dir || op->new_parent == dir)
+            return true;
+    }
+    return false;
+}
+
+bool meta_is_changing(struct client *c, uint64_t dir)
+{
+    return changes_entries(&c->calls.started[META_CHANGE], dir) ||
+           changes_entries(&c->calls.queued[META_CHANGE], dir);
+}
+
 void meta_op_fail(struct meta_op *op, int status)
 {
     bytes_release(&op->call.body);

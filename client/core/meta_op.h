@@ -26,6 +26,7 @@ struct meta_op {
     } fn;
     void *arg;
     uint64_t inode, parent, new_parent;
+    uint64_t cookie; /* of a listing */
     uint32_t flags;
     uint32_t uid, gid;
     uint64_t asked_at;                   /* the cache's `moment` at the request */
@@ -49,6 +50,8 @@ void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
 /* True if a change awaits its reply that may remove the inode's last entry and reports it
  * closed. */
 bool meta_is_removing(struct client *c, uint64_t inode);
+/* True if a change of the directory's entries awaits its reply. */
+bool meta_is_changing(struct client *c, uint64_t dir);
 /* Frees an operation that ends without its finish function. */
 void meta_op_free(struct meta_op *op);
 /* Ends one that was not started. */

@@ -191,6 +191,21 @@ struct client_ahead {
     uint64_t opened_ms;
 };
 
+/* ---- ops/readdir.c ---- */
+enum { WALK_DIRS_MAX = 4096 };
+
+struct client_walk {
+    /* A stack of directories to prefetch. It is a ring: when it is full, the oldest are dropped. */
+    struct walk_dir {
+        uint64_t inode;
+        uint32_t levels; /* to prefetch below it */
+    } dirs[WALK_DIRS_MAX];
+    unsigned top, count;
+    unsigned misses;         /* listings of this walk that were not cached */
+    unsigned credit, flying; /* prefetches that may start; that await a reply */
+    uint64_t listed_ms;      /* the last listing by a program */
+};
+
 struct client {
     uint32_t magic;
     struct loop *loop;
@@ -225,6 +240,7 @@ struct client {
     struct client_quotas quotas;
     struct participant pause; /* file/pause_driver.c */
     struct client_ahead ahead;
+    struct client_walk walk;
     bool waits;                /* for each change: -o sync_metadata */
     struct list opens_waiting; /* ops/open.c */
     struct list changes;       /* ops/replicas.c */

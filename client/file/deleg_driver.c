@@ -17,8 +17,8 @@
 #include "common/base/banned.h"
 
 enum {
-    FILES_MAX = ATTR_CACHE_ENTRIES, /* the least recently used one is returned */
-    AGAIN_MS = 50,                  /* something could not be written out yet */
+    FILES_MAX = 65536, /* the least recently used one is returned */
+    AGAIN_MS = 50,     /* something could not be written out yet */
 };
 
 /* The delegation of one file. It outlives the open file. */

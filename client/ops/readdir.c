@@ -1,11 +1,14 @@
-/* Queries that leave nothing in an open file: readlink and readdir. */
+/* Queries that leave nothing in an open file: readlink and readdir. A mount serves listings from
+ * its cache, and prefetches those that a walk will need. */
 #include "client/core/meta_op.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "client/ops/open_ahead.h"
 #include "client/ops/write_behind.h"
+#include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
 #include "client/file/file.h"
@@ -33,6 +36,67 @@ void client_readlink(struct client *c, const struct client_caller *who, uint64_t
     encode_meta_readlink(&op->call.body,
                          &(struct msg_meta_readlink){.caller = meta_caller(who), .inode = inode});
     meta_op_start(op, META_READ, MSG_meta_readlink);
+}
+
+/* ---- walks ---- */
+
+enum {
+    WALK_MISSES = 3,      /* so many listings from the leader, */
+    WALK_PAUSE_MS = 1000, /* each so soon after the last, are a walk */
+    WALK_LEVELS = 2,      /* below a listed directory: the program may skip a subtree */
+    WALK_CREDIT = 8,      /* prefetches for each listing: they end soon after the program */
+    WALK_AHEAD = 64,
+    WALK_BYTES = 64 << 10,
+};
+
+static meta_finish_fn finish_readdir;
+
+static struct meta_op *listing_new(struct client *c, const struct msg_meta_readdir *m, void *arg)
+{
+    struct meta_op *op = meta_op_new(c, finish_readdir, arg);
+    op->parent = m->inode;
+    op->cookie = m->cookie;
+    encode_meta_readdir(&op->call.body, m);
+    return op;
+}
+
+static void walk_note_listing(struct client_walk *w)
+{
+    if (loop_now_ms() >= w->listed_ms + WALK_PAUSE_MS)
+        w->misses = w->count = w->credit = 0;
+    w->listed_ms = loop_now_ms();
+    w->credit = w->credit + WALK_CREDIT < WALK_AHEAD ? w->credit + WALK_CREDIT : WALK_AHEAD;
+}
+
+/* The first subdirectory comes to lie on top: programs walk depth first. */
+static void walk_push(struct client_walk *w, const struct client_dirent *entries, unsigned count,
+                      uint32_t levels)
+{
+    while (levels > 0 && count-- > 0) {
+        if (!S_ISDIR(entries[count].attr.mode))
+            continue;
+        w->dirs[w->top++ % WALK_DIRS_MAX] =
+            (struct walk_dir){entries[count].attr.inode, levels - 1};
+        w->count += w->count < WALK_DIRS_MAX;
+    }
+}
+
+static void walk_go_on(struct client *c)
+{
+    struct client_walk *w = &c->walk;
+    while (w->misses >= WALK_MISSES && w->count > 0 && w->credit > 0 && w->flying < WALK_AHEAD &&
+           !c->closing) {
+        struct walk_dir dir = w->dirs[--w->top % WALK_DIRS_MAX];
+        struct msg_meta_readdir m = {.inode = dir.inode, .bytes_max = WALK_BYTES, .is_guess = 1};
+        w->count--;
+        if (!attr_cache_guess_first(&c->cache, dir.inode, client_lease_ms()))
+            continue;
+        struct meta_op *op = listing_new(c, &m, NULL);
+        op->flags = dir.levels;
+        w->credit--;
+        w->flying++;
+        meta_op_start(op, META_READ, MSG_meta_readdir);
+    }
 }
 
 /* ---- readdir ---- */
@@ -76,8 +140,28 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
     return 0;
 }
 
+static void prefetch_around(struct client *c, uint64_t dir, const struct client_dirent *entries,
+                            unsigned count)
+{
+    open_ahead_listed(c, dir, entries, count);
+    walk_push(&c->walk, entries, count, WALK_LEVELS);
+    walk_go_on(c);
+}
+
+/* A prefetch that is refused is not made again. op->flags has the levels of struct walk_dir. */
+static void end_guess(const struct meta_op *op, const struct client_dirent *entries, unsigned count,
+                      bool is_end)
+{
+    struct client *c = op->c;
+    attr_cache_guessed(&c->cache, op->parent, count > 0 ? entries[count - 1].cookie : 0, is_end);
+    c->walk.flying--;
+    walk_push(&c->walk, entries, count, op->flags);
+    walk_go_on(c);
+}
+
 static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *reply)
 {
+    struct client *c = op->c;
     struct msg_meta_readdir_r r = {0};
     struct client_dirent *entries = NULL;
     if (status == 0 && reply->code != MSG_meta_readdir_r)
@@ -88,29 +172,62 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;
     }
-    if (op->fn.readdir && status == 0)
-        open_ahead_listed(op->c, op->parent, entries, r.entries.count);
-    if (!op->fn.readdir) /* a guess; one that is refused is not made again */
-        attr_cache_guessed(&op->c->cache, op->parent,
-                           status == 0 && entries ? entries[r.entries.count - 1].cookie : 0,
-                           status != 0 || r.end);
-    else if (status == 0)
+    if (status == 0 && client_is_mount(c) && !meta_is_changing(c, op->parent) &&
+        !write_behind_is_newer(op, op->parent))
+        attr_cache_list_put(&c->cache, op->parent, op->cookie, &r, op->leased_at);
+    if (!op->fn.readdir) {
+        end_guess(op, entries, status == 0 ? r.entries.count : 0, status != 0 || r.end);
+    } else if (status == 0) {
+        prefetch_around(c, op->parent, entries, r.entries.count);
         op->fn.readdir(op->arg, 0, entries, r.entries.count, r.end != 0);
-    else
+    } else {
         op->fn.readdir(op->arg, status, NULL, 0, false);
+    }
     free(entries);
+}
+
+/* Serves as many entries as the cache has in a row, and returns false if it lacks the first. The
+ * names are copied, because prefetches and the callback may change the cache. */
+static bool list_from_cache(struct client *c, const struct msg_meta_readdir *m,
+                            client_readdir_fn *done, void *arg)
+{
+    struct bytes list = {0}, names = {0};
+    struct rec_dirent r = {.cookie = m->cookie};
+    uint64_t now_ms = client_lease_ms();
+    enum name_found found;
+    unsigned count = 0;
+    while ((found = attr_cache_list(&c->cache, m->inode, r.cookie, now_ms, &r)) == NAME_KNOWN &&
+           list.size + names.size <= m->bytes_max) {
+        struct client_dirent entry = {.cookie = r.cookie, .name = r.name, .attr = r.attr};
+        file_overlay(c, &entry.attr);
+        bytes_append(&list, &entry, sizeof entry);
+        bytes_append(&names, r.name.data, r.name.size);
+        count++;
+    }
+    struct client_dirent *entries = (void *)list.data;
+    for (size_t i = 0, at = 0; i < count; at += entries[i++].name.size)
+        entries[i].name.data = names.data + at;
+    bool is_served = count > 0 || found == NAME_ABSENT;
+    if (is_served) {
+        prefetch_around(c, m->inode, entries, count);
+        done(arg, 0, entries, count, found == NAME_ABSENT);
+    }
+    bytes_release(&list);
+    bytes_release(&names);
+    return is_served;
 }
 
 void client_readdir(struct client *c, const struct client_caller *who, uint64_t inode,
                     uint64_t cookie, uint32_t bytes_max, client_readdir_fn *done, void *arg)
 {
-    struct meta_op *op = meta_op_new(c, finish_readdir, arg);
+    const struct msg_meta_readdir m = {
+        .caller = meta_caller(who), .inode = inode, .cookie = cookie, .bytes_max = bytes_max};
+    walk_note_listing(&c->walk);
+    if (list_from_cache(c, &m, done, arg))
+        return;
+    struct meta_op *op = listing_new(c, &m, arg);
     op->fn.readdir = done;
-    op->parent = inode;
-    encode_meta_readdir(&op->call.body, &(struct msg_meta_readdir){.caller = meta_caller(who),
-                                                                   .inode = inode,
-                                                                   .cookie = cookie,
-                                                                   .bytes_max = bytes_max});
+    c->walk.misses += cookie == 0 && client_is_mount(c);
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 
@@ -120,8 +237,6 @@ void meta_guess_list(struct client *c, uint64_t dir)
     m.bytes_max = attr_cache_guess(&c->cache, dir, client_lease_ms(), &m.cookie);
     if (m.bytes_max == 0)
         return;
-    struct meta_op *op = meta_op_new(c, finish_readdir, NULL);
-    op->parent = dir;
-    encode_meta_readdir(&op->call.body, &m);
-    meta_op_start(op, META_READ, MSG_meta_readdir);
+    c->walk.flying++;
+    meta_op_start(listing_new(c, &m, NULL), META_READ, MSG_meta_readdir);
 }

@@ -9,6 +9,14 @@
 
 #include "common/base/banned.h"
 
+/* The first entries of a directory, in order. It has only entries of the cache, under the
+ * directory's current lease, and is dropped when one of them changes or is evicted. */
+struct listing {
+    uint32_t count, capacity;
+    bool is_complete;
+    struct name_entry *names[];
+};
+
 struct attr_entry {
     struct list node;      /* in attrs_used */
     uint64_t lease;        /* a unique number; 0 = the inode is not leased */
@@ -18,7 +26,7 @@ struct attr_entry {
     uint64_t told, changed;
     uint64_t names_changed; /* the `moment` of the last local change of an entry */
     uint64_t whole;         /* the lease under which all entries are known; 0 = none */
-    uint32_t present;       /* the number of positive entries, while the directory is whole */
+    uint32_t present;       /* the cached entries under this lease that are not negative */
     uint64_t shown_ms;      /* the kernel may cache the inode until then */
     uint64_t calm_ms;       /* the inode is not shown before this time */
     /* Under this lease: the lookups that the leader has served, and the prefetches. */
@@ -26,7 +34,8 @@ struct attr_entry {
     uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */
     uint8_t *xattrs; /* owned; NULL = not known under this lease */
     size_t xattrs_size;
-    uint64_t next_listed; /* see attr_cache_swap_next */
+    uint64_t next_listed;    /* see attr_cache_swap_next */
+    struct listing *listing; /* owned; or NULL */
 };
 
 #define LISTED UINT64_MAX
@@ -37,6 +46,7 @@ struct name_entry {
     struct list node; /* in names_used */
     uint64_t inode;   /* 0 = a negative entry */
     uint64_t lease;   /* the parent's lease when the entry was stored */
+    uint64_t cookie;  /* while it is in a listing */
     size_t key_size;
     uint8_t key[];
 };
@@ -61,6 +71,12 @@ static void forget_xattrs(struct attr_entry *e)
     e->xattrs = NULL;
 }
 
+static void forget_listing(struct attr_entry *e)
+{
+    free(e->listing);
+    e->listing = NULL;
+}
+
 static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
 {
     if (e->shown_ms > cache->dropped_ms)
@@ -68,11 +84,21 @@ static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
     list_remove(&e->node);
     CHECK(map_remove(&cache->attrs, e->attr.inode) == e);
     forget_xattrs(e);
+    forget_listing(e);
     free(e);
 }
 
+/* Without a positive entry, its directory is neither whole nor listed. */
 static void name_remove(struct attr_cache *cache, struct name_entry *e)
 {
+    uint64_t parent;
+    memcpy(&parent, e->key, 8);
+    struct attr_entry *dir = map_get(&cache->attrs, parent);
+    if (dir && e->lease == dir->lease && e->inode != 0) {
+        dir->whole = 0;
+        dir->present--;
+        forget_listing(dir);
+    }
     list_remove(&e->node);
     CHECK(map_remove_bytes(&cache->names, slice_of(e->key, e->key_size)) == e);
     free(e);
@@ -143,7 +169,8 @@ static void lease(struct attr_cache *cache, struct attr_entry *e)
         return;
     e->lease = ++cache->leases;
     e->told = e->cookie = 0;
-    e->found = e->guesses = 0;
+    e->found = e->guesses = e->present = 0;
+    forget_listing(e);
     forget_xattrs(e);
 }
 
@@ -168,6 +195,7 @@ uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t no
     if (!e)
         return wait_until(cache, cache->dropped_ms, now_ms);
     e->lease = 0;
+    forget_listing(e);
     e->calm_ms = now_ms + ATTR_CALM_MS;
     return wait_until(cache, e->shown_ms, now_ms);
 }
@@ -317,7 +345,6 @@ void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_a
     if (!is_leased(cache, e) || leased_at == 0 || leased_at < e->names_changed)
         return;
     e->whole = e->lease;
-    e->present = 0;
 }
 
 bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir)
@@ -332,25 +359,13 @@ bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uin
     return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
 }
 
-/* Evicts the least recently used entry. If it was positive, its directory is no longer whole. */
-static void name_evict(struct attr_cache *cache)
-{
-    struct name_entry *e = CONTAINER_OF(cache->names_used.previous, struct name_entry, node);
-    uint64_t parent;
-    memcpy(&parent, e->key, 8);
-    struct attr_entry *dir = attr_find(cache, parent);
-    if (dir && e->inode != 0)
-        dir->whole = 0;
-    name_remove(cache, e);
-}
-
 static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct slice key,
                      uint64_t inode)
 {
     struct name_entry *e = map_get_bytes(&cache->names, key);
     if (!e) {
         if (cache->names.count >= cache->entries_max)
-            name_evict(cache);
+            name_remove(cache, CONTAINER_OF(cache->names_used.previous, struct name_entry, node));
         e = xcalloc(1, sizeof *e + key.size);
         e->key_size = key.size;
         memcpy(e->key, key.data, key.size);
@@ -358,6 +373,9 @@ static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct sl
         CHECK(map_put_bytes(&cache->names, key, e) == NULL);
     }
     bool was_there = e->lease == dir->lease && e->inode != 0;
+    bool is_complete = dir->listing && dir->listing->is_complete;
+    if (was_there ? e->inode != inode : inode != 0 && is_complete)
+        forget_listing(dir);
     dir->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
     e->inode = inode;
     e->lease = dir->lease;
@@ -428,6 +446,7 @@ void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct sl
     uint8_t space[NAME_KEY_MAX];
     struct attr_entry *dir = attr_get(cache, parent);
     dir->names_changed = ++cache->moment;
+    forget_listing(dir);
     if (name.size <= NAME_LENGTH_MAX)
         name_drop(cache, dir, name_key(parent, name, space));
 }
@@ -436,6 +455,82 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
 {
     const struct attr_entry *e = attr_find(cache, parent);
     return e ? e->names_changed : 0;
+}
+
+/* ---- listings ---- */
+
+static uint64_t last_cookie(const struct listing *l)
+{
+    return l && l->count > 0 ? l->names[l->count - 1]->cookie : 0;
+}
+
+static struct listing *listing_grow(struct attr_entry *dir, uint32_t more)
+{
+    struct listing head = dir->listing ? *dir->listing : (struct listing){0};
+    if (head.count + more > head.capacity)
+        head.capacity = 2 * head.count + more;
+    dir->listing =
+        xrealloc(dir->listing, sizeof head + head.capacity * sizeof(struct name_entry *));
+    memcpy(dir->listing, &head, sizeof head);
+    return dir->listing;
+}
+
+void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                         const struct msg_meta_readdir_r *reply, uint64_t leased_at)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_find(cache, parent);
+    struct slice rest = reply->entries.raw;
+    if (!is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed ||
+        cookie > last_cookie(dir->listing))
+        return;
+    struct listing *l = listing_grow(dir, reply->entries.count);
+    for (struct rec_dirent r; rec_dirent_next(&rest, &r);) {
+        struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, r.name, space));
+        if (!e || e->lease != dir->lease || e->inode != r.attr.inode)
+            return; /* evicted again */
+        if (r.cookie <= last_cookie(l))
+            continue;
+        e->cookie = r.cookie;
+        l->names[l->count++] = e;
+    }
+    if (reply->end) {
+        l->is_complete = true;
+        dir->whole = dir->lease;
+    }
+}
+
+static uint32_t first_after(const struct listing *l, uint64_t cookie)
+{
+    uint32_t low = 0, high = l->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (l->names[middle]->cookie <= cookie)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                                uint64_t now_ms, struct rec_dirent *ret_entry)
+{
+    const struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || !dir->listing)
+        return NAME_UNKNOWN;
+    uint32_t at = first_after(dir->listing, cookie);
+    if (at == dir->listing->count)
+        return dir->listing->is_complete ? NAME_ABSENT : NAME_UNKNOWN;
+    struct name_entry *e = dir->listing->names[at];
+    const struct wire_attr *attr = attr_cache_get(cache, e->inode, now_ms);
+    if (!attr)
+        return NAME_UNKNOWN;
+    list_remove(&e->node);
+    list_prepend(&cache->names_used, &e->node);
+    *ret_entry = (struct rec_dirent){
+        .cookie = e->cookie, .name = slice_of(e->key + 8, e->key_size - 8), .attr = *attr};
+    return NAME_KNOWN;
 }
 
 /* ---- prefetch ---- */
@@ -458,6 +553,15 @@ uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t no
     dir->guesses++;
     *ret_cookie = dir->cookie;
     return GUESS_BYTES << doublings;
+}
+
+bool attr_cache_guess_first(struct attr_cache *cache, uint64_t parent, uint64_t now_ms)
+{
+    struct attr_entry *dir = believed(cache, parent, now_ms);
+    if (!dir || dir->listing || dir->guesses > 0 || now_ms < dir->calm_ms)
+        return false;
+    dir->guesses++;
+    return true;
 }
 
 void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end)

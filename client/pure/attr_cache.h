@@ -17,14 +17,14 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "common/base/slice.h"
-#include "common/wire/types.h"
+#include "common/wire/codec.h"
 
 enum {
-    ATTR_CACHE_ENTRIES = 65536,
-    ATTR_SHOWN_MS = 200,  /* the kernel may cache a reply for this long */
-    ATTR_LATE_MS = 200,   /* the kernel may start that time this much later */
-    ATTR_PAUSE_MS = 3000, /* nothing is shown for this long after a recall that had to wait */
-    ATTR_CALM_MS = 10000, /* a recalled inode is not shown for this long */
+    ATTR_CACHE_ENTRIES = 65536, /* unless the client's options say otherwise */
+    ATTR_SHOWN_MS = 200,        /* the kernel may cache a reply for this long */
+    ATTR_LATE_MS = 200,         /* the kernel may start that time this much later */
+    ATTR_PAUSE_MS = 3000,       /* nothing is shown for this long after a recall that had to wait */
+    ATTR_CALM_MS = 10000,       /* a recalled inode is not shown for this long */
 };
 
 struct attr_cache {
@@ -114,6 +114,17 @@ bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uin
 /* Returns a number that changes with each local change of an entry in the directory. */
 uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent);
 
+/* Listings. */
+/* Stores the order of a reply's entries, which follow `cookie`, if all before them are known. Store
+ * the entries themselves first. With the last one the directory becomes whole. `leased_at` as in
+ * attr_cache_name_put; it must be 0 while a change of the directory awaits its reply (L51). */
+void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                         const struct msg_meta_readdir_r *reply, uint64_t leased_at);
+/* Finds the entry after `cookie`. NAME_ABSENT at the directory's end. NAME_UNKNOWN also if only the
+ * entry's attributes are unknown. The cache owns the name, until its next change. */
+enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                                uint64_t now_ms, struct rec_dirent *ret_entry);
+
 /* Prefetch. git looks up each name separately, and one listing can replace many lookups. */
 /* Counts a lookup in the directory that the leader has served. */
 void attr_cache_found(struct attr_cache *cache, uint64_t parent);
@@ -123,6 +134,8 @@ void attr_cache_found(struct attr_cache *cache, uint64_t parent);
  * recently. */
 uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
                           uint64_t *ret_cookie);
+/* True if a walk should prefetch the start of the listing; once under each lease. */
+bool attr_cache_guess_first(struct attr_cache *cache, uint64_t parent, uint64_t now_ms);
 /* Records that the listing has arrived up to `cookie`. */
 void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end);
 

@@ -33,6 +33,7 @@ const char options_usage[] =
     "  -o timeout=60s          fail a call that reaches no server for this long\n"
     "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
     "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
+    "  -o cached_inodes=250000 limit on files whose metadata is cached\n"
     "  -o log=FILE             log to FILE\n"
     "  -o log_level=info       error, warn, info or debug\n"
     "  -o name=TEXT            name of the session (default: the host name)\n"
@@ -43,6 +44,19 @@ const char options_usage[] =
     "The generic options of mount(8) are also accepted. See cairn-mount(8).\n";
 
 /* ---- values ---- */
+
+/* The cache must hold the inodes of a full write-behind queue. The leader has leases for few mounts
+ * of the largest size. */
+static int parse_inodes(const char *text, unsigned *ret_count)
+{
+    enum { INODES_MIN = 65536, INODES_MAX = 4000000 };
+    struct err_text why;
+    uint64_t count;
+    if (conf_parse_number(text, &count, &why) != 0 || count < INODES_MIN || count > INODES_MAX)
+        return -ERR_CONFIG;
+    *ret_count = (unsigned)count;
+    return 0;
+}
 
 /* A number without a unit is seconds, as for other file systems in fstab. */
 static int parse_ms(const char *text, unsigned *ret_ms)
@@ -106,6 +120,8 @@ static int set_value(struct mount_args *o, const char *key, const char *value, s
         status = parse_bytes(value, &o->write_buffer_bytes);
     else if (strcmp(key, "read_ahead") == 0)
         status = parse_bytes(value, &o->read_ahead_bytes);
+    else if (strcmp(key, "cached_inodes") == 0)
+        status = parse_inodes(value, &o->cached_inodes);
     else if (strcmp(key, "log_level") == 0)
         status = log_level_parse(value, &o->log_level);
     else if (strcmp(key, "log") == 0)

@@ -12,6 +12,8 @@
 
 enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096, OPTIONS_CONTEXTS = 4 };
 
+enum { OPTIONS_CACHED_INODES = 250000 }; /* the default: the Linux tree with a build */
+
 struct mount_args {
     const char *cluster, *mount_point;
     const char *source; /* what df shows instead of the cluster; NULL = nothing else */
@@ -24,6 +26,7 @@ struct mount_args {
     const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
     unsigned timeout_ms;                    /* 0 = the client's default */
     uint64_t write_buffer_bytes, read_ahead_bytes;
+    unsigned cached_inodes;
     char texts[OPTIONS_FLAGS_SIZE]; /* what the pointers above point into, for -o */
     size_t texts_used;
 };

@@ -19,7 +19,7 @@
 enum {
     LEASES_SILENT_MS = 5000, /* a client trusts its cache for 4 s */
     LEASES_QUIET_MS = 50,    /* L6: after a recall, others get no lease on the inode this long */
-    LEASES_MAX = 2 << 20,    /* L10: entries; 32 to 64 bytes each */
+    LEASES_MAX = 8 << 20,    /* L10: entries; 32 to 64 bytes each */
 };
 
 struct leases;

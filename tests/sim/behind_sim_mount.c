@@ -85,7 +85,11 @@ static void on_list(void *arg, int status, const struct client_dirent *entries, 
     for (unsigned i = 0; status == 0 && i < count; i++)
         r->result.list +=
             list_entry((unsigned)(entries[i].name.data[0] - 'a'), entries[i].attr.mode);
-    end(r, status == 0 && !is_end ? -ERR_PROTOCOL : status);
+    if (status != 0 || is_end || r->life->is_dead)
+        end(r, status);
+    else
+        client_readdir(r->life->client, &r->who, r->dirs[0], entries[count - 1].cookie, 65536,
+                       on_list, r);
 }
 
 static void on_done(void *arg, int status)

@@ -54,6 +54,12 @@ check "own files are read without the leader after a listing" without_leader cat
 ls "$second/job/spool" && sleep 1 # the kernel keeps attributes for less
 check "a mount keeps its cache when another host lists one directory" without_leader stat "$M"/job/src/{1..20}
 
+find "$second/a" -ls > /dev/null
+check "a second walk needs no leader" without_leader ls -lR "$second/a"
+check "nor does a missing name" without_leader test ! -e "$second/a/tree/1/missing"
+change_tree() { mv "$1/1/1" "$1/2/moved" && rm "$1/3/3" && mkdir "$1/4/new" && chmod 600 "$1/0/5"; }
+check "the next walk shows another host's changes" eval 'change_tree "$tree" && change_tree "$M/a/tree" && same "$tree" "$second/a/tree" %U'
+
 # As Samba does. marks set|get DIRECTORY VALUE FIRST LAST
 marks=(python3 -c '
 import os, sys
