@@ -2,7 +2,8 @@
  *
  * A flush goes through the stages DATA, SYNC, COMMIT. Those in DATA share it; beyond it one flush
  * at a time works and the next finds what it did done. Writes that are asked for while a flush is
- * in DATA wait, so that it ends and knows which size it commits. */
+ * in DATA wait, so that it ends and knows which size it commits. The fsync of an
+ * overwrite commits while its syncs are under way. */
 #include <stdlib.h>
 
 #include "client/core/clock.h"
@@ -34,8 +35,9 @@ struct flush {
     bool abandoned;
     bool is_for_recall;
     bool has_renewed;
-    bool stays_dirty; /* it has left the commit to the next one */
-    int late;         /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
+    bool has_committed; /* the commit has its reply */
+    bool stays_dirty;   /* it has left the commit to the next one */
+    int late; /* a stage timed out: nothing is lost, the next flush starts it again (B14) */
     uint64_t deadline_ms;    /* of the whole call */
     struct loop_timer timer; /* until its own requests keep that deadline */
     uint64_t errors_before;  /* f->error_count */
@@ -148,6 +150,7 @@ static void renew(struct flush *flush)
     struct client_file *f = flush->f;
     struct client_caller writer = {.uid = f->writer_uid, .gid = f->writer_gid};
     flush->has_renewed = true;
+    flush->stage = FLUSH_COMMIT;
     file_renew(f, &writer, true, client_deadline(f->c), on_renewed, flush);
 }
 
@@ -209,17 +212,26 @@ static void on_committed(void *arg, int status)
         flush->f->blocks_told = flush->blocks_written;
         flush->f->growth_told = flush->growth;
     }
-    finish(flush);
+    flush->has_committed = true;
+    if (flush->sync_count > 0)
+        flush->stage = FLUSH_SYNC;
+    else
+        finish(flush);
 }
 
 /* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
- * read them. Times and st_blocks follow with the next commit. */
-static bool needs_no_commit(const struct flush *flush)
+ * read them, so the order of sync and commit does not matter. */
+static bool is_overwrite(const struct flush *flush)
 {
     const struct client_file *f = flush->f;
-    return flush->kind == FLUSH_FDATASYNC && f->dirty && !f->dirty_has_grown &&
-           flush->size <= f->attr.size && f->attr.blocks > 0 && !flush->late &&
-           f->error_count == flush->errors_before && !has_made(flush->fd);
+    return f->dirty && !f->dirty_has_grown && flush->size <= f->attr.size && f->attr.blocks > 0 &&
+           !flush->late && f->error_count == flush->errors_before && !has_made(flush->fd);
+}
+
+/* Times and st_blocks follow with the next commit. */
+static bool needs_no_commit(const struct flush *flush)
+{
+    return flush->kind == FLUSH_FDATASYNC && is_overwrite(flush);
 }
 
 static bool is_recalled(const struct file_data *fd)
@@ -345,11 +357,22 @@ static void sync_chunk(struct flush *flush, uint32_t index)
     chunk_io_start(&sync->io);
 }
 
+/* The disks of chunkservers and metaservers then work at the same time. */
+static bool may_commit_early(const struct flush *flush)
+{
+    return flush->kind == FLUSH_FSYNC && is_overwrite(flush) && growth_bytes(flush->fd) == 0 &&
+           flush->write_count != flush->fd->committed_count;
+}
+
 static void sync_more(struct flush *flush)
 {
     while (flush->todo_next < flush->todo_count && flush->sync_count < SYNCS_MAX)
         sync_chunk(flush, flush->todo[flush->todo_next++]);
-    if (flush->sync_count == 0)
+    if (flush->stage == FLUSH_COMMIT || (flush->has_committed && flush->sync_count > 0))
+        return;
+    if (flush->has_committed)
+        finish(flush);
+    else if (flush->sync_count == 0 || may_commit_early(flush))
         commit(flush);
 }
 
@@ -361,6 +384,7 @@ static void cancel_syncs(struct flush *flush)
         chunk_state_unsynced(chunk_state_get(flush->fd->chunks, sync->io.id.index), sync->io.copies,
                              sync->io.since_epoch);
         list_remove(&sync->node);
+        flush->sync_count--;
         free(sync);
     }
 }
@@ -472,6 +496,15 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
+/* A guess of is_overwrite before the writes have their replies. */
+static bool ends_in_old_bytes(const struct client_file *f)
+{
+    if (f->dirty_end == 0 || f->dirty_end > f->attr.size)
+        return false;
+    struct chunk_id id = file_locate(f, f->dirty_end - 1).id;
+    return (f->dirty_end - 1) % CHUNK_SIZE < chunk_map_length(file_map(f), id.index, id.generation);
+}
+
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg)
 {
@@ -481,6 +514,8 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     if (kind == FLUSH_ORDERED || is_for_recall)
         kind = file_has_writer(f) && growth_is_ordered(fd) ? FLUSH_ORDERED : FLUSH_CLOSE;
     bool syncs_data = is_fsync(kind) || (kind == FLUSH_ORDERED && f->dirty_end > f->attr.size);
+    if (kind == FLUSH_FSYNC && ends_in_old_bytes(f))
+        syncs_data = false; /* the commit waits for the write, and so would wait for its sync */
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),
