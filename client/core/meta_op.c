@@ -56,7 +56,7 @@ static void answer_dir(struct meta_op *op, uint64_t dir, struct slice name, bool
     if (dir != 0 && op->leased_at != 0)
         attr_cache_lease(cache, dir);
     else if (dir != 0 && may_have_changed) {
-        attr_cache_change(cache, dir);
+        attr_cache_change_times(cache, dir);
         attr_cache_name_put(cache, dir, name, 0, 0);
     }
 }
@@ -80,6 +80,11 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
     op->finish(op, status, reply);
     meta_op_free(op);
     opens_go_on(c);
+}
+
+uint64_t meta_leased_at(const struct meta_op *op, bool has_part)
+{
+    return has_part && op->c->session.leased != 0 ? op->asked_at : op->leased_at;
 }
 
 static bool removes(struct list *calls, uint64_t inode)

@@ -47,6 +47,8 @@ struct meta_op *meta_op_new_named(struct client *c, meta_finish_fn *finish, void
                                   struct slice name, struct slice new_name);
 /* op->call.body holds the encoded request. */
 void meta_op_start(struct meta_op *op, enum meta_call_kind kind, uint16_t code);
+/* `leased_at` for one part of a reply. `has_part`: the reply's enum leased_parts names it. */
+uint64_t meta_leased_at(const struct meta_op *op, bool has_part);
 /* True if a change awaits its reply that may remove the inode's last entry and reports it
  * closed. */
 bool meta_is_removing(struct client *c, uint64_t inode);

@@ -30,16 +30,41 @@ static bool answer_from_cache(struct client *c, uint64_t inode, client_attr_fn *
     return true;
 }
 
+/* A path walk needs only the rights of a busy directory. The kernel may not cache this reply
+ * (client_valid_ms), so a stat asks again for the times. */
+static bool answer_from_rights(struct client *c, uint64_t inode, client_attr_fn *done, void *arg)
+{
+    const struct wire_attr *known = attr_cache_rights(&c->cache, inode, client_lease_ms());
+    if (!known || !client_is_mount(c))
+        return false;
+    struct wire_attr attr = *known;
+    done(arg, 0, &attr);
+    return true;
+}
+
+static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
+{
+    struct attr_cache *cache = &op->c->cache;
+    uint64_t name_leased_at = meta_leased_at(op, entry->leased & LEASED_PARENT);
+    if (op->parent == 0) /* "." or ".." */
+        return;
+    if (name_leased_at != 0)
+        attr_cache_lease(cache, op->parent);
+    attr_cache_name_put(cache, op->parent, op->name, entry->attr.inode, name_leased_at);
+    attr_cache_found(cache, op->parent);
+    if ((entry->leased & LEASED_RIGHTS) && !write_behind_is_newer(op, entry->attr.inode))
+        attr_cache_rights_put(cache, &entry->attr, meta_leased_at(op, true));
+    op->leased_at = meta_leased_at(op, entry->leased & LEASED_INODE);
+}
+
 static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
-    bool is_known = status == 0 || status == -ERR_NO_ENTRY;
-    if (is_known)
-        attr_cache_name_put(&op->c->cache, op->parent, op->name, status == 0 ? entry.attr.inode : 0,
-                            op->leased_at);
     if (status == 0)
-        attr_cache_found(&op->c->cache, op->parent);
+        keep_found(op, &entry);
+    else if (status == -ERR_NO_ENTRY)
+        attr_cache_name_put(&op->c->cache, op->parent, op->name, 0, op->leased_at);
     if (status == 0 && write_behind_is_newer(op, entry.attr.inode))
         client_getattr(op->c, &(struct client_caller){0}, entry.attr.inode, op->fn.attr, op->arg);
     else if (status == 0)
@@ -67,7 +92,8 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
         done(arg, -ERR_NO_ENTRY, NULL);
         return;
     }
-    if (found == NAME_KNOWN && answer_from_cache(c, inode, done, arg)) {
+    if (found == NAME_KNOWN &&
+        (answer_from_cache(c, inode, done, arg) || answer_from_rights(c, inode, done, arg))) {
         c->counters.name_hits++;
         return;
     }
@@ -126,6 +152,7 @@ static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
     }
     attr_cache_name_put(&c->cache, op->parent, op->name, entry.attr.inode, op->leased_at);
     attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, S_ISDIR(entry.attr.mode) ? 1 : 0);
+    op->leased_at = meta_leased_at(op, entry.leased & LEASED_INODE);
     if (S_ISDIR(entry.attr.mode)) {
         file_absorb(c, &entry.attr, op->leased_at);
         attr_cache_is_new(&c->cache, entry.attr.inode, op->leased_at);

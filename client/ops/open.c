@@ -242,7 +242,7 @@ static void finish_create(struct meta_op *op, int status, struct rpc_reply *repl
     o->file = file_get(c, r.attr.inode);
     o->file->writes_pending += o->may_write;
     o->truncate = !r.created && (o->flags & OPEN_TRUNCATE) != 0;
-    opened(o, &r, op->leased_at, reply->hold);
+    opened(o, &r, meta_leased_at(op, r.leased & LEASED_INODE), reply->hold);
 }
 
 void client_create_file(struct client *c, const struct client_caller *who, uint64_t parent,

@@ -20,6 +20,7 @@ struct listing {
 struct attr_entry {
     struct list node;      /* in attrs_used */
     uint64_t lease;        /* a unique number; 0 = the inode is not leased */
+    uint64_t rights;       /* the same for the lease on mode, owner and ACL alone */
     struct wire_attr attr; /* version 0 = none received yet */
     /* The `moment` of the request for the attributes (0 = they are stale), and of their last local
      * change. */
@@ -191,7 +192,11 @@ static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t n
 
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
-    struct attr_entry *e = attr_find(cache, inode);
+    struct attr_entry *e = attr_find(cache, inode), *dir = attr_find(cache, rights_key(inode));
+    if (dir)
+        dir->rights = 0;
+    if (dir && !e)
+        return 0; /* the kernel caches nothing under that lease */
     if (!e)
         return wait_until(cache, cache->dropped_ms, now_ms);
     e->lease = 0;
@@ -225,9 +230,15 @@ bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, 
     return true;
 }
 
-void attr_cache_change(struct attr_cache *cache, uint64_t inode)
+void attr_cache_change_times(struct attr_cache *cache, uint64_t inode)
 {
     attr_get(cache, inode)->changed = ++cache->moment;
+}
+
+void attr_cache_change(struct attr_cache *cache, uint64_t inode)
+{
+    attr_cache_change_times(cache, inode);
+    attr_get(cache, inode)->rights = 0;
 }
 
 /* ---- attributes ---- */
@@ -255,6 +266,23 @@ void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint
     e->attr = *attr;
     list_remove(&e->node);
     list_prepend(&cache->attrs_used, &e->node);
+}
+
+/* attr_cache_touch_dir may have given stale rights a newer version; then `attr` was not stored. */
+void attr_cache_rights_put(struct attr_cache *cache, const struct wire_attr *attr,
+                           uint64_t leased_at)
+{
+    attr_cache_put(cache, attr, 0);
+    struct attr_entry *e = attr_get(cache, attr->inode);
+    if (leased_at != 0 && leased_at >= e->changed && e->attr.version == attr->version)
+        e->rights = ++cache->leases;
+}
+
+const struct wire_attr *attr_cache_rights(const struct attr_cache *cache, uint64_t inode,
+                                          uint64_t now_ms)
+{
+    const struct attr_entry *e = attr_find(cache, inode);
+    return e && e->rights > cache->ended && now_ms < cache->until_ms ? &e->attr : NULL;
 }
 
 void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
@@ -296,6 +324,11 @@ bool attr_cache_xattrs(struct attr_cache *cache, uint64_t inode, uint64_t now_ms
                        struct slice *ret_list)
 {
     const struct attr_entry *e = believed(cache, inode, now_ms);
+    const struct wire_attr *rights = attr_cache_rights(cache, inode, now_ms);
+    if (rights && rights->extras == 0) {
+        *ret_list = slice_of(NULL, 0);
+        return true;
+    }
     if (!e || !is_known(e) || (e->attr.extras != 0 && !e->xattrs))
         return false;
     *ret_list = slice_of(e->xattrs, e->attr.extras != 0 ? e->xattrs_size : 0);

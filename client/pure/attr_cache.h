@@ -59,6 +59,8 @@ bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, 
  * result first. So the attributes are unknown until the reply to this change or to a later
  * query. */
 void attr_cache_change(struct attr_cache *cache, uint64_t inode);
+/* The same for a change of a directory's entries, which leaves its rights known. */
+void attr_cache_change_times(struct attr_cache *cache, uint64_t inode);
 
 /* Returns the attributes, or NULL if they are unknown or not leased. The cache owns them. */
 const struct wire_attr *attr_cache_get(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
@@ -67,6 +69,13 @@ const struct wire_attr *attr_cache_last(const struct attr_cache *cache, uint64_t
 /* Stores the attributes of a reply, unless the cache has a newer attr.version. `leased_at` is the
  * `moment` of the request, or 0 if the reply has no lease. */
 void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint64_t leased_at);
+/* Stores the attributes of a directory of which the reply leases only the rights. A recall of its
+ * rights_key ends that lease. */
+void attr_cache_rights_put(struct attr_cache *cache, const struct wire_attr *attr,
+                           uint64_t leased_at);
+/* Returns attributes of which only mode, owner and extras are current; NULL without that lease. */
+const struct wire_attr *attr_cache_rights(const struct attr_cache *cache, uint64_t inode,
+                                          uint64_t now_ms);
 /* Updates times, version and link count of `parent` after a local change of its entries, which
  * saves a query. `changed` has the attributes that the change gave to the entry's inode. */
 void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,

@@ -275,6 +275,11 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 #define LOCK_END \
     ((uint64_t)INT64_MAX) /* the last byte of a lock that reaches to the end of the file */
 
+/* What a reply leases if one of its inodes is busy (docs/internals/coherence.md). PARENT: the
+ * directory of a lookup. INODE: the one that it describes. RIGHTS: only mode, owner and ACL of
+ * that. */
+enum leased_parts { LEASED_PARENT = 1, LEASED_INODE = 2, LEASED_RIGHTS = 4 };
+
 /* The mode of a delegation: what a mount may do with a file's contents without asking
  * (docs/internals/coherence.md). */
 enum deleg_mode { DELEG_MODE_NONE, DELEG_MODE_READ, DELEG_MODE_WRITE };
@@ -423,6 +428,13 @@ static inline uint16_t export_of(uint64_t inode)
 static inline uint64_t number_of_inode(uint64_t inode)
 {
     return inode & (((uint64_t)1 << EXPORT_SHIFT) - 1);
+}
+
+/* Names the lease on a directory's rights, in the leader's table and in recalls. It is its own
+ * inverse. If an inode ever has that number, a recall ends both leases. */
+static inline uint64_t rights_key(uint64_t inode)
+{
+    return inode ^ (uint64_t)1 << (EXPORT_SHIFT - 1);
 }
 static inline uint64_t block_of_inode(uint64_t inode)
 {

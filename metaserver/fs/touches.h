@@ -33,6 +33,7 @@ struct touches {
     /* The sender's caches do not learn of the change from its reply, so its own leases are recalled
      * too. Else a mount would go on saying that a restored name is missing (T6). */
     bool bypasses_caches;
+    bool sets_rights; /* it may change the mode, owner or extended attributes of a directory */
 };
 
 /* All zero for a body that cannot be decoded, or a code of no command: those change nothing. */

@@ -21,12 +21,14 @@ static bool begin(struct metaserver *m, struct rpc_request *request, meta_reques
     return false;
 }
 
-static void reply(const struct query_answer *a)
+static void reply(struct metaserver *m, const struct query_answer *a)
 {
+    struct bytes copy = {0};
     if (a->status != 0)
         rpc_reply_error(a->request, a->status, NULL, NULL);
     else
-        rpc_reply(a->request, a->code, a->body, NULL, 0);
+        rpc_reply(a->request, a->code, leasing_found(m, a->request, a->body, &copy), NULL, 0);
+    bytes_release(&copy);
 }
 
 /* False: the reply describes another client's private inode, and the request is taken. */
@@ -74,7 +76,7 @@ static void answer_query(struct metaserver *m, struct rpc_request *take_request,
     struct query_answer a = {.request = take_request};
     struct bytes out = {0};
     if (run(m, &a, &out, is_confirmed) && describe_and_lease(m, a, answers_on_query))
-        reply(&a);
+        reply(m, &a);
     bytes_release(&out);
 }
 
@@ -126,7 +128,7 @@ static void finish_open(struct metaserver *m, struct query_answer *a)
         rpc_reply_error(a->request, refusal ? refusal : a->status, why.text, NULL);
     } else if (describe_and_lease(m, *a, answers_on_open)) {
         delegs_on_open(m, a->request, ask.inode, (ask.flags & (OPEN_WRITE | OPEN_TRUNCATE)) != 0);
-        reply(a);
+        reply(m, a);
     }
 }
 
@@ -173,6 +175,6 @@ void answers_send(struct metaserver *m, const struct query_answer *answers, unsi
         else if (a->moment != m->sessions->private_ends) /* it may lack changes of private inodes */
             answer_query(m, a->request, false); /* on the loop, or it might never catch up */
         else if (lease(m, a, again))
-            reply(a);
+            reply(m, a);
     }
 }

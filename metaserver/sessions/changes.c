@@ -67,6 +67,7 @@ static void on_applied(void *arg, int status, uint64_t index)
     struct pending *p = arg;
     struct metaserver *m = p->m;
     struct slice body = {NULL, 0};
+    struct bytes copy = {0};
     uint16_t code = 0;
     bool is_same_term = m->sessions && m->leader_term == p->term;
     /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
@@ -79,8 +80,10 @@ static void on_applied(void *arg, int status, uint64_t index)
     leasing_end(m, &p->change);
     if (status == 0) {
         status = meta_find_result(m, index, &code, &body);
-        if (status == 0 && is_same_term && !meta_is_repeated(m, index))
+        if (status == 0 && is_same_term && !meta_is_repeated(m, index)) {
             leasing_changed(m, p->request, &p->change, code, body);
+            body = leasing_entered(m, &p->change, code, body, &copy);
+        }
     } else if (status == -ERR_CLOSED)
         status = -ERR_NOT_LEADER; /* outcome unknown: the client resends it to the next leader */
     else if (status == -ERR_NO_SPACE)
@@ -100,6 +103,7 @@ static void on_applied(void *arg, int status, uint64_t index)
         meta_refuse(m, p->request);
     else
         answer(p->request, status, code, body);
+    bytes_release(&copy);
     free(p);
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -44,6 +45,15 @@ static bool add_listed(void *arg, uint64_t *inode)
     return true;
 }
 
+/* A mount may have the rights of a directory without a lease on its inode (L52). */
+static void add_rights(struct metaserver *m, struct leasing_change *c)
+{
+    struct wire_attr attr;
+    for (unsigned i = c->change.count; i-- > 0;)
+        if (fs_get_attr(meta_view(m), c->few[i], &attr) != 0 || S_ISDIR(attr.mode))
+            add(c, rights_key(c->few[i]));
+}
+
 static void find_inodes(struct metaserver *m, struct leasing_change *c)
 {
     _Static_assert((int)TOUCHED_ENTRIES == (int)LEASES_NAMES, "each entry has its turn");
@@ -54,6 +64,8 @@ static void find_inodes(struct metaserver *m, struct leasing_change *c)
         add(c, c->touches.inode);
     for (unsigned i = 0; i < TOUCHED_ENTRIES && c->touches.entries[i].kind != ENTRY_NONE; i++)
         add_entry(m, c, i);
+    if (c->touches.sets_rights)
+        add_rights(m, c);
 }
 
 /* The session is the first field of a query or change. */
@@ -191,6 +203,58 @@ void leasing_changed(struct metaserver *m, struct rpc_request *request,
                                    .count = count,
                                    .since = LEASES_IN_ORDER};
     request->is_leased = leases_grant(m->sessions->leases, &answer, loop_now_ms());
+}
+
+/* ---- replies about a busy inode ---- */
+
+static bool grant_one(struct metaserver *m, const struct rpc_request *request, uint64_t inode,
+                      uint64_t since)
+{
+    struct leases_answer answer = {.session = session_of(request),
+                                   .connection = request->remote->connection,
+                                   .inodes = &inode,
+                                   .count = 1,
+                                   .since = since};
+    return leases_grant(m->sessions->leases, &answer, loop_now_ms());
+}
+
+struct slice leasing_found(struct metaserver *m, const struct rpc_request *request,
+                           struct slice body, struct bytes *out)
+{
+    struct msg_meta_lookup ask;
+    struct msg_meta_entry_r found;
+    uint64_t since = (uintptr_t)request->user;
+    if (request->is_leased || !m->sessions || since == 0 || request->code != MSG_meta_lookup ||
+        decode_meta_lookup(request->body, &ask) != 0 || decode_meta_entry_r(body, &found) != 0)
+        return body;
+    if (grant_one(m, request, found.attr.inode, since))
+        found.leased = LEASED_INODE;
+    else if (S_ISDIR(found.attr.mode) && grant_one(m, request, rights_key(found.attr.inode), since))
+        found.leased = LEASED_RIGHTS;
+    if (grant_one(m, request, ask.parent, since))
+        found.leased |= LEASED_PARENT;
+    encode_meta_entry_r(out, &found);
+    return bytes_slice(out);
+}
+
+struct slice leasing_entered(struct metaserver *m, const struct leasing_change *c, uint16_t code,
+                             struct slice body, struct bytes *out)
+{
+    struct msg_meta_entry_r entry;
+    struct msg_meta_open_r opened;
+    enum touched_kind kind = c->touches.entries[0].kind;
+    if (c->request->is_leased || !m->sessions || (kind != ENTRY_NEW && kind != ENTRY_OPENED))
+        return body;
+    if (code == MSG_meta_entry_r && decode_meta_entry_r(body, &entry) == 0 &&
+        grant_one(m, c->request, entry.attr.inode, LEASES_IN_ORDER)) {
+        entry.leased = LEASED_INODE;
+        encode_meta_entry_r(out, &entry);
+    } else if (code == MSG_meta_open_r && decode_meta_open_r(body, &opened) == 0 &&
+               grant_one(m, c->request, opened.attr.inode, LEASES_IN_ORDER)) {
+        opened.leased = LEASED_INODE;
+        encode_meta_open_r(out, &opened);
+    }
+    return out->size > 0 ? bytes_slice(out) : body;
 }
 
 /* ---- resuming work that waits ---- */

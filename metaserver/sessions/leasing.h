@@ -45,6 +45,14 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
 void leasing_changed(struct metaserver *m, struct rpc_request *request,
                      const struct leasing_change *c, uint16_t code, struct slice body);
 
+/* Call these after the two above, for a successful reply. If that has no lease, they lease the
+ * quiet parts of a lookup, or the inode of a new entry. They return the body to send: `body`, or a
+ * copy with `leased` set in the empty `out`. */
+struct slice leasing_found(struct metaserver *m, const struct rpc_request *request,
+                           struct slice body, struct bytes *out);
+struct slice leasing_entered(struct metaserver *m, const struct leasing_change *c, uint16_t code,
+                             struct slice body, struct bytes *out);
+
 /* Lets the changes go on whose turn has come, or whose recalls are complete. */
 void leasing_resume(struct metaserver *m);
 

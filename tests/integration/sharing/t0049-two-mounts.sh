@@ -7,6 +7,7 @@ cluster_up --meta 3 --chunk 1
 second=$work/second
 mkdir "$second"
 check "a second mount" "$cairn" mount "$D" "$second"
+check "a busy directory shows its new rights at once" timeout 120 python3 "$here/two_mounts.py" "$M" "$second" 5 busy
 kill_leaders() {
     while sleep 5; do
         "$cairn" dev kill --dir "$D" leader > "$work/kill.out" 2>&1

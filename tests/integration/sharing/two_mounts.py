@@ -3,12 +3,16 @@
 usage: two_mounts.py MOUNT OTHER SECONDS steps [SEED]    one program: each step is compared with a model on both mounts at once
        two_mounts.py MOUNT OTHER SECONDS turns           six programs: a counter of names and times, under a lock that is a directory
        two_mounts.py MOUNT OTHER PID silent              changes while the other mount, of this process, stands still
+       two_mounts.py MOUNT OTHER ROUNDS busy             rights and times of a directory in which both mounts create
 """
 import errno
+import itertools
+import multiprocessing
 import os
 import random
 import signal
 import stat
+import struct
 import sys
 import time
 
@@ -141,5 +145,36 @@ def silent(mounts, pid):
     sys.exit(look(paths[1])[0] != 0o640 or waited - begun > 8 or again - waited > 2)
 
 
+def create_all_the_time(directory):
+    for number in itertools.count():
+        os.mknod(f"{directory}/{os.getpid()}.{number}")
+
+
+def as_user(call, *args):
+    os.seteuid(1000)
+    result = said(call, *args)
+    os.seteuid(0)
+    return result
+
+
+def busy(mounts, rounds):
+    """L52: the first mount changes the directory, and the next call on the other one shows it."""
+    one, other = [f"{mount}/busy" for mount in mounts]
+    entries = [(1, 7, 0), (2, 0, 1000), (4, 7, 0), (16, 7, 0), (32, 7, 0)]
+    all_but_the_user = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
+    os.mkdir(one)
+    os.chdir(mounts[1])
+    for directory in one, other:
+        multiprocessing.Process(target=create_all_the_time, args=(directory,), daemon=True).start()
+    for number, (change, *args, wanted) in enumerate(int(rounds) * [
+            (os.chmod, 0o777, "fine"), (os.setxattr, "system.posix_acl_access", all_but_the_user, "EACCES"),
+            (os.removexattr, "system.posix_acl_access", "fine"), (os.chmod, 0, "EACCES")]):
+        change(one, *args)
+        for name in range(20):
+            assert as_user(os.mknod, f"busy/user.{number}.{name}") == wanted, (change, wanted)
+        os.mkdir(f"{one}/directory.{number}")
+        assert os.stat(other).st_nlink == 3 + number
+
+
 if __name__ == "__main__":
-    {"steps": steps, "turns": turns, "silent": silent}[sys.argv[4]](sys.argv[1:3], *sys.argv[3:4], *sys.argv[5:])
+    {"steps": steps, "turns": turns, "silent": silent, "busy": busy}[sys.argv[4]](sys.argv[1:3], *sys.argv[3:4], *sys.argv[5:])
