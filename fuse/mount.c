@@ -387,7 +387,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->calls, 0);
     map_init(&m->names, 0);
     m->fence = fence_create(m, mount_process, mount_refuse);
-    m->removers = removers_create();
+    m->removers = removers_create(m->ledger);
     m->mount_point = options->mount_point;
     int fd = fuse_session_fd(m->session);
     int flags = fcntl(fd, F_GETFL);

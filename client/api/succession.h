@@ -27,6 +27,7 @@ enum kept_kind {
     KEPT_REQUEST,
     KEPT_NAME,
     KEPT_HINTS,
+    KEPT_REMOVER, /* fuse/ops/removers.c */
 };
 
 /* A hash of the cluster and of the client that the key belongs to. With another one, the kernel's

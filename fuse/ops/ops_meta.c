@@ -339,7 +339,8 @@ static struct client_caller remover_of(fuse_req_t req, fuse_ino_t parent, const 
 {
     struct client_caller who = request_caller(req);
     who.flags |= saw_foreign(req, &who, parent, name, CALLER_SAW_FOREIGN);
-    who.removal = removers_find(request_mount(req)->removers, fuse_req_ctx(req)->pid, parent, name);
+    who.removal = removers_find(request_mount(req)->removers, request_mount(req)->ledger,
+                                fuse_req_ctx(req)->pid, parent, name);
     return who;
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/api/succession.h"
 #include "common/base/xalloc.h"
 #include "common/net/loop.h"
 #include "fuse/ops/caller.h"
@@ -25,6 +26,7 @@ enum {
     CREATED_MAX = 8, /* scratch files of one thread at a time; older ones count as ordinary */
 };
 
+/* Also the head of a KEPT_REMOVER record: only append. */
 struct command_at_work {
     pid_t process;   /* the topmost one */
     bool is_one_job; /* it does not rest between removals, however slow it is */
@@ -102,14 +104,25 @@ static bool is_same(const struct command_at_work *a, const struct command_at_wor
            (strcmp(one, other) == 0 || (is_among(one, like_rm) && is_among(other, like_rm)));
 }
 
-static struct client_removal removal_of(struct removers *r, pid_t thread, uint64_t now_ms)
+/* A command may go on through a crash of the mount without any error. With a new id, a restore
+ * would bring back only its last names, and call that whole. */
+static void keep(const struct removers *r, struct ledger *ledger, const struct command_at_work *c)
+{
+    LEDGER_PUT(ledger, KEPT_REMOVER, (uint64_t)(c - r->commands), c);
+}
+
+static struct client_removal removal_of(struct removers *r, struct ledger *ledger, pid_t thread,
+                                        uint64_t now_ms)
 {
     struct command_at_work seen = identify(thread), *idlest = r->commands;
     for (struct command_at_work *c = r->commands; c < r->commands + COMMANDS_MAX; c++) {
-        if (c->removal.id != 0 && is_over(c, now_ms))
+        if (c->removal.id != 0 && is_over(c, now_ms)) {
             *c = (struct command_at_work){.used_ms = 0};
+            keep(r, ledger, c);
+        }
         if (c->removal.id != 0 && is_same(c, &seen)) {
             c->used_ms = now_ms;
+            keep(r, ledger, c);
             return c->removal;
         }
         idlest = c->used_ms < idlest->used_ms ? c : idlest;
@@ -117,6 +130,7 @@ static struct client_removal removal_of(struct removers *r, pid_t thread, uint64
     seen.used_ms = now_ms;
     seen.removal.id = random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH;
     *idlest = seen;
+    keep(r, ledger, idlest);
     return seen.removal;
 }
 
@@ -139,14 +153,14 @@ static bool is_scratch(const struct thread_slot *slot, uint64_t parent, const ch
     return slot->has_locked && is_among(name, journals);
 }
 
-struct client_removal removers_find(struct removers *r, pid_t thread, uint64_t parent,
-                                    const char *name)
+struct client_removal removers_find(struct removers *r, struct ledger *ledger, pid_t thread,
+                                    uint64_t parent, const char *name)
 {
     struct thread_slot *slot = slot_of(r, thread);
     uint64_t now_ms = loop_now_ms();
     if (now_ms >= slot->until_ms) {
         slot->until_ms = now_ms + THREAD_MS;
-        slot->removal = removal_of(r, thread, now_ms);
+        slot->removal = removal_of(r, ledger, thread, now_ms);
     }
     struct client_removal removal = slot->removal;
     /* An rm may have got the id of a thread that has ended. */
@@ -181,9 +195,12 @@ void removers_note_listing(struct removers *r, pid_t thread, uint64_t dir)
             slot->created[i].parent = 0;
 }
 
-struct removers *removers_create(void)
+struct removers *removers_create(const struct ledger *ledger)
 {
-    return xcalloc(1, sizeof(struct removers));
+    struct removers *r = xcalloc(1, sizeof *r);
+    for (unsigned i = 0; i < COMMANDS_MAX; i++)
+        (void)ledger_get(ledger, KEPT_REMOVER, i, &r->commands[i], sizeof r->commands[i]);
+    return r;
 }
 
 size_t removers_size(void)

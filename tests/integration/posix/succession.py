@@ -98,6 +98,17 @@ def a_handover_keeps_data_locks_and_orphans():
 
 
 @case
+def a_crash_splits_no_removal():
+    for name in 'ab':
+        os.close(make(name, b'kept'))
+    os.unlink('a'), run('sync', '.')
+    kill()
+    os.unlink('b'), run('sync', '.')
+    run(cairn, 'trash', 'restore', other)
+    assert sorted(os.listdir()) == ['a', 'b']
+
+
+@case
 def a_wait_for_a_lock_goes_on():
     def wait():
         fcntl.lockf(os.open('lock', os.O_RDWR), fcntl.LOCK_EX)
