@@ -268,7 +268,6 @@ void attr_cache_put(struct attr_cache *cache, const struct wire_attr *attr, uint
     list_prepend(&cache->attrs_used, &e->node);
 }
 
-/* attr_cache_touch_dir may have given stale rights a newer version; then `attr` was not stored. */
 void attr_cache_rights_put(struct attr_cache *cache, const struct wire_attr *attr,
                            uint64_t leased_at)
 {
@@ -289,7 +288,8 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
                           const struct wire_attr *changed, int nlink_delta)
 {
     struct attr_entry *e = attr_find(cache, parent);
-    if (!e || e->attr.version == 0 || e->attr.version >= changed->version)
+    /* Stale attributes with a new version would hide a reply that has another client's change. */
+    if (!is_leased(cache, e) || !is_known(e) || e->attr.version >= changed->version)
         return;
     e->attr.version = changed->version;
     if (changed->ctime_ns > e->attr.ctime_ns)

@@ -76,8 +76,9 @@ void attr_cache_rights_put(struct attr_cache *cache, const struct wire_attr *att
 /* Returns attributes of which only mode, owner and extras are current; NULL without that lease. */
 const struct wire_attr *attr_cache_rights(const struct attr_cache *cache, uint64_t inode,
                                           uint64_t now_ms);
-/* Updates times, version and link count of `parent` after a local change of its entries, which
- * saves a query. `changed` has the attributes that the change gave to the entry's inode. */
+/* Updates times, version and link count of `parent` after a local change of its entries, if they
+ * are current. That saves a query. `changed` has the attributes that the change gave to the entry's
+ * inode. */
 void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
                           const struct wire_attr *changed, int nlink_delta);
 /* Sets the inode's atime, if `atime_ns` is later than its atime and ctime. */

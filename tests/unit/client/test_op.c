@@ -232,6 +232,11 @@ static void cache_dirs(void)
     attr_cache_touch_dir(&cache, 5, &made, 1);
     const struct wire_attr *now = attr_cache_last(&cache, 5);
     CU_ASSERT(now->mtime_ns == 200 && now->ctime_ns == 200 && now->nlink == 3);
+    /* Another client's mkdir is version 3. The reply that shows it comes behind our next create. */
+    (void)attr_cache_recall(&cache, 5, 0);
+    attr_cache_touch_dir(&cache, 5, &(struct wire_attr){.inode = 7, .version = 4}, 0);
+    attr_cache_put(&cache, &(struct wire_attr){.inode = 5, .version = 3, .nlink = 4}, 0);
+    CU_ASSERT_EQUAL(attr_cache_last(&cache, 5)->nlink, 4);
     attr_cache_release(&cache);
 }
 
