@@ -62,6 +62,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/write_behind.c %D%/ops/write_behind.h \
     %D%/ops/xattr.c \
     %D%/pure/attr_cache.c %D%/pure/attr_cache.h \
+    %D%/pure/attr_cache_names.c %D%/pure/attr_cache_private.h \
     %D%/pure/busiest.c %D%/pure/busiest.h \
     %D%/pure/byte_set.c %D%/pure/byte_set.h \
     %D%/pure/chunk_map.c %D%/pure/chunk_map.h \

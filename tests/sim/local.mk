@@ -65,7 +65,7 @@ check_PROGRAMS += %D%/sim-leases
     %D%/lease_sim.c %D%/lease_sim.h \
     %D%/lease_sim_client.c \
     %D%/lease_sim_leader.c \
-    client/pure/attr_cache.c
+    client/pure/attr_cache.c client/pure/attr_cache_names.c
 %C%_sim_leases_LDADD = metaserver/leases/libleases.a $(WIRE_LIBS)
 # Mounts that share a file.
 check_PROGRAMS += %D%/sim-deleg

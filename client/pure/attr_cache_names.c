@@ -1,0 +1,304 @@
+/* The cache's directory entries and listings. Each entry records the lease of its directory, so one
+ * recall ends them all. */
+#include "client/pure/attr_cache_private.h"
+
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+#define LISTED UINT64_MAX
+enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
+
+/* A directory entry. The key is the parent (8 bytes), then the name. */
+struct name_entry {
+    struct list node; /* in names_used */
+    uint64_t inode;   /* 0 = a negative entry */
+    uint64_t lease;   /* the parent's lease when the entry was stored */
+    uint64_t cookie;  /* while it is in a listing */
+    size_t key_size;
+    uint8_t key[];
+};
+
+enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
+
+/* A value of name_entry.inode: the entry is being changed, and its directory is whole. */
+#define NAME_UNSURE UINT64_MAX
+
+/* The first entries of a directory, in order. It has only entries of the cache, under the
+ * directory's current lease, and is dropped when one of them changes or is evicted. */
+struct listing {
+    uint32_t count, capacity;
+    bool is_complete;
+    struct name_entry *names[];
+};
+
+/* ---- directory entries ---- */
+
+/* Without a positive entry, its directory is neither whole nor listed. */
+static void name_remove(struct attr_cache *cache, struct name_entry *e)
+{
+    uint64_t parent;
+    memcpy(&parent, e->key, 8);
+    struct attr_entry *dir = attr_entry_find(cache, parent);
+    if (dir && e->lease == dir->lease && e->inode != 0) {
+        dir->whole = 0;
+        dir->present--;
+        attr_entry_forget_listing(dir);
+    }
+    list_remove(&e->node);
+    CHECK(map_remove_bytes(&cache->names, slice_of(e->key, e->key_size)) == e);
+    free(e);
+}
+
+void attr_cache_clear_names(struct attr_cache *cache)
+{
+    LIST_EACH(node, &cache->names_used)
+        name_remove(cache, CONTAINER_OF(node, struct name_entry, node));
+}
+
+static struct slice name_key(uint64_t parent, struct slice name, uint8_t *space)
+{
+    memcpy(space, &parent, 8);
+    memcpy(space + 8, name.data, name.size);
+    return slice_of(space, 8 + name.size);
+}
+
+static bool is_whole(const struct attr_cache *cache, const struct attr_entry *dir)
+{
+    return attr_entry_is_leased(cache, dir) && dir->whole == dir->lease;
+}
+
+void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_at)
+{
+    struct attr_entry *e = attr_entry_find(cache, dir);
+    if (!attr_entry_is_leased(cache, e) || leased_at == 0 || leased_at < e->names_changed)
+        return;
+    e->whole = e->lease;
+}
+
+bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir)
+{
+    const struct attr_entry *e = attr_entry_find(cache, dir);
+    return is_whole(cache, e) && e->present == 0;
+}
+
+bool attr_cache_is_whole_since(const struct attr_cache *cache, uint64_t dir, uint64_t moment)
+{
+    const struct attr_entry *e = attr_entry_find(cache, dir);
+    return is_whole(cache, e) && e->changed <= moment && e->names_changed <= moment;
+}
+
+static void name_set(struct attr_cache *cache, struct attr_entry *dir, struct slice key,
+                     uint64_t inode)
+{
+    struct name_entry *e = map_get_bytes(&cache->names, key);
+    if (!e) {
+        if (cache->names.count >= cache->entries_max)
+            name_remove(cache, CONTAINER_OF(cache->names_used.previous, struct name_entry, node));
+        e = xcalloc(1, sizeof *e + key.size);
+        e->key_size = key.size;
+        memcpy(e->key, key.data, key.size);
+        list_prepend(&cache->names_used, &e->node);
+        CHECK(map_put_bytes(&cache->names, key, e) == NULL);
+    }
+    bool was_there = e->lease == dir->lease && e->inode != 0;
+    bool is_complete = dir->listing && dir->listing->is_complete;
+    if (was_there ? e->inode != inode : inode != 0 && is_complete)
+        attr_entry_forget_listing(dir);
+    dir->present += (uint32_t)(inode != 0) - (uint32_t)was_there;
+    e->inode = inode;
+    e->lease = dir->lease;
+}
+
+enum name_found attr_cache_name(struct attr_cache *cache, uint64_t parent, struct slice name,
+                                uint64_t now_ms, uint64_t *ret_inode)
+{
+    uint8_t space[NAME_KEY_MAX];
+    const struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!dir || name.size > NAME_LENGTH_MAX)
+        return NAME_UNKNOWN;
+    struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, name, space));
+    *ret_inode = 0;
+    if (!e || e->lease != dir->lease)
+        return is_whole(cache, dir) ? NAME_ABSENT : NAME_UNKNOWN;
+    if (e->inode == NAME_UNSURE)
+        return NAME_UNKNOWN;
+    list_remove(&e->node);
+    list_prepend(&cache->names_used, &e->node);
+    *ret_inode = e->inode;
+    return e->inode != 0 ? NAME_KNOWN : NAME_ABSENT;
+}
+
+/* Makes an entry unknown. A whole directory needs a marker, because there a missing entry means
+ * that the name does not exist. */
+static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct slice key)
+{
+    struct name_entry *e = map_get_bytes(&cache->names, key);
+    if (is_whole(cache, dir))
+        name_set(cache, dir, key, NAME_UNSURE);
+    else if (e)
+        name_remove(cache, e);
+}
+
+void attr_cache_name_put(struct attr_cache *cache, uint64_t parent, struct slice name,
+                         uint64_t inode, uint64_t leased_at)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_entry_find(cache, parent);
+    if (name.size > NAME_LENGTH_MAX)
+        return;
+    struct slice key = name_key(parent, name, space);
+    if (!attr_entry_is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed)
+        name_drop(cache, dir, key);
+    else
+        name_set(cache, dir, key, inode);
+}
+
+bool attr_cache_name_of(const struct attr_cache *cache, uint64_t inode, unsigned *budget,
+                        uint64_t *ret_parent, struct slice *ret_name)
+{
+    const struct list *all = &cache->names_used;
+    for (struct list *node = all->next; node != all && *budget > 0; node = node->next) {
+        const struct name_entry *e = CONTAINER_OF(node, struct name_entry, node);
+        (*budget)--;
+        if (e->inode == inode) {
+            memcpy(ret_parent, e->key, sizeof *ret_parent);
+            *ret_name = slice_of(e->key + sizeof *ret_parent, e->key_size - sizeof *ret_parent);
+            return true;
+        }
+    }
+    return false;
+}
+
+void attr_cache_name_change(struct attr_cache *cache, uint64_t parent, struct slice name)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_entry_get(cache, parent);
+    dir->names_changed = ++cache->moment;
+    attr_entry_forget_listing(dir);
+    if (name.size <= NAME_LENGTH_MAX)
+        name_drop(cache, dir, name_key(parent, name, space));
+}
+
+uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent)
+{
+    const struct attr_entry *e = attr_entry_find(cache, parent);
+    return e ? e->names_changed : 0;
+}
+
+/* ---- listings ---- */
+
+static uint64_t last_cookie(const struct listing *l)
+{
+    return l && l->count > 0 ? l->names[l->count - 1]->cookie : 0;
+}
+
+static struct listing *listing_grow(struct attr_entry *dir, uint32_t more)
+{
+    struct listing head = dir->listing ? *dir->listing : (struct listing){0};
+    if (head.count + more > head.capacity)
+        head.capacity = 2 * head.count + more;
+    dir->listing =
+        xrealloc(dir->listing, sizeof head + head.capacity * sizeof(struct name_entry *));
+    memcpy(dir->listing, &head, sizeof head);
+    return dir->listing;
+}
+
+void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                         const struct msg_meta_readdir_r *reply, uint64_t leased_at)
+{
+    uint8_t space[NAME_KEY_MAX];
+    struct attr_entry *dir = attr_entry_find(cache, parent);
+    struct slice rest = reply->entries.raw;
+    if (!attr_entry_is_leased(cache, dir) || leased_at == 0 || leased_at < dir->names_changed ||
+        cookie > last_cookie(dir->listing))
+        return;
+    struct listing *l = listing_grow(dir, reply->entries.count);
+    for (struct rec_dirent r; rec_dirent_next(&rest, &r);) {
+        struct name_entry *e = map_get_bytes(&cache->names, name_key(parent, r.name, space));
+        if (!e || e->lease != dir->lease || e->inode != r.attr.inode)
+            return; /* evicted again */
+        if (r.cookie <= last_cookie(l))
+            continue;
+        e->cookie = r.cookie;
+        l->names[l->count++] = e;
+    }
+    if (reply->end) {
+        l->is_complete = true;
+        dir->whole = dir->lease;
+    }
+}
+
+static uint32_t first_after(const struct listing *l, uint64_t cookie)
+{
+    uint32_t low = 0, high = l->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (l->names[middle]->cookie <= cookie)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+enum name_found attr_cache_list(struct attr_cache *cache, uint64_t parent, uint64_t cookie,
+                                uint64_t now_ms, struct rec_dirent *ret_entry)
+{
+    const struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!dir || !dir->listing)
+        return NAME_UNKNOWN;
+    uint32_t at = first_after(dir->listing, cookie);
+    if (at == dir->listing->count)
+        return dir->listing->is_complete ? NAME_ABSENT : NAME_UNKNOWN;
+    struct name_entry *e = dir->listing->names[at];
+    const struct wire_attr *attr = attr_cache_get(cache, e->inode, now_ms);
+    if (!attr)
+        return NAME_UNKNOWN;
+    list_remove(&e->node);
+    list_prepend(&cache->names_used, &e->node);
+    *ret_entry = (struct rec_dirent){
+        .cookie = e->cookie, .name = slice_of(e->key + 8, e->key_size - 8), .attr = *attr};
+    return NAME_KNOWN;
+}
+
+/* ---- prefetch ---- */
+
+void attr_cache_found(struct attr_cache *cache, uint64_t parent)
+{
+    struct attr_entry *dir = attr_entry_find(cache, parent);
+    if (dir && dir->found < UINT32_MAX)
+        dir->found++;
+}
+
+uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t now_ms,
+                          uint64_t *ret_cookie)
+{
+    struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!dir || is_whole(cache, dir) || now_ms < dir->calm_ms || dir->cookie == LISTED ||
+        dir->found < ((uint64_t)2 << dir->guesses) - 1)
+        return 0;
+    uint32_t doublings = dir->guesses < GUESS_DOUBLINGS ? dir->guesses : GUESS_DOUBLINGS;
+    dir->guesses++;
+    *ret_cookie = dir->cookie;
+    return GUESS_BYTES << doublings;
+}
+
+bool attr_cache_guess_first(struct attr_cache *cache, uint64_t parent, uint64_t now_ms)
+{
+    struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!dir || dir->listing || dir->guesses > 0 || now_ms < dir->calm_ms)
+        return false;
+    dir->guesses++;
+    return true;
+}
+
+void attr_cache_guessed(struct attr_cache *cache, uint64_t parent, uint64_t cookie, bool is_end)
+{
+    struct attr_entry *dir = attr_entry_find(cache, parent);
+    if (dir)
+        dir->cookie = is_end ? LISTED : cookie;
+}
