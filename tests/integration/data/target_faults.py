@@ -276,8 +276,11 @@ def older_state_leads(nodes, newer):
     """Whether metaservers that were put back lead. One that knows more then ends and says so, and is filled anew here; mounts that
     know more mount anew by themselves."""
     mounts = {mount: nodes.said(mount).count('mount.ready') for mount in ('f1', 'f2')}
+    terms = {node: nodes.said(node).count('leader.ready') for node in newer}
     nodes.start(*nodes.metas)
-    ended = wait_for(6 if newer else 0, lambda: any(nodes.process[node].poll() is not None for node in newer))
+    wait_for(60, lambda: all(nodes.process[node].poll() is not None for node in newer) or
+             any(nodes.said(node).count('leader.ready') > count for node, count in terms.items()))
+    ended = any(nodes.process[node].poll() is not None for node in newer)
     for node in newer if ended else ():
         if 'meta.other_history' not in nodes.said(node):
             return None
