@@ -338,11 +338,14 @@ static void failed_write(void)
     int fd = open(at("failed"), O_CREAT | O_RDWR, 0644);
     CU_ASSERT_EQUAL(write(fd, "old", 3), 3);
     CU_ASSERT_EQUAL(pread(fd, data, 3, 0), 3);
-    fake_data_fail_write(-ERR_NO_SPACE);
-    CU_ASSERT_EQUAL(pwrite(fd, "new", 3, 0), -1);
-    CU_ASSERT_EQUAL(errno, ENOSPC);
-    for (unsigned ms = 0; ms < 10000 && pread(fd, data, 3, 0) == 3 && data[0] == 'n'; ms++)
-        usleep(1000);
+    /* Several rounds, because the kernel may also drop a page by itself. */
+    for (unsigned round = 0; round < 5 && data[0] == 'o'; round++) {
+        fake_data_fail_write(-ERR_NO_SPACE);
+        CU_ASSERT_EQUAL(pwrite(fd, "new", 3, 0), -1);
+        CU_ASSERT_EQUAL(errno, ENOSPC);
+        for (unsigned ms = 0; ms < 10000 && pread(fd, data, 3, 0) == 3 && data[0] == 'n'; ms++)
+            usleep(1000);
+    }
     CU_ASSERT_STRING_EQUAL(data, "old");
     close(fd);
 }
