@@ -1,6 +1,6 @@
 #!/bin/bash
 # Cairn, MooseFS and GlusterFS side by side on this machine: 2 copies each, Cairn with 3 metaservers.
-#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster" ROUNDS=1 SZ=512 NF=2000 RT=5
+#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster" ROUNDS=1 SZ=512 NF=2000 RT=5 PARTS="bulk mount" TREE=/usr/include
 # Prints one line per figure and, at the end, a table of medians. Needs root; installs the peers' packages and
 # fio. Figures are worth comparing within one run only; the machine should do nothing else.
 set -u
@@ -25,13 +25,48 @@ down() {
     for peer in $peers; do "$here/peers.sh" down $peer "$work/$peer" > /dev/null 2>&1; done
 }
 trap 'down; rm -rf "$work"' EXIT
-mkdir -p "$work/cairn-mnt"
-"$build/tools/cairn" dev up --dir "$work/cairn" --mount "$work/cairn-mnt" > /dev/null || exit 1
-for peer in $peers; do "$here/peers.sh" up $peer "$work/$peer" > "$work/$peer.log" 2>&1 || { tail -3 "$work/$peer.log"; exit 1; }; done
-for round in $(seq "${ROUNDS:-1}"); do
-    "$here/mount-bench.sh" cairn "$work/cairn-mnt"
-    for peer in $peers; do "$here/mount-bench.sh" $peer "$work/$peer/mnt"; done
-done | tee "$work/figures"
+up() { # OPTIONS of Cairn's cluster
+    mkdir -p "$work/cairn-mnt"
+    "$build/tools/cairn" dev up --dir "$work/cairn" --mount "$work/cairn-mnt" "$@" > /dev/null || exit 1
+    for peer in $peers; do "$here/peers.sh" up $peer "$work/$peer" > "$work/$peer.log" 2>&1 || { tail -3 "$work/$peer.log" >&2; exit 1; }; done
+}
+# It deletes nothing yet: ext4 creates files slowly after many deletes.
+put_away() { down; (cd "$work" && mv cairn $peers "$(mktemp -d -p .)"); }
+tool() { "$build/tools/cairn" "$@" --cluster "$work/cairn"; }
+seconds() { # NAME FIGURE COMMAND...
+    sync
+    local begun=$EPOCHREALTIME
+    if "${@:3}" > "$work/said" 2>&1; then echo "$1 $2 $(bc <<< "$EPOCHREALTIME - $begun")"; else echo "$1 $2 FAIL"; tail -3 "$work/said" >&2; fi
+}
+part_mount() {
+    up
+    for _ in $(seq "${ROUNDS:-1}"); do
+        "$here/mount-bench.sh" cairn "$work/cairn-mnt"
+        for peer in $peers; do "$here/mount-bench.sh" $peer "$work/$peer/mnt"; done
+    done
+    put_away
+}
+# The fastest way in for a tree, until it is on the disks. Then one of three servers is emptied, with that tree and SZ files of 1 MiB.
+part_bulk() {
+    local tree=${TREE:-/usr/include}
+    mkdir "$work/large" && head -c "${SZ}M" /dev/urandom | split -b 1M -a 4 - "$work/large/"
+    for _ in $(seq "${ROUNDS:-1}"); do
+        up --chunk 3
+        tar c -C "$tree" . | cat > /dev/null
+        seconds cairn tree_copy_synced tool cp -r "$tree" cairn:/tree
+        tool cp -rq "$work/large" cairn:/large || exit 1
+        for peer in $peers; do
+            seconds $peer tree_copy_synced sh -c "cp -a '$tree' '$work/$peer/mnt/tree' && sync"
+            cp -r "$work/large" "$work/$peer/mnt" || exit 1
+        done
+        sleep 11 # a chunkserver of Cairn remembers its last client for 10 s
+        seconds cairn drain tool server drain c3 --wait --yes
+        [[ $peers != *moosefs* ]] || seconds moosefs drain "$here/peers.sh" drain moosefs "$work/moosefs"
+        put_away
+    done
+}
+for part in ${PARTS:-bulk mount}; do "part_$part"; done | tee "$work/figures"
+[ "${PIPESTATUS[0]}" = 0 ] || exit 1
 python3 - "$work/figures" <<'P'
 import statistics, sys
 rows = {}
