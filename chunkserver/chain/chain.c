@@ -49,6 +49,7 @@ struct chain *chain_create(const struct chain_options *options)
     list_init(&c->queued_jobs);
     list_init(&c->graveyard);
     list_init(&c->pace.waiting);
+    c->pace.window = 1;
     return c;
 }
 
@@ -141,6 +142,7 @@ struct chain_action *action_create(struct chain *c, enum action_kind kind, struc
     a->shard = s;
     a->epoch = s->epoch;
     a->chunk = chunk;
+    a->begun_ms = c->now_ms;
     if (chunk) {
         a->chunk_id = chunk->id;
         chunk->actions++;
@@ -158,6 +160,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
         return;
     shard_wake(c, a->shard);
     own_store_end(c, a);
+    pace_measure(c, a);
     struct chain_chunk *k = a->chunk;
     if (k) {
         CHECK_OBJ(k, CHUNK_MAGIC);

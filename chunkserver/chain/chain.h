@@ -191,7 +191,8 @@ struct chain_done {
      * a suspect chunk the bytes were read, too: CHAIN_CRC_BAD */
     const uint32_t *crcs;
     uint32_t crc_count;
-    bool is_taken; /* STORE_LOAD: it is absent, and a chunk of another table has its id */
+    bool is_taken;    /* STORE_LOAD: it is absent, and a chunk of another table has its id */
+    bool is_strained; /* RESYNC_COPY, RESYNC_SEAL: chain_is_strained of the receiver */
 };
 
 struct chain_event {
@@ -361,6 +362,8 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
 
 /* When the resync copies that pause for clients may continue; 0 = none pauses. */
 int64_t chain_rests_until_ms(const struct chain *c);
+/* True while work for clients takes twice its usual time here. Replies to a resync carry it. */
+bool chain_is_strained(const struct chain *c);
 
 #define CHAIN_COUNTERS(C)                                              \
     C(ops, "chunk operations accepted")                                \

@@ -189,6 +189,14 @@ struct tombstone {
     int64_t expires_ms;
 };
 
+/* How long one kind of action for clients takes: reads, changes, syncs or forwards. */
+struct client_delay {
+    int64_t recent_ns, usual_ns; /* moving means */
+    int64_t until_ms;            /* `recent_ns` is out of date from then on */
+    int count;                   /* of the actions in `usual_ns`, up to a limit */
+};
+enum { DELAY_KINDS = 4 };
+
 /* The rate limit of resyncs, and their pauses for clients (pace.c). */
 struct resync_pace {
     struct bucket bucket;
@@ -196,6 +204,9 @@ struct resync_pace {
     struct list waiting;    /* struct chunk_copy.pace_node, in order of arrival */
     unsigned giving_way;    /* runs and seals in flight of resyncs that give way to clients */
     int64_t rests_until_ms; /* no such run begins before this time */
+    unsigned window;        /* nor while `giving_way` has reached this */
+    int64_t received_ms;    /* when a resync last brought something to this target */
+    struct client_delay delays[DELAY_KINDS];
 };
 
 struct chain {
@@ -489,7 +500,9 @@ void pace_set(struct chain *c, uint64_t rate);
 /* True: the copy may send a run now, or take the lock. False: it is run again when it may. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy);
 void pace_take(struct chain *c, uint32_t bytes);
-void pace_rest(struct chain *c, int64_t begun_ms); /* a run or seal that gave way has ended */
+/* A run or seal that gave way has ended. */
+void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done);
+void pace_measure(struct chain *c, const struct chain_action *a); /* at the end of each action */
 void pace_serve(struct chain *c); /* at the end of a step: runs the copies that may go now */
 
 /* resync_target.c: the other end */

@@ -1,9 +1,10 @@
 /* Paces the resyncs that this target sends. There are two limits.
  *
- * Clients first: while clients are active, the resyncs of slots that merely move send one run of
- * blocks at a time. So a request finds at most one more job at the disk. After each run they rest
- * for as long as it took, up to REST_MS_MAX, because the disk still has to write it out. A seal,
- * which makes the copied chunks durable, counts as a run.
+ * Clients first: while clients are active, the resyncs of slots that merely move share a window of
+ * runs in flight. Each run that ends widens it by one. It is halved instead while this target or
+ * the receiver is strained: work for clients takes twice its usual time there. At a window of one,
+ * the resyncs rest after each run for as long as it took, up to REST_MS_MAX, because the disk still
+ * has to write it out. A seal, which makes the copied chunks durable, counts as a run.
  *
  * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
  * that a small chunk does not wait for all of a large one. */
@@ -12,9 +13,54 @@
 #include "common/base/banned.h"
 
 enum {
-    GIVING_WAY_MAX = 1, /* runs in flight, of all resyncs that give way to clients */
+    WINDOW_MAX = 8, /* runs: a client finds at most 2 MiB before it at a disk */
     REST_MS_MAX = 100,
+    /* A mean follows about so many actions. The usual time hardly moves during a resync, or the
+     * delays that it causes would soon count as usual. */
+    RECENT_COUNT = 4,
+    USUAL_COUNT = 64,
+    USUAL_COUNT_IN_RESYNC = 65536,
+    TICK_NS = 1000000, /* of the clock; a smaller delay cannot be seen */
+    STRAIN_MS = 500,   /* how long an action or a resync's message tells of the present */
 };
+
+/* ---- strain ---- */
+
+static struct client_delay *delay_of(struct chain *c, enum action_kind kind)
+{
+    static const enum action_kind kinds[DELAY_KINDS] = {ACTION_READ, ACTION_STORE_OP,
+                                                        ACTION_STORE_SYNC, ACTION_FORWARD};
+    for (unsigned i = 0; i < DELAY_KINDS; i++)
+        if (kinds[i] == kind)
+            return &c->pace.delays[i];
+    return NULL;
+}
+
+void pace_measure(struct chain *c, const struct chain_action *a)
+{
+    struct client_delay *d = delay_of(c, a->kind);
+    if (!d)
+        return;
+    int64_t took_ns = (c->now_ms - a->begun_ms) * TICK_NS;
+    bool is_in_resync = c->job_count > 0 || c->now_ms < c->pace.received_ms + STRAIN_MS;
+    bool learns = !is_in_resync || d->count < RECENT_COUNT;
+    d->count += learns && d->count < USUAL_COUNT;
+    d->usual_ns += (took_ns - d->usual_ns) / (learns ? d->count : USUAL_COUNT_IN_RESYNC);
+    d->recent_ns += (took_ns - d->recent_ns) / RECENT_COUNT;
+    d->until_ms = c->now_ms + STRAIN_MS;
+}
+
+/* The first actions count as late, so that the usual time is learned beside a narrow window. */
+bool chain_is_strained(const struct chain *c)
+{
+    for (const struct client_delay *d = c->pace.delays; d < c->pace.delays + DELAY_KINDS; d++)
+        if (c->now_ms < d->until_ms &&
+            (d->count < RECENT_COUNT || d->recent_ns > 2 * d->usual_ns + TICK_NS))
+            return true;
+    return false;
+}
+
+/* ---- turns ---- */
 
 void pace_set(struct chain *c, uint64_t rate)
 {
@@ -26,7 +72,7 @@ void pace_set(struct chain *c, uint64_t rate)
 static bool may_go(const struct chain *c, const struct chunk_copy *copy)
 {
     const struct resync_pace *p = &c->pace;
-    bool rests = p->giving_way >= GIVING_WAY_MAX || c->now_ms < p->rests_until_ms;
+    bool rests = p->giving_way >= p->window || c->now_ms < p->rests_until_ms;
     if (rests && resync_gives_way(c, copy->job))
         return false;
     return bucket_allows(&p->bucket);
@@ -53,11 +99,17 @@ void pace_take(struct chain *c, uint32_t bytes)
     bucket_take(&c->pace.bucket, bytes);
 }
 
-void pace_rest(struct chain *c, int64_t begun_ms)
+void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
-    int64_t took_ms = c->now_ms - begun_ms;
-    c->pace.giving_way--;
-    c->pace.rests_until_ms = c->now_ms + (took_ms < REST_MS_MAX ? took_ms : REST_MS_MAX);
+    struct resync_pace *p = &c->pace;
+    int64_t took_ms = c->now_ms - a->begun_ms;
+    p->giving_way--;
+    if (done->status == 0 && !done->is_strained && !chain_is_strained(c))
+        p->window += p->window < WINDOW_MAX;
+    else if (p->window > 1)
+        p->window /= 2;
+    else
+        p->rests_until_ms = c->now_ms + (took_ms < REST_MS_MAX ? took_ms : REST_MS_MAX);
 }
 
 int64_t chain_rests_until_ms(const struct chain *c)

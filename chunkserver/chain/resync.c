@@ -205,7 +205,6 @@ static struct chain_work *job_call(struct chain *c, struct resync *job, enum cha
     a->serial = job->serial;
     a->member = job->member;
     a->step = step;
-    a->begun_ms = c->now_ms;
     struct chain_work *w = work_action(c, kind, job->shard, a);
     w->target = job->shard->members[job->member].target;
     w->job = job->serial;
@@ -376,7 +375,9 @@ static void copy_some(struct chain *c, struct resync *job)
 {
     struct chunk_id id;
     uint64_t serial = job->serial;
-    unsigned most = resync_gives_way(c, job) ? 1 : c->options.resync_chunks_max;
+    unsigned most = c->options.resync_chunks_max;
+    if (resync_gives_way(c, job) && c->pace.window < most)
+        most = c->pace.window;
     while (job->copy_count < most) {
         bool walked = false;
         uint32_t new_length = 0;
@@ -443,7 +444,7 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
     bool usable = done->status == 0;
     if (a->step == STEP_SEAL && job->seal_gives_way) {
         job->seal_gives_way = false;
-        pace_rest(c, a->begun_ms);
+        pace_end_run(c, a, done);
     }
     if (done->status == -ERR_STALE)
         work_refresh(c);

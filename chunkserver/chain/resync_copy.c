@@ -177,7 +177,6 @@ static void run_emit(struct chain *c, struct chunk_copy *copy, enum chain_work_k
     a->offset = offset;
     a->length = length;
     a->gives_way = resync_gives_way(c, copy->job);
-    a->begun_ms = c->now_ms;
     copy->giving_way += a->gives_way;
     c->pace.giving_way += a->gives_way;
     set_sending(copy, offset, length, true);
@@ -467,7 +466,7 @@ void copy_done(struct chain *c, const struct chain_action *a, const struct chain
     }
     if (copy && a->gives_way) {
         copy->giving_way--;
-        pace_rest(c, a->begun_ms);
+        pace_end_run(c, a, done);
     }
     if (!copy || a->epoch != a->shard->epoch)
         return;

@@ -200,6 +200,7 @@ static void on_change(struct chain *c, const struct chain_event *event)
         return;
     }
     k->arrival_count++;
+    c->pace.received_ms = c->now_ms;
     list_append(&k->arrivals, &op->node);
     chunk_run(c, k);
 }

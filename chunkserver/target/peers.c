@@ -201,6 +201,15 @@ static int take_ack(struct call *call, const struct rpc_reply *reply)
     return 0;
 }
 
+static int take_strain(struct call *call, const struct rpc_reply *reply)
+{
+    struct msg_done_r m;
+    if (decode_done_r(reply->body, &m) != 0)
+        return -ERR_PROTOCOL;
+    call->action.done.is_strained = m.is_strained != 0;
+    return 0;
+}
+
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct call *call = arg;
@@ -213,6 +222,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         status = take_crcs(call, reply);
     else if (status == 0 && call->code == MSG_chain_op)
         status = take_ack(call, reply);
+    else if (status == 0)
+        status = take_strain(call, reply);
     if (reply->table_version > cs->table.version && !cs->closing)
         table_refresh(cs);
     call->action.done.status = status;

@@ -152,7 +152,7 @@ static void reply_plain(struct pending *p, struct chunk_version version)
         break;
     }
     default: {
-        struct msg_done_r m = {0};
+        struct msg_done_r m = {.is_strained = chain_is_strained(p->cs->driver.chain)};
         encode_done_r(body, &m);
         rpc_reply(p->rpc, MSG_done_r, bytes_slice(body), NULL, 0);
     }

@@ -14,6 +14,14 @@ static unsigned alone; /* runs beside which there was no other */
 static bool is_hurried;
 static unsigned run_ms; /* how long a copy takes */
 
+static bool is_strained = true; /* the receiver */
+
+static void answer(uint64_t id)
+{
+    step(&(struct chain_event){.kind = CHAIN_EVENT_DONE,
+                               .u.done = {.id = id, .is_strained = is_strained}});
+}
+
 static void rate(uint64_t bytes)
 {
     struct chain_event event = {.kind = CHAIN_EVENT_PACE, .u.pace.rate = bytes};
@@ -35,7 +43,7 @@ static void answer_copies(void)
             sent += copies[i].length;
             sent_of_b += chunk_id_equal(&copies[i].chunk, &chunk_b) ? copies[i].length : 0;
             now_ms += run_ms;
-            done(copies[i].id, 0);
+            answer(copies[i].id);
             for (size_t n = 0; n < work.count; n++) {
                 later.items = realloc(later.items, (later.count + 1) * sizeof *later.items);
                 later.items[later.count++] = work.items[n];
@@ -213,8 +221,8 @@ static void begin_move(bool is_used)
     fill(LARGE, 0);
 }
 
-/* Beside clients, what nobody needs goes one run at a time, but for the last few under the chunk's
- * lock; what is missing as fast as it can, and all when the operator wants it so. */
+/* Beside clients that wait, what nobody needs goes one run at a time, but for the last few under
+ * the chunk's lock; what is missing as fast as it can, and all when the operator wants it so. */
 static void clients_go_first(void)
 {
     begin_move(true);
@@ -246,7 +254,7 @@ static void copies_rest_beside_clients(void)
     CU_ASSERT_EQUAL_FATAL(work_count(CHAIN_WORK_RESYNC_COPY), 1);
     CU_ASSERT_EQUAL(chain_rests_until_ms(core), 0);
     now_ms += 5000; /* a server that is nearly drained is seldom asked, those it fills are */
-    done(work_at(CHAIN_WORK_RESYNC_COPY, 0).id, 0);
+    answer(work_at(CHAIN_WORK_RESYNC_COPY, 0).id);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
     begin_move(false);
     CU_ASSERT_EQUAL(chain_rests_until_ms(core), 0);
@@ -275,15 +283,70 @@ static void copies_wait_for_a_seal(void)
     listed(lists[1].id, NULL, 0);
     uint64_t seal = work_at(CHAIN_WORK_RESYNC_SEAL, 0).id;
     CU_ASSERT_TRUE_FATAL(copy != 0 && seal != 0);
-    done(copy, 0);
+    answer(copy);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
     now_ms += 30;
-    done(seal, 0);
+    answer(seal);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
     CU_ASSERT_EQUAL(chain_rests_until_ms(core), now_ms + 30);
     now_ms += 30;
     step(&(struct chain_event){.kind = CHAIN_EVENT_RESTED});
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 1);
+}
+
+static uint64_t flying[LARGE];
+static unsigned oldest, newest;
+
+static void note_runs(void)
+{
+    for (unsigned i = 0; i < work_count(CHAIN_WORK_RESYNC_COPY); i++)
+        flying[newest++] = work_at(CHAIN_WORK_RESYNC_COPY, i).id;
+}
+
+/* Ends so many runs. Returns how many are then in flight. */
+static unsigned end_runs(unsigned count)
+{
+    while (count-- > 0 && oldest < newest) {
+        answer(flying[oldest++]);
+        note_runs();
+    }
+    return newest - oldest;
+}
+
+static void reads_take(unsigned count, unsigned ms)
+{
+    while (count-- > 0) {
+        client_read(11, 1);
+        uint64_t id = work_at(CHAIN_WORK_STORE_READ, 0).id;
+        now_ms += ms;
+        done(id, 0);
+    }
+}
+
+/* One chunk has at most four runs in flight. */
+static void window_follows_clients(void)
+{
+    run_ms = 10;
+    begin_move(true);
+    tick(run_ms);
+    run_ms = 0;
+    note_runs();
+    is_strained = false;
+    CU_ASSERT_EQUAL(end_runs(1), 2);
+    CU_ASSERT_EQUAL(end_runs(8), 4);
+    is_strained = true;
+    CU_ASSERT_EQUAL(end_runs(8), 1);
+    is_strained = false;
+    reads_take(8, 10);
+    reads_take(8, 19);
+    CU_ASSERT_EQUAL(end_runs(8), 4);
+    reads_take(200, 25); /* this does not become usual */
+    CU_ASSERT(end_runs(8) <= 1);
+    CU_ASSERT_TRUE(chain_is_strained(core));
+    tick(500);
+    note_runs();
+    CU_ASSERT_EQUAL(end_runs(8), 4);
+    is_strained = true;
 }
 
 #define TESTS(T)                  \
@@ -294,6 +357,7 @@ static void copies_wait_for_a_seal(void)
     T(small_chunk_gets_its_turn)  \
     T(clients_go_first)           \
     T(copies_rest_beside_clients) \
+    T(window_follows_clients)     \
     T(copies_wait_for_a_seal)
 CU_TestInfo pace_tests[] = {
 #define T(name) {#name, name},
