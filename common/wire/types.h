@@ -259,6 +259,7 @@ enum trash_flags { TRASH_REPLACED = 1, TRASH_EVICTED = 2, TRASH_GUARDED = 4, TRA
 enum {
     LEVEL_REMOVALS = 3,      /* brought removals, evictions, and orphans that count for quotas */
     LEVEL_XATTRS_BEHIND = 3, /* brought meta_set_xattr in a meta_many */
+    LEVEL_PUT = 3,           /* brought meta_put */
     LEVEL_OFFSITE = 3,       /* brought NOTE_OFFSITE */
     LEVEL_LOCK_DELEGS = 3,   /* brought meta_lock_take */
     /* A bit in the id of a removal: these are the journals and lock files of a program at work. */
@@ -418,6 +419,8 @@ enum {
 enum {
     EXPORT_SHIFT = 48,
     NUMBERS_SHIFT = 17, /* log2 of the inode numbers that a client gets at a time */
+    PUT_WINDOW = 1024, /* puts may use their numbers so far out of order; a copy runs 256 at once */
+    PUT_BYTES_MAX = 256 << 10, /* of a put. A larger file spends most of its time on its data */
 };
 static inline uint16_t export_of(uint64_t inode)
 {

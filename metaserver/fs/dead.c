@@ -25,7 +25,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     struct rec_chunk_slot slot;
     int status = inode_get(v, id->inode, &i);
     if (status == -ERR_NO_ENTRY && session != 0 && window_get(v, session, &w) == 0 &&
-        number_of_inode(id->inode) > w.number) {
+        number_may_come(&w, id->inode)) {
         *ret_dead = false; /* a private file that the leader does not know yet (L11) */
         return 0;
     }

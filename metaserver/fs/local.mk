@@ -32,6 +32,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/op_link.c \
     %D%/op_lock.c \
     %D%/op_many.c \
+    %D%/op_put.c \
     %D%/op_remove.c \
     %D%/op_rename.c \
     %D%/op_setattr.c \

@@ -26,6 +26,37 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
     if (o->check_only)
         return 0;
     w.number = plain;
+    memset(w.skipped, 0, sizeof w.skipped);
+    window_put(o->fs, session, &w);
+    o->number = number;
+    o->generation = w.generation;
+    return 0;
+}
+
+bool number_may_come(const struct session_window *w, uint64_t number)
+{
+    uint64_t plain = number_of_inode(number), bit = plain % PUT_WINDOW;
+    return plain > w->number ||
+           (w->number - plain < PUT_WINDOW && (w->skipped[bit / 8] >> bit % 8 & 1));
+}
+
+/* A sliding window, as against replays in IPsec (RFC 4303, 3.4.3). */
+int number_use_for_put(struct op *o, uint64_t number, uint64_t parent)
+{
+    uint64_t session = o->result->session, plain = number_of_inode(number);
+    struct session_window w;
+    int status = window_get(o->view, session, &w);
+    if (status)
+        return status;
+    if (w.number == 0 || block_of_inode(number) != block_of_inode(w.number) ||
+        export_of(number) != export_of(parent) || !number_may_come(&w, number))
+        return -ERR_STALE_HANDLE;
+    if (o->check_only)
+        return 0;
+    for (uint64_t n = plain; n > w.number && plain - n < PUT_WINDOW; n--)
+        w.skipped[n % PUT_WINDOW / 8] |= (uint8_t)(1u << n % 8);
+    w.skipped[plain % PUT_WINDOW / 8] &= (uint8_t) ~(1u << plain % 8);
+    w.number = plain > w.number ? plain : w.number;
     window_put(o->fs, session, &w);
     o->number = number;
     o->generation = w.generation;
@@ -46,6 +77,7 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     o->result->block = block_of_inode(s->inode_next - 1) + 1;
     w.number = o->result->block << NUMBERS_SHIFT;
     w.generation = first_generation(o);
+    memset(w.skipped, 0, sizeof w.skipped);
     window_put(o->fs, m->caller.session, &w);
     s->inode_next = (o->result->block + 1) << NUMBERS_SHIFT;
     encode_meta_numbers_r(o->reply, &(struct msg_meta_numbers_r){.first = w.number + 1,

@@ -8,6 +8,7 @@
 #include "common/base/banned.h"
 
 enum { SESSION_NAME_MAX = 255, ANSWER_FIXED_SIZE = 4, WINDOW_SIZE = 20, WINDOW_BATCH_SIZE = 29 };
+enum { WINDOW_PUT_SIZE = WINDOW_BATCH_SIZE + PUT_WINDOW / 8 };
 
 bool session_exists(struct fs_view *v, uint64_t session)
 {
@@ -19,29 +20,37 @@ int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64('W', session), &value);
-    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE)
+    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE &&
+        value.size != WINDOW_PUT_SIZE)
         status = -ERR_CORRUPT;
     if (status)
         return status;
     *ret = (struct session_window){.lowest = load_u64(value.data),
                                    .number = load_u64(value.data + 8),
                                    .generation = load_u32(value.data + 16)};
-    if (value.size == WINDOW_BATCH_SIZE) {
+    if (value.size >= WINDOW_BATCH_SIZE) {
         ret->batch = load_u64(value.data + 20);
         ret->batch_done = value.data[28];
     }
+    if (value.size == WINDOW_PUT_SIZE)
+        memcpy(ret->skipped, value.data + WINDOW_BATCH_SIZE, sizeof ret->skipped);
     return 0;
 }
 
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 {
-    uint8_t row[WINDOW_BATCH_SIZE];
+    static const uint8_t none[sizeof w->skipped];
+    uint8_t row[WINDOW_PUT_SIZE];
+    size_t size = w->batch ? WINDOW_BATCH_SIZE : WINDOW_SIZE;
+    if (memcmp(w->skipped, none, sizeof none) != 0)
+        size = WINDOW_PUT_SIZE;
     store_u64(row, w->lowest);
     store_u64(row + 8, w->number);
     store_u32(row + 16, w->generation);
     store_u64(row + 20, w->batch);
     row[28] = w->batch_done;
-    row_put(fs, key_of_u64('W', session), slice_of(row, w->batch ? sizeof row : WINDOW_SIZE));
+    memcpy(row + WINDOW_BATCH_SIZE, w->skipped, sizeof w->skipped);
+    row_put(fs, key_of_u64('W', session), slice_of(row, size));
 }
 
 /* ---- exactly once ---- */

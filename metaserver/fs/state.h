@@ -27,7 +27,8 @@
  *   U uuid                 u64 session
  *   V row                  a name in the trash: struct trash_row (trash.h)
  *   W session              struct session_window: u64 lowest, u64 number, u32 generation;
- *                          within a batch also u64 its sequence, u8 changes done
+ *                          within a batch also u64 its sequence, u8 changes done;
+ *                          while puts have skipped numbers also these two, and `skipped`
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
  *   a session              an ended session with leftovers (leftover.h); empty
@@ -314,6 +315,12 @@ int sticky_check(const struct inode *dir, const struct inode *i, const struct wi
  * session's block and the parent's export, above all that the session has used. Otherwise a batch
  * gets -ERR_INVALID. A single request may just be late, so inode_make then picks a number. */
 int number_use(struct op *o, uint64_t number, uint64_t parent);
+/* The same, but puts may overtake each other. -ERR_STALE_HANDLE: the number is not to be had. */
+int number_use_for_put(struct op *o, uint64_t number, uint64_t parent);
+struct session_window;
+/* True if a file with this number of the session's block may still be made. Once false, it stays
+ * so. */
+bool number_may_come(const struct session_window *w, uint64_t number);
 /* False if a write-behind batch names an inode that is not private to its session. The leader
  * recalls no leases for a batch, so other mounts would keep stale caches. */
 bool may_touch(const struct op *o, uint64_t inode);
@@ -461,6 +468,9 @@ struct session_window {
      * done. Both are 0 without one. */
     uint64_t batch;
     uint8_t batch_done;
+    /* The numbers just below `number` that puts have skipped, and that a put may still use. Each
+     * has the bit of its remainder by PUT_WINDOW. */
+    uint8_t skipped[PUT_WINDOW / 8];
 };
 int window_get(struct fs_view *v, uint64_t session, struct session_window *ret); /* -ERR_NO_ENTRY */
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w);

@@ -209,6 +209,18 @@ void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
     changes_submit(m, take_request, &steps);
 }
 
+/* A tool queues no changes, so no client need wait for it, even if it is killed. Its keep-alives
+ * say the same, but the next one may be a second away. */
+void private_on_put(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct slice body = take_request->body;
+    uint64_t session = body.size >= sizeof(uint64_t) ? load_u64(body.data) : 0;
+    const struct private_block *p = sessions_private(m, session);
+    if (p && p->block != 0)
+        (void)private_on_alive(m, session, (p->block + 1) << NUMBERS_SHIFT);
+    changes_on_request(m, take_request);
+}
+
 void private_stop(struct metaserver *m, struct sessions *ended)
 {
     map_release(&ended->privates);

@@ -47,6 +47,8 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
 /* Handles meta_many. */
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request);
+/* Handles meta_put. A session that puts gives up all its private inodes. */
+void private_on_put(struct metaserver *m, struct rpc_request *take_request);
 void private_go_on(struct metaserver *m); /* See sessions_go_on */
 
 #endif

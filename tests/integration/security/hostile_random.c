@@ -67,6 +67,7 @@ static uint16_t pick_code(bool is_admin)
                              : !is_for_client
                                  ? (is_admin && msg_may_send(code, ROLE_ADMIN) ? 50 : 2)
                              : code == MSG_chunk_write || code == MSG_meta_create ? 1000
+                             : code == MSG_meta_put                               ? 1000
                              : msg_served_by(code) == SERVED_BY_CHUNK             ? 500
                              : msg_names_session(code)                            ? 200
                                                                                   : 20;
@@ -214,9 +215,9 @@ static void renew(struct actor *a)
 /* An attack that gets nowhere shows nothing. */
 static bool is_deep(void)
 {
-    static const uint16_t must[] = {MSG_meta_create, MSG_meta_commit, MSG_meta_rename,
-                                    MSG_meta_many,   MSG_meta_claim,  MSG_chunk_write,
-                                    MSG_chunk_read,  MSG_chunk_change};
+    static const uint16_t must[] = {MSG_meta_create, MSG_meta_commit,  MSG_meta_rename,
+                                    MSG_meta_many,   MSG_meta_claim,   MSG_chunk_write,
+                                    MSG_chunk_read,  MSG_chunk_change, MSG_meta_put};
     for (unsigned i = 0; i < sizeof must / sizeof must[0]; i++)
         if (counts[must[i]].served == 0)
             return false;

@@ -16,6 +16,7 @@ enum {
 
 static unsigned odd_rate; /* per mille of the fields, in the request that is being made */
 static unsigned depth;    /* of lists in lists */
+static bool is_put;       /* the request that is being made */
 
 static bool chance(unsigned per_mille)
 {
@@ -159,6 +160,12 @@ static uint64_t pick_number(struct actor *a, const char *field)
         return ONE_OF(0, 0, 0, S_IFREG, S_IFIFO, S_IFCHR) | (chance(800) ? 0777 : below(010000));
     if (is(field, "flags") || is(field, "valid"))
         return chance(700) ? below(4) : below(1024) & below(1024);
+    if (is_put && is(field, "number")) { /* skipped ones and used ones, too */
+        a->number += a->number != 0 ? 2 : 0;
+        return (a->root >> EXPORT_SHIFT << EXPORT_SHIFT) | (a->number - 1 - below(4));
+    }
+    if (is_put && is(field, "copies") && chance(800))
+        return 1 + below(3);
     if (is(field, "kind") || is(field, "count_max") || is(field, "copies"))
         return 1 + below(4);
     if (is(field, "bytes_max"))
@@ -414,6 +421,7 @@ void values_make(struct actor *a, uint16_t code, struct bytes *out)
 {
     if (depth == 0)
         odd_rate = (unsigned)ONE_OF(0, 0, 20, 60, 200);
+    is_put = code == MSG_meta_put;
     kinds[code].make(a, out);
 }
 

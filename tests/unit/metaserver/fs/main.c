@@ -12,6 +12,7 @@ int main(int argc, char **argv)
                              {"fs/level", NULL, NULL, NULL, NULL, level_tests},
                              {"fs/locks", NULL, NULL, NULL, NULL, lock_tests},
                              {"fs/many", NULL, NULL, NULL, NULL, many_tests},
+                             {"fs/put", NULL, NULL, NULL, NULL, put_tests},
                              {"fs/operations", NULL, NULL, NULL, NULL, operation_tests},
                              {"fs/space", NULL, NULL, NULL, NULL, space_tests},
                              {"fs/state", NULL, NULL, NULL, NULL, state_tests},
