@@ -145,6 +145,8 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     credits_init(c);
     open_ahead_init(c);
     queue_init(c);
+    list_init(&c->puts.waiting);
+    list_init(&c->puts.running);
     table_init(c);
     make_leader(c);
     client_data_create(c);
@@ -253,6 +255,7 @@ static void destroy(struct client *c)
         session_stop(c);
     queue_release(c);
     files_each(c, forget_lock_deleg, NULL);
+    puts_abandon(c, -ERR_CANCELLED);
     /* A callback may start another call; each ends at once, so this comes to an end. */
     while (!meta_calls_cancel_all(c))
         ;

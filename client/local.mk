@@ -53,6 +53,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
     %D%/ops/namespace.c \
     %D%/ops/open.c \
+    %D%/ops/put.c \
     %D%/ops/open_ahead.c %D%/ops/open_ahead.h \
     %D%/ops/ops.h \
     %D%/ops/readdir.c \

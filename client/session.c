@@ -333,7 +333,7 @@ static void send_alive(struct client *c)
         .leased = s->leased,
         .recalls_done = s->recalls_done,
         .key = tls_key(c->identity.tls)->mark,
-        .private_from = write_behind_say_from(c),
+        .private_from = c->puts.end != 0 ? c->puts.end : write_behind_say_from(c),
         .bytes_written = c->counters.bytes_written,
         .pause = vote.id,
         .vote = vote.phase,
@@ -400,6 +400,7 @@ void session_lost(struct client *c, uint64_t session)
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
     write_behind_lost(c);
+    puts_abandon(c, -ERR_IO);
     credits_reset(c);
     pause_driver_reset(c, 0);
     files_each(c, abandon_file, NULL);

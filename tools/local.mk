@@ -72,6 +72,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/local_file.c \
     %D%/copy/over_quota.c \
     %D%/copy/plan.c %D%/copy/plan.h \
+    %D%/copy/put.c \
     %D%/copy/remove.c \
     %D%/copy/report.c %D%/copy/report.h \
     %D%/copy/run.c %D%/copy/run.h \

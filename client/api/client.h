@@ -208,6 +208,25 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
                    struct slice name, uint64_t new_parent, struct slice new_name, uint32_t flags,
                    client_attr_fn *done, void *arg);
 
+/* A complete regular file. */
+struct client_put {
+    const struct client_caller *who;
+    uint64_t parent;
+    struct slice name;
+    uint32_t mode, uid, gid;
+    int64_t atime_ns, mtime_ns;
+    uint8_t copies;   /* those of the directory */
+    uint32_t size;    /* bytes, at most PUT_BYTES_MAX */
+    struct buf *data; /* NULL: it is empty, or one hole */
+};
+/* False in a mount, below LEVEL_PUT, and while a disk is nearly full. */
+bool client_may_put(const struct client *c);
+/* Makes the file, durably and at once. It replaces a name as client_rename does, and inherits no
+ * ACL. Borrows `file` and all in it until `done`, which must not start another put itself.
+ * -ERR_STALE_HANDLE: the directory's copies have changed. -ERR_IO: the session has ended, and the
+ * file may exist. */
+void client_put(struct client *c, const struct client_put *file, client_attr_fn *done, void *arg);
+
 typedef void client_link_target_fn(void *arg, int status, struct slice link_target);
 void client_readlink(struct client *c, const struct client_caller *who, uint64_t inode,
                      client_link_target_fn *done, void *arg);

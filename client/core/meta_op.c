@@ -90,7 +90,8 @@ uint64_t meta_leased_at(const struct meta_op *op, bool has_part)
 static bool removes(struct list *calls, uint64_t inode)
 {
     LIST_EACH_OF(struct meta_call, call, calls, node) {
-        bool may_remove = call->code == MSG_meta_unlink || call->code == MSG_meta_rename;
+        bool may_remove = call->code == MSG_meta_unlink || call->code == MSG_meta_rename ||
+                          call->code == MSG_meta_put;
         if (may_remove && CONTAINER_OF(call, struct meta_op, call)->inode == inode)
             return true;
     }

@@ -159,6 +159,15 @@ struct client_write_behind {
     bool has_room;          /* the leader last reported enough free space */
 };
 
+/* ---- ops/put.c ---- */
+struct client_puts {
+    uint64_t next, end;  /* the unused inode numbers of this session */
+    uint32_t generation; /* of the chunks of files with these numbers */
+    bool is_asked;       /* a request for numbers is in flight */
+    struct list waiting; /* struct put without a number; the caller limits them */
+    struct list running; /* the others, by number */
+};
+
 /* ---- file/atime.c ---- */
 struct client_reads {
     /* Inode -> atime in ns, stored as a pointer. The leader does not have these yet. */
@@ -237,6 +246,7 @@ struct client {
     struct client_delegs delegs;
     struct client_queue queue;
     struct client_write_behind behind;
+    struct client_puts puts;
     struct client_quotas quotas;
     struct participant pause; /* file/pause_driver.c */
     struct client_ahead ahead;

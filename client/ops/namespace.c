@@ -368,15 +368,20 @@ static void renamed(struct meta_op *op, const struct msg_meta_rename_r *r)
     }
 }
 
-static void finish_rename(struct meta_op *op, int status, struct rpc_reply *reply)
+static int decode_renamed(const struct rpc_reply *reply, int status,
+                          struct msg_meta_rename_r *ret_r)
 {
-    struct msg_meta_rename_r r;
     if (status == 0 && reply->code != MSG_meta_rename_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
-        status = decode_meta_rename_r(reply->body, &r);
-    if (status == 0 && r.moved.inode == 0)
-        status = -ERR_PROTOCOL;
+        status = decode_meta_rename_r(reply->body, ret_r);
+    return status == 0 && ret_r->moved.inode == 0 ? -ERR_PROTOCOL : status;
+}
+
+static void finish_rename(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct msg_meta_rename_r r;
+    status = decode_renamed(reply, status, &r);
     if (status != 0) {
         op->fn.attr(op->arg, status, NULL);
         return;
@@ -410,4 +415,52 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
                                                  .removal = by->id,
                                                  .program = slice_str(by->program)});
     meta_op_start(op, META_CHANGE, MSG_meta_rename);
+}
+
+/* ---- put ---- */
+
+/* The new file is not leased, so the cache does not get it. */
+static void finish_put(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct client *c = op->c;
+    struct msg_meta_rename_r r;
+    status = decode_renamed(reply, status, &r);
+    if (status != 0) {
+        op->fn.attr(op->arg, status, NULL);
+        return;
+    }
+    attr_cache_name_put(&c->cache, op->parent, op->name, r.moved.inode, op->leased_at);
+    attr_cache_touch_dir(&c->cache, op->parent, &r.moved, 0);
+    if (r.replaced.inode != 0) {
+        file_absorb(c, &r.replaced, op->leased_at);
+        if (r.replaced.nlink == 0)
+            remember_removed(op, &r.replaced);
+    }
+    op->fn.attr(op->arg, 0, &r.moved);
+}
+
+void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
+                   client_attr_fn *done, void *arg)
+{
+    struct meta_op *op = op_made(c, file->parent, file->name, done, arg);
+    op->finish = finish_put;
+    op->inode = closed_file(c, file->parent, file->name);
+    op->call.ends_with_session = true;
+    const struct client_removal *by = meta_removal(c, file->who);
+    encode_meta_put(&op->call.body, &(struct msg_meta_put){.caller = meta_caller(file->who),
+                                                           .parent = file->parent,
+                                                           .name = file->name,
+                                                           .number = number,
+                                                           .mode = file->mode,
+                                                           .uid = file->uid,
+                                                           .gid = file->gid,
+                                                           .atime_ns = file->atime_ns,
+                                                           .mtime_ns = file->mtime_ns,
+                                                           .size = file->size,
+                                                           .copies = file->copies,
+                                                           .epoch = epoch,
+                                                           .closed = op->inode,
+                                                           .removal = by->id,
+                                                           .program = slice_str(by->program)});
+    meta_op_start(op, META_CHANGE, MSG_meta_put);
 }

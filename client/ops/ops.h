@@ -5,6 +5,17 @@
 
 #include "client/core/kept.h"
 
+/* ---- namespace.c ---- */
+
+/* The last step of client_put. `number` and `epoch`: as in meta_put. */
+void meta_send_put(struct client *c, const struct client_put *file, uint64_t number, uint64_t epoch,
+                   client_attr_fn *done, void *arg);
+
+/* ---- put.c ---- */
+
+/* The session or the client has ended. Fails the puts that do not wait for the leader's reply. */
+void puts_abandon(struct client *c, int status);
+
 /* ---- open.c ---- */
 
 /* client_open that is no sign of what programs do. */

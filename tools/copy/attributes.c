@@ -66,6 +66,14 @@ static bool gains_capability(const struct xattrs *want, const struct xattrs *hav
            (!old || !slice_equal(old->value, one->value));
 }
 
+void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct entry *to)
+{
+    if (from->uid != to->uid && !c->has_told_owners) {
+        c->has_told_owners = true;
+        copy_say(c, "owners are not kept: only root can give files away");
+    }
+}
+
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
 {
     const struct side_ops *ops = to->dir->side->ops;
@@ -74,10 +82,7 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
     unsigned what = entry_differences(like, &to->entry, to->dir->side->who);
     bool acl_went = false;
     int status = what ? ops->set(to, like, what) : 0;
-    if (like->uid != to->entry.uid && !c->has_told_owners) {
-        c->has_told_owners = true;
-        copy_say(c, "owners are not kept: only root can give files away");
-    }
+    copy_tell_owner(c, like, &to->entry);
     if (status == 0 && like->may_have_xattrs)
         status = from->dir->side->ops->xattrs(from, &want);
     if (status == 0 && to->entry.may_have_xattrs)

@@ -355,6 +355,33 @@ static int cluster_create(struct dir *d, const char *name, uint8_t copies,
     return 0;
 }
 
+static int cluster_put(struct dir *d, const char *name, const struct entry *old,
+                       const struct entry *like, struct buf *data, struct entry *ret_made)
+{
+    const struct side *side = d->side;
+    struct answer dir = ask(side), a = ask(side);
+    client_getattr(side->client, side->who, d->inode, on_attr, &dir); /* mostly from the cache */
+    int status = wait_for(side, &dir);
+    if (status != 0)
+        return status;
+    if (S_ISREG(old->mode) && old->copies != dir.attr.copies)
+        return -ERR_NOT_SUPPORTED;
+    struct entry created = {.uid = side->who->uid,
+                            .gid = dir.attr.mode & S_ISGID ? dir.attr.gid : side->who->gid};
+    struct client_put file = {.who = side->who,
+                              .parent = d->inode,
+                              .name = slice_str(name),
+                              .atime_ns = like->atime_ns,
+                              .mtime_ns = like->mtime_ns,
+                              .copies = dir.attr.copies,
+                              .size = (uint32_t)like->size,
+                              .data = data};
+    entry_owner(like, &created, side->who, &file.uid, &file.gid);
+    file.mode = entry_mode(like, file.uid, file.gid, side->is_root);
+    client_put(side->client, &file, on_attr, &a);
+    return wait_for_entry(side, &a, ret_made);
+}
+
 /* A single read returns the data of one moment, so such a file needs no second check. */
 static int cluster_look_again(struct side_file *f, struct entry *ret_now)
 {
@@ -503,6 +530,7 @@ static const struct side_ops ops = {
     .set_xattr = cluster_set_xattr,
     .open = cluster_open,
     .create = cluster_create,
+    .put = cluster_put,
     .look_again = cluster_look_again,
     .read = cluster_read,
     .write = cluster_write,

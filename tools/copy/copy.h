@@ -129,6 +129,7 @@ struct bulk_copy {
     struct map victim_links; /* inode -> how many of its names are victims */
     struct failure *failures;
     size_t failure_count;
+    bool avoids_put; /* one was refused (put.c) */
     bool has_told_owners, has_told_xattrs;
 };
 
@@ -222,7 +223,18 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
 /* Gives the file its name if `status` is 0, else removes it. Closes it. Returns the first error. */
 int new_file_end(struct new_file *n, const char *name, int status);
 
+/* ---- put.c; `from` is the open source ---- */
+bool copy_may_put(const struct bulk_copy *c, const struct copy_job *j, const struct node *from);
+/* With 0 the file is durable under its name. -ERR_NOT_SUPPORTED: it needs a new_file after all. */
+int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *from,
+             struct entry *ret_made);
+
 /* ---- data.c ---- */
+/* Reads 1 to SIDE_PIECE bytes. The caller gets a reference, or NULL if all are zero. COPY_CHANGED:
+ * the source has become shorter. */
+int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block);
+/* COPY_CHANGED if the open source no longer matches its entry. */
+int copy_check_unchanged(const struct node *from);
 /* Copies entry->size bytes, and keeps holes. COPY_CHANGED: the source has become shorter. */
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
@@ -234,6 +246,8 @@ int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *o
 void copy_pace(struct bulk_copy *c, uint64_t bytes);
 
 /* ---- attributes.c ---- */
+/* Says once in a run that a copy has another owner than its source. */
+void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct entry *to);
 /* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
  * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);

@@ -48,17 +48,40 @@ static bool is_zero(const uint8_t *data, size_t size)
     return data[0] == 0 && memcmp(data, data + 1, size - 1) == 0;
 }
 
-static int copy_piece(struct span *s, uint64_t at, size_t size)
+int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block)
 {
     struct buf *block = buf_create(size);
     size_t got = 0;
-    int status = s->from->side->ops->read(s->from, at, size, block, &got);
-    s->from->is_unread |= status != 0;
+    int status = from->side->ops->read(from, at, size, block, &got);
+    from->is_unread |= status != 0;
     if (status == 0 && got < size)
         status = COPY_CHANGED; /* it was longer when it was opened */
+    bool has_data = status == 0 && !is_zero(block->data, size);
+    if (status == 0)
+        *ret_block = has_data ? block : NULL;
+    if (!has_data)
+        buf_unref(block);
+    return status;
+}
+
+int copy_check_unchanged(const struct node *from)
+{
+    struct entry after;
+    const struct entry *now = &from->entry;
+    int status = from->file->side->ops->look_again(from->file, &after);
+    if (status == 0 && (after.size != now->size || after.mtime_ns != now->mtime_ns ||
+                        after.ctime_ns != now->ctime_ns))
+        status = COPY_CHANGED;
+    return status;
+}
+
+static int copy_piece(struct span *s, uint64_t at, size_t size)
+{
+    struct buf *block = NULL;
+    int status = copy_read_piece(s->from, at, size, &block);
     if (status == 0 && s->c->over)
         status = s->c->over;
-    if (status != 0 || is_zero(block->data, size))
+    if (status != 0 || !block)
         buf_unref(block);
     else
         status = s->to->side->ops->write(s->to, at, block, size);

@@ -128,17 +128,13 @@ static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice 
 static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_node,
                 struct node *to)
 {
-    struct entry after;
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
     int status = ops->reserve ? ops->reserve(to->file, now->size) : 0;
     if (status == 0)
         status = copy_data(c, from, to->file, now);
     if (status == 0)
-        status = from->side->ops->look_again(from, &after);
-    if (status == 0 && (after.size != now->size || after.mtime_ns != now->mtime_ns ||
-                        after.ctime_ns != now->ctime_ns))
-        status = COPY_CHANGED;
+        status = copy_check_unchanged(from_node);
     if (status == 0)
         status = ops->finish(to->file, now->size);
     if (status == 0)
@@ -177,6 +173,12 @@ int new_file_end(struct new_file *n, const char *name, int status)
     return status;
 }
 
+static void close_source(struct copy_job *j, struct side_file *from, int status)
+{
+    j->is_unread = from->is_unread || (status == COPY_CHANGED && j->to.mode == 0);
+    from->side->ops->close(from);
+}
+
 /* One attempt to copy a regular file. *ret_taken: settle.c owns the job now. */
 static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_made,
                      bool *ret_taken)
@@ -190,6 +192,11 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
     if (status != 0)
         return status;
     from_node.file = from;
+    if (copy_may_put(c, j, &from_node) &&
+        (status = copy_put(c, j, &from_node, ret_made)) != -ERR_NOT_SUPPORTED) {
+        close_source(j, from, status);
+        return status;
+    }
     status = new_file_begin(c, to, &j->to, from_node.entry.size, &n);
     if (status != 0) {
         from->side->ops->close(from);
@@ -197,8 +204,7 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
     }
     struct node to_node = {.dir = to, .name = n.temporary, .file = n.file, .entry = n.made};
     status = fill(c, from, &from_node, &to_node);
-    j->is_unread = from->is_unread || (status == COPY_CHANGED && j->to.mode == 0);
-    from->side->ops->close(from);
+    close_source(j, from, status);
     *ret_made = to_node.entry;
     if (status != 0 || !to->side->is_settling)
         return new_file_end(&n, j->target, status);

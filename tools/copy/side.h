@@ -119,6 +119,10 @@ struct side_ops {
      * directory says. */
     int (*create)(struct dir *d, const char *name, uint8_t copies, struct side_file **ret_file,
                   struct entry *ret_made);
+    /* Only in a cluster: makes a durable file with the size and attributes of `like` (client_put).
+     * It replaces `old`. -ERR_NOT_SUPPORTED: it could not keep the replicas of `old`. */
+    int (*put)(struct dir *d, const char *name, const struct entry *old, const struct entry *like,
+               struct buf *data, struct entry *ret_made);
     int (*look_again)(struct side_file *f, struct entry *ret_now);
     /* Up to SIDE_PIECE bytes into the block; fewer only at the end. */
     int (*read)(struct side_file *f, uint64_t offset, size_t size, struct buf *into,

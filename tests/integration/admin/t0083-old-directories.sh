@@ -19,6 +19,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz; do
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
+    check "$release: a copy does without puts" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
