@@ -12,6 +12,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/heartbeat.c \
     %D%/housekeeping.c \
     %D%/kept_table.c \
+    %D%/late_flush.c \
     %D%/losses.c \
     %D%/peers.c \
     %D%/private.h \

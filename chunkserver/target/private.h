@@ -65,10 +65,11 @@ struct store_action {
     struct chain_inventory *entries;
     struct store_copy copy; /* STORE_EXPORT, with `states`; version zero: none */
     uint8_t *states;
-    struct block_map *reserved; /* NULL = none */
-    bool was_damaged;           /* an unusable copy was replaced by the source's */
-    bool was_suspect;           /* the index said so of that copy */
-    bool put_away;              /* a copy of another version was replaced by a loss */
+    struct block_map *reserved;     /* NULL = none */
+    bool was_damaged;               /* an unusable copy was replaced by the source's */
+    bool was_suspect;               /* the index said so of that copy */
+    bool put_away;                  /* a copy of another version was replaced by a loss */
+    void (*flushed)(struct work *); /* late_flush.c: its first work.done */
 };
 
 /* A call to another chunkserver that is an action of the core. */
@@ -416,6 +417,8 @@ void driver_done(struct chunkserver *cs, struct driver_action *take_action);
 bool store_action_is_ours(enum chain_work_kind kind);
 /* Runs a store action on a worker, or at once if memory can answer it. */
 void store_action_start(struct chunkserver *cs, const struct chain_work *item);
+/* late_flush.c: may split a new action, a write with SYNC, into two works. It still ends once. */
+void late_flush_arrange(struct store_action *a);
 /* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */
 int write_crcs_check(const struct chunk_id *id, uint32_t offset, struct slice data,
                      const uint32_t *crcs, uint32_t crc_count);

@@ -563,6 +563,7 @@ static struct store_action *action_create(struct chunkserver *cs, const struct c
     a->action.keep = item->keep;
     a->action.release = action_free;
     a->work = (struct work){.run = on_worker, .done = on_loop};
+    late_flush_arrange(a);
     return a;
 }
 
