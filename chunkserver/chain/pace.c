@@ -60,6 +60,14 @@ bool chain_is_strained(const struct chain *c)
     return false;
 }
 
+bool pace_has_clients(const struct chain *c)
+{
+    for (const struct client_delay *d = c->pace.delays; d < c->pace.delays + DELAY_KINDS; d++)
+        if (d->count > 0 && c->now_ms < d->until_ms - STRAIN_MS + GENTLE_MS)
+            return true;
+    return false;
+}
+
 /* ---- turns ---- */
 
 void pace_set(struct chain *c, uint64_t rate)

@@ -10,7 +10,7 @@
 #include "common/base/banned.h"
 
 enum { STEP_OWN, STEP_PEER, STEP_SEAL };
-enum { BATCH_MAX = 1024, GENTLE_MS = 10000 };
+enum { BATCH_MAX = 1024 };
 
 bool resync_is_active(const struct resync *job)
 {

@@ -345,6 +345,19 @@ static void whole_chunk_asks_nothing(void)
     }
 }
 
+/* A move spares the receiver's disk only if clients use it. */
+static void idle_receiver_is_not_gentle(void)
+{
+    view(1, 3, CHAIN_OF(4, 5, 1, SELF));
+    resync_write_version(10, 1, 4);
+    CU_ASSERT_FALSE(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).gently);
+    done(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).id, 0);
+    peer_op(11, 1, 1, CHAIN_WRITE, 5, 4);
+    done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
+    resync_write_version(12, 1, 6);
+    CU_ASSERT_TRUE(work_at(CHAIN_WORK_STORE_RESYNC_WRITE, 0).gently);
+}
+
 /* The target obeys the source of its epoch only, and only while it is not in sync. */
 static void target_obeys_its_source(void)
 {
@@ -495,6 +508,7 @@ static void older_jobs_are_over(void)
     T(failing_target_delays_nobody)          \
     T(own_bad_block_is_repaired)             \
     T(authority_resolves_suspects)           \
+    T(idle_receiver_is_not_gentle)           \
     T(target_obeys_its_source)               \
     T(listing_waits_for_leftovers)           \
     T(first_listing_waits_for_writes)
