@@ -263,6 +263,8 @@ uint64_t store_trash_bytes(struct store *s);
 /* Makes all earlier writes to the chunk durable, its name in the directory included (hazard D29).
  * Free when nothing was written since the last flush. */
 int store_sync(struct store *s, const struct chunk_id *id);
+/* The same for one of many callers: it may flush the whole disk, once for all of them. */
+int store_sync_shared(struct store *s, const struct chunk_id *id);
 
 /* The same for all chunks of a shard that this process has written to. */
 int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard);

@@ -237,6 +237,27 @@ int store_sync(struct store *s, const struct chunk_id *id)
     return status;
 }
 
+/* The first caller flushes for all. The others wait for `chores`, and find their chunks clean. */
+int store_sync_shared(struct store *s, const struct chunk_id *id)
+{
+    struct chunk *c;
+    int status = chunk_acquire(s, id, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    chunk_unlock(c);
+    lock_mutex(&s->chores);
+    if (goal_of(s, c).dirty) {
+        uint32_t count;
+        struct chunk **dirty = cache_all(s, true, &count);
+        if (is_for_syncfs(s, dirty, count))
+            status = flush_these(s, dirty, count);
+        unref_all(s, dirty, count);
+    }
+    unlock_mutex(&s->chores);
+    chunk_unref(s, c);
+    return status != 0 ? status : store_sync(s, id);
+}
+
 /* What is not in the cache was flushed, or written by an earlier process. */
 int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
 {

@@ -7,24 +7,45 @@
 
 enum { CROWD = 8 }; /* works; with fewer, a second hand-over to a worker costs more than it saves */
 
-static void flush(struct work *work)
+/* Late flushes from which on one syncfs serves all. It delays every other flush of the disk, so a
+ * few programs that call fsync must not cause it. */
+enum { SHARED_FROM = 32 };
+
+static void flush_by(struct work *work, int (*sync)(struct store *, const struct chunk_id *))
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
     uint64_t began_us = loop_now_us();
-    work->status = store_sync(a->cs->store, &a->item.chunk);
+    work->status = sync(a->cs->store, &a->item.chunk);
     housekeeping_worked(a->cs, began_us);
+}
+
+static void flush_alone(struct work *work)
+{
+    flush_by(work, store_sync);
+}
+
+static void flush_shared(struct work *work)
+{
+    flush_by(work, store_sync_shared);
+}
+
+static void on_flushed(struct work *work)
+{
+    struct store_action *a = CONTAINER_OF(work, struct store_action, work);
+    a->cs->late_flushes--;
+    a->flushed(work);
 }
 
 static void on_written(struct work *work)
 {
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
-    work->run = flush;
-    work->done = a->flushed;
+    work->run = a->cs->late_flushes >= SHARED_FROM ? flush_shared : flush_alone;
+    work->done = on_flushed;
     if (work->status == 0 && !a->cs->closing && work_submit(a->cs->pool, work) == 0)
         return;
     if (work->status == 0)
         work->status = -ERR_BUSY;
-    work->done(work);
+    on_flushed(work);
 }
 
 void late_flush_arrange(struct store_action *a)
@@ -34,6 +55,7 @@ void late_flush_arrange(struct store_action *a)
         work_pool_pending(a->cs->pool) < CROWD)
         return;
     w->sync = false;
+    a->cs->late_flushes++;
     a->flushed = a->work.done;
     a->work.done = on_written;
 }

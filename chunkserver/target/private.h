@@ -334,6 +334,7 @@ struct chunkserver {
     struct rpc_identity identity;
     struct work_pool *pool;
     struct work_pool *behind; /* background work, apart so that clients never queue behind it */
+    unsigned late_flushes;    /* under way (late_flush.c) */
     struct rpc_server *server;
     struct rpc_leader *leader;
     struct shard_table table;
