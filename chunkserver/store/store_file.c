@@ -18,6 +18,11 @@
 
 enum { CRCS_INLINE = 258 }; /* a write of 1 MiB needs no memory of its own */
 
+enum {
+    STREAM_WRITE_MIN = 256 << 10, /* smaller writes are likely to hit their pages again */
+    STREAM_WINDOW = 8 << 20,      /* long enough for a rotating disk to hide its seek */
+};
+
 struct plan {
     const struct store_write *w;
     struct block_source source;
@@ -289,6 +294,24 @@ static int begin_flush(struct store *s, struct chunk *c)
     return error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);
 }
 
+/* Starts write-out of the window that a large write has completed, so that network and disk work at
+ * the same time. That may wait for the disk's queue, so the chunk is referenced, not locked. */
+static int write_window_out(struct store *s, struct chunk *c, const struct store_write *w)
+{
+    uint64_t from = w->offset - w->offset % STREAM_WINDOW;
+    uint64_t to = (w->offset + w->data.size) / STREAM_WINDOW * STREAM_WINDOW;
+    if (w->data.size < STREAM_WRITE_MIN || to == from)
+        return 0;
+    CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
+    int fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
+    chunk_unlock(c);
+    if (fd < 0)
+        return 0; /* deleted meanwhile, or left to the flush */
+    int error = write_out(fd, DATA_AT + from, to - from, false);
+    (void)close(fd);
+    return error == 0 ? 0 : store_fail(s, "write of a chunk to the disk", error);
+}
+
 int store_write(struct store *s, const struct store_write *w, struct store_fault *ret_fault)
 {
     struct chunk *c;
@@ -310,6 +333,8 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
     chunk_unlock(c);
     if (status == 0 && (w->flags & STORE_WRITE_SYNC))
         status = chunk_flush(s, c);
+    else if (status == 0)
+        status = write_window_out(s, c, w);
     chunk_unref(s, c);
     if (status == 0)
         COUNT(s, writes);

@@ -25,7 +25,7 @@ static uint64_t bad_from, bad_end;
 static atomic_bool holding, holding_reads, spoilt, killed, sealed;
 static _Atomic ino_t bad_inodes[INODES_MAX];
 static atomic_uint bad_inode_count;
-static atomic_bool full;
+static atomic_bool full, fails_write_out;
 static atomic_uint held_count, flushes_to_fail, flushes_to_pass, slow_us;
 
 static bool is_under(int fd, const char *part)
@@ -193,6 +193,19 @@ int fdatasync(int fd)
         return -1;
     }
     return (int)syscall(SYS_fdatasync, fd);
+}
+
+void disk_fail_write_out(void)
+{
+    atomic_store(&fails_write_out, true);
+}
+
+int sync_file_range(int fd, off_t offset, off_t size, unsigned flags)
+{
+    if (!atomic_exchange(&fails_write_out, false))
+        return (int)syscall(SYS_sync_file_range, fd, offset, size, flags);
+    errno = EIO;
+    return -1;
 }
 
 int fsync(int fd)

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/unit/chunkserver/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
 
@@ -445,6 +446,17 @@ static void deleted_chunks_need_no_flush(void)
     CU_ASSERT_EQUAL(store_counters(f.store).disk_syncs, 1);
 }
 
+/* Only a large write that completes 8 MiB starts a write-out. R19: its error fails the target. */
+static void stream_is_written_out_early(void)
+{
+    static const uint8_t piece[1 << 20];
+    disk_fail_write_out();
+    for (uint32_t i = 0; i < 7; i++)
+        CU_ASSERT_EQUAL(put(1, i << 20, piece, sizeof piece, i + 1), 0);
+    CU_ASSERT_EQUAL(put(1, (8 << 20) - BLOCK_SIZE, piece, 2 * BLOCK_SIZE, 8), 0);
+    CU_ASSERT_EQUAL(put(1, 7 << 20, piece, sizeof piece, 9), -ERR_TARGET_FAILED);
+}
+
 #define TESTS(T)                            \
     T(small_file_round_trip)                \
     T(given_crcs_are_checked_and_stored)    \
@@ -460,6 +472,7 @@ static void deleted_chunks_need_no_flush(void)
     T(older_label_is_another_process)       \
     T(label_survives_one_bad_copy)          \
     T(more_chunks_than_the_cache)           \
+    T(stream_is_written_out_early)          \
     T(sync_of_a_shard)                      \
     T(gentle_writes_are_flushed_alone)      \
     T(deleted_chunks_need_no_flush)         \
