@@ -298,6 +298,9 @@ struct store_entry {
 /* -ERR_LOST_CHUNK when absent. A damaged chunk is found, with its flag. */
 int store_stat(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry);
 
+/* NON-BLOCKING. True only if the chunk is absent. It is true for most chunks of new files. */
+bool store_is_new(struct store *s, const struct chunk_id *id);
+
 /* The next read of this chunk asks the disk: its header and its pages leave memory. It is flushed
  * first. A chunk that is in use keeps its header in memory. */
 void store_forget(struct store *s, const struct store_entry *entry);

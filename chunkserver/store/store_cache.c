@@ -266,7 +266,7 @@ void chunk_let_go(struct store *s, struct chunk *c, bool changed)
 static int load(struct store *s, struct chunk *c, bool will_read)
 {
     struct store_entry e;
-    int status = index_get(s, &c->id, &e);
+    int status = store_is_new(s, &c->id) ? -ERR_LOST_CHUNK : index_get(s, &c->id, &e);
     if (status == -ERR_LOST_CHUNK) {
         c->state = CHUNK_ABSENT;
         chunk_publish(s, c, false);

@@ -197,7 +197,11 @@ struct shard_size {
     atomic_uint_fast64_t chunks, bytes, lost;
 };
 
+enum { NEWEST_BITS = 16 };
+
 struct store_sizes {
+    /* By a hash of the inode: the highest low half of one that had a chunk here. Numbers rise. */
+    atomic_uint newest[1 << NEWEST_BITS];
     _Atomic(struct shard_size *) by_copies[STORE_COPIES_MAX + 1]; /* STORE_SHARD_MAX + 1 each */
     atomic_uint end[STORE_COPIES_MAX + 1]; /* no shard from here on was ever seen */
     atomic_uint_fast64_t chunks;           /* of all shards */

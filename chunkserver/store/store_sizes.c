@@ -14,8 +14,20 @@ static struct shard_size *size_of(const struct store *s, const struct store_entr
     return table ? &table[e->shard] : NULL;
 }
 
+static atomic_uint *newest_of(struct store *s, const struct chunk_id *id)
+{
+    return &s->sizes.newest[id->inode * 0x9e3779b97f4a7c15u >> (64 - NEWEST_BITS)];
+}
+
+bool store_is_new(struct store *s, const struct chunk_id *id)
+{
+    return !atomic_load(&s->failed) && (uint32_t)id->inode > atomic_load(newest_of(s, id));
+}
+
 void sizes_add(struct store *s, const struct store_entry *e)
 {
+    if ((uint32_t)e->id.inode > atomic_load(newest_of(s, &e->id)))
+        atomic_store(newest_of(s, &e->id), (uint32_t)e->id.inode);
     if (e->copies <= STORE_COPIES_MAX && !atomic_load(&s->sizes.by_copies[e->copies])) {
         struct shard_size *table = xcalloc(STORE_SHARD_MAX + 1, sizeof *table);
         atomic_store(&s->sizes.by_copies[e->copies], table);

@@ -593,6 +593,8 @@ void store_action_start(struct chunkserver *cs, const struct chain_work *item)
     /* The index entry is probably in memory. A worker would take ten times as long. */
     if (item->kind == CHAIN_WORK_STORE_LOAD && item->listed)
         finished(a, run_load(a));
+    else if (item->kind == CHAIN_WORK_STORE_LOAD && store_is_new(cs->store, &item->chunk))
+        finished(a, 0);
     else if (submit(cs, a) != 0)
         finished(a, -ERR_BUSY);
 }

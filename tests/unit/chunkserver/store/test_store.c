@@ -457,6 +457,20 @@ static void stream_is_written_out_early(void)
     CU_ASSERT_EQUAL(put(1, 7 << 20, piece, sizeof piece, 9), -ERR_TARGET_FAILED);
 }
 
+/* D8: no chunk that is here passes for a new one, after any kind of start. */
+static void new_chunks_are_known_as_new(void)
+{
+    void (*const stops[])(void) = {reopen_killed, reopen_scanned, reopen_clean};
+    for (unsigned i = 0; i < 3; i++) {
+        struct chunk_id id = id_of(i + 1);
+        CU_ASSERT_TRUE(store_is_new(f.store, &id));
+        CU_ASSERT_EQUAL(put(id.inode, 0, "a", 1, 1), 0);
+        CU_ASSERT_FALSE(store_is_new(f.store, &id));
+        stops[i]();
+        CU_ASSERT_FALSE(store_is_new(f.store, &id));
+    }
+}
+
 #define TESTS(T)                            \
     T(small_file_round_trip)                \
     T(given_crcs_are_checked_and_stored)    \
@@ -473,6 +487,7 @@ static void stream_is_written_out_early(void)
     T(label_survives_one_bad_copy)          \
     T(more_chunks_than_the_cache)           \
     T(stream_is_written_out_early)          \
+    T(new_chunks_are_known_as_new)          \
     T(sync_of_a_shard)                      \
     T(gentle_writes_are_flushed_alone)      \
     T(deleted_chunks_need_no_flush)         \
