@@ -8,7 +8,6 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_check.c \
     %D%/store_edit.c \
     %D%/store_file.c \
-    %D%/store_head.c %D%/store_head.h \
     %D%/store_header.c %D%/store_header.h \
     %D%/store_import.c \
     %D%/store_index.c \
@@ -18,15 +17,10 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_load.c \
     %D%/store_lost.c \
     %D%/store_names.c \
-    %D%/store_pack.c %D%/store_pack.h \
-    %D%/store_pack_clean.c \
-    %D%/store_pack_scan.c \
-    %D%/store_pack_table.c \
     %D%/store_private.h \
     %D%/store_read.c \
     %D%/store_record.c %D%/store_record.h \
     %D%/store_recover.c \
     %D%/store_reserve.c \
     %D%/store_sizes.c \
-    %D%/store_sync.c \
-    %D%/store_unpack.c
+    %D%/store_sync.c

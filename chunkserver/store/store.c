@@ -13,7 +13,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/level.h"
 #include "common/base/banned.h"
@@ -78,8 +77,7 @@ void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])
 
 /* ---- space ---- */
 
-/* With a `divisor` of 2, half of the reserve counts as free. */
-static int measure(struct store *s, unsigned divisor, struct store_space *ret_space)
+static int measure(struct store *s, struct store_space *ret_space)
 {
     struct statvfs f;
     if (fstatvfs(s->root, &f) != 0)
@@ -91,8 +89,6 @@ static int measure(struct store *s, unsigned divisor, struct store_space *ret_sp
     uint64_t spare_inodes = (uint64_t)f.f_files / 1000 * s->reserve_per_mille;
     if (spare_inodes < RESERVE_INODES_MIN)
         spare_inodes = RESERVE_INODES_MIN;
-    reserve /= divisor;
-    spare_inodes /= divisor;
     uint64_t inodes_free = f.f_favail > spare_inodes ? f.f_favail - spare_inodes : 0;
     *ret_space = (struct store_space){.bytes_total = total,
                                       .bytes_free = avail > reserve ? avail - reserve : 0,
@@ -109,7 +105,7 @@ int store_take_space(struct store *s, uint64_t bytes)
     int64_t wanted = (int64_t)bytes;
     if (atomic_fetch_sub(&s->space_credit_bytes, wanted) >= wanted)
         return 0;
-    int status = measure(s, 1, &space);
+    int status = measure(s, &space);
     if (status != 0)
         return status;
     if (space.bytes_free < bytes) {
@@ -128,7 +124,7 @@ int store_space(struct store *s, struct store_space *ret_space)
 {
     struct store_space space;
     CHECK_OBJ(s, STORE_MAGIC);
-    int status = measure(s, 1, &space);
+    int status = measure(s, &space);
     space.chunk_count = atomic_load(&s->sizes.chunks);
     if (status == 0)
         *ret_space = space;
@@ -139,18 +135,9 @@ bool store_has_inode(struct store *s, const struct chunk_id *id)
 {
     struct store_space space = {0};
     struct store_entry entry;
-    if (measure(s, 1, &space) != 0)
+    if (measure(s, &space) != 0)
         return true; /* the write will tell what is wrong */
-    return space.inodes_total == 0 || space.inodes_free > 0 ||
-           (store_stat(s, id, &entry) == 0 && (entry.place == 0 || store_has_spare(s)));
-}
-
-bool store_has_spare(struct store *s)
-{
-    struct store_space space = {0};
-    if (measure(s, 2, &space) != 0)
-        return true;
-    return space.bytes_free > 0 && (space.inodes_total == 0 || space.inodes_free > 0);
+    return space.inodes_total == 0 || space.inodes_free > 0 || store_stat(s, id, &entry) == 0;
 }
 
 /* ---- open ---- */
@@ -276,14 +263,6 @@ static void tell_position(struct store *s)
     unlock_mutex(&s->told_lock);
 }
 
-static void count_entry(struct store *s, const struct store_entry *e)
-{
-    sizes_add(s, e);
-    packs_count(&s->packs, 0, e->place);
-    if (place_pack(e->place) > s->packs.number) /* a lost pack keeps its number */
-        s->packs.number = place_pack(e->place);
-}
-
 /* After this the target is ours, recovered, and durably noted as in use. */
 static int start(struct store *s, const struct store_options *o, bool is_new,
                  enum store_start *ret_start, struct err_text *why)
@@ -313,7 +292,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     bool trusted = s->label.index_good && kept_all;
     status = store_recover(s, trusted, log_whole, ret_start, &reason);
     if (status == 0)
-        status = index_each(s, count_entry);
+        status = index_each(s, sizes_add);
     if (status != 0)
         return err_set((enum err)(-status), why, "recovery failed: %.200s",
                        reason.text[0] ? reason.text : err_text(status));
@@ -323,7 +302,6 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     s->label.incarnation = next_incarnation(s->label.incarnation);
     if (is_new || !kept_all)
         s->label.memory_since = s->label.incarnation;
-    s->label.pack = s->packs.number;
     s->label.clean = false;
     s->label.index_good = true;
     s->label.logs_overwrites = true;
@@ -332,7 +310,6 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         error = errno;
     tell_position(s);
     atomic_store(&s->flushed_index, s->label.flushed_index);
-    atomic_store(&s->packs.is_allowed, s->label.level >= LEVEL_PACKS);
     return error == 0
                ? 0
                : err_set((enum err)(-err_from_errno(error)), why, "label: %s", strerror(error));
@@ -345,7 +322,6 @@ static void let_go(struct store *s)
     index_close(s, false);
     cache_release(&s->cache);
     sizes_release(s);
-    packs_release(&s->packs);
     store_recover_release(s);
     intent_release(&s->intents);
     if (s->label_fd >= 0)
@@ -379,7 +355,6 @@ int store_open(const char *path, const struct store_options *options, struct sto
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);
     cache_init(&s->cache, options->open_chunks_max);
-    packs_init(&s->packs);
     map_init(&s->suspicions, random_u64());
     s->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = s->root < 0 ? err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno)) : 0;
@@ -482,7 +457,6 @@ int store_raise_level(struct store *s, uint16_t level)
     if (status == 0 && level > s->label.level) {
         s->label.level = level;
         error = label_write(s->label_fd, &s->label);
-        atomic_store(&s->packs.is_allowed, error == 0 && level >= LEVEL_PACKS);
     }
     unlock_mutex(&s->label_lock);
     return error == 0 ? status : store_fail(s, "write of the label", error);

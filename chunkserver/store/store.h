@@ -1,5 +1,4 @@
 /* One target: a disk directory of chunk files, with block CRCs, versions and an index.
- * From level 3 on, small chunks share files (docs/internals/packed-chunks.md).
  *
  * Layout on disk, byte by byte: docs/reference/disk-formats.md. What survives what:
  *   - after store_sync (or a write with STORE_WRITE_SYNC) returned 0, the chunk as of that call
@@ -192,8 +191,7 @@ struct store_write {
  * steady state: 4 KiB over an existing block: 2 (1 for block 0). New small file: openat and
  * pwritev, plus 1 pwrite to the intent log. 1 MiB into a new chunk: data, CRC page, header. First
  * write to an existing chunk since the last checkpoint of the target (at most once a minute): one
- * group-committed fdatasync of the intent log more. A new packed chunk: 4 writes. Its first change:
- * 2 flushes. */
+ * group-committed fdatasync of the intent log more. */
 int store_write(struct store *s, const struct store_write *w, struct store_fault *ret_fault);
 
 enum store_read_flags {
@@ -273,8 +271,7 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard);
 
 /* One round of housekeeping, to be called from a worker about once a second, never by two threads
  * at a time for one store: flushes chunks written more than 5 s ago, brings the index up to date,
- * retires the intent log (once a minute, or when it is half full), frees the space of deleted small
- * chunks. `now_ms` is monotonic. */
+ * retires the intent log (once a minute, or when it is half full). `now_ms` is monotonic. */
 int store_sync_some(struct store *s, uint64_t now_ms);
 
 /* ---- what is there ---- */
@@ -295,8 +292,7 @@ struct store_entry {
     uint32_t shard;
     uint16_t blocks; /* that its file takes on the disk: with header and CRCs, without holes */
     uint8_t copies;
-    uint8_t flags;  /* enum store_entry_flags */
-    uint64_t place; /* for the store alone: of its record in a pack; 0 = it has a file */
+    uint8_t flags; /* enum store_entry_flags */
 };
 
 /* -ERR_LOST_CHUNK when absent. A damaged chunk is found, with its flag. */
@@ -454,7 +450,7 @@ bool store_reserved(struct store *s, const struct chunk_id *id, struct block_map
 uint32_t store_placed_blocks(struct store *s, const struct chunk_id *id);
 
 /* True if all blocks of the range are written or reserved. Even a full disk accepts a write
- * there. A packed chunk has a place only while half of the reserve is left. */
+ * there. */
 bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size);
 
 /* -ERR_LOST_CHUNK when a write there would have to be merged with lost bytes. */
@@ -472,8 +468,7 @@ struct store_space {
 };
 int store_space(struct store *s, struct store_space *ret_space);
 
-/* True if the chunk has a file or can be unpacked, or the disk has a free inode beyond the reserve.
- */
+/* True if the chunk exists, or the disk has a free inode beyond the reserve. */
 bool store_has_inode(struct store *s, const struct chunk_id *id);
 
 #define STORE_COUNTERS(C)                                            \
@@ -482,7 +477,6 @@ bool store_has_inode(struct store *s, const struct chunk_id *id);
     C(crc_errors, "blocks that failed their check here")             \
     C(blocks_accepted, "suspect blocks taken as they were")          \
     C(blocks_repaired, "blocks replaced from a peer")                \
-    C(bad_heads, "bad heads in packs that no call has reported")     \
     C(flushes, "files flushed")                                      \
     C(dir_flushes, "flushes of a directory")                         \
     C(disk_syncs, "flushes of the whole disk")                       \

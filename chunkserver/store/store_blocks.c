@@ -10,6 +10,11 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
+static uint64_t data_at(uint32_t block)
+{
+    return DATA_AT + (uint64_t)block * BLOCK_SIZE;
+}
+
 static void add_part(struct iovec *parts, int *count, const uint8_t *data, uint32_t blocks)
 {
     parts[(*count)++] = (struct iovec){(void *)(uintptr_t)data, (size_t)blocks * BLOCK_SIZE};
@@ -55,7 +60,7 @@ static int write_runs(struct store *s, struct chunk *c, const struct block_sourc
             continue;
         struct iovec parts[3];
         int count = source_parts(source, first, next - 1, parts);
-        int error = io_writev(c->fd, parts, count, block_at(c->place, first));
+        int error = io_writev(c->fd, parts, count, data_at(first));
         if (error == 0)
             continue;
         if (holes)
@@ -70,7 +75,6 @@ static int write_runs(struct store *s, struct chunk *c, const struct block_sourc
 
 int source_write(struct store *s, struct chunk *c, const struct block_source *source)
 {
-    CHECK(c->place == 0);
     int status = write_runs(s, c, source, true);
     return status == 0 ? write_runs(s, c, source, false) : status;
 }
@@ -78,8 +82,8 @@ int source_write(struct store *s, struct chunk *c, const struct block_source *so
 void blocks_punch(const struct chunk *c, uint32_t first, uint32_t last)
 {
     if (last >= first)
-        (void)fallocate(c->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                        (off_t)block_at(c->place, first), (off_t)(last - first + 1) * BLOCK_SIZE);
+        (void)fallocate(c->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)data_at(first),
+                        (off_t)(last - first + 1) * BLOCK_SIZE);
 }
 
 int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,
@@ -96,7 +100,7 @@ int chunk_read_block(struct store *s, struct chunk *c, uint32_t block, uint8_t *
                      struct store_fault *ret_fault)
 {
     size_t size = 0;
-    int status = store_read_place(s, c->fd, into, BLOCK_SIZE, block_at(c->place, block), &size);
+    int status = store_read_place(s, c->fd, into, BLOCK_SIZE, data_at(block), &size);
     memset(into + size, 0, BLOCK_SIZE - size);
     uint32_t wanted = chunk_crc(c, block);
     if (status == 0 && chunk_block_crc(&c->id, block, into) != wanted)
@@ -169,7 +173,6 @@ static int write_tail(struct store *s, struct chunk *c, struct block_range chang
 
 int chunk_write_header(struct store *s, struct chunk *c, struct block_range changed)
 {
-    CHECK(c->place == 0);
     lost_settle(c, changed);
     int status = write_tail(s, c, changed);
     if (status != 0)

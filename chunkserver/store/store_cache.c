@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -28,23 +27,10 @@ void chunk_forget_file(struct chunk *c)
     if (c->fd >= 0)
         (void)close(c->fd);
     c->fd = -1;
-    c->place = 0;
     free(c->tail);
     c->tail = NULL;
     free(c->reserved);
     c->reserved = NULL;
-}
-
-void chunk_take_file(struct chunk *c, struct chunk *made)
-{
-    chunk_forget_file(c);
-    c->fd = made->fd;
-    c->tail = made->tail;
-    c->header = made->header;
-    c->placed_blocks = made->placed_blocks;
-    memcpy(c->page, made->page, sizeof c->page);
-    made->fd = -1;
-    made->tail = NULL;
 }
 
 static void chunk_destroy(struct chunk *c)
@@ -146,10 +132,7 @@ void store_forget(struct store *s, const struct store_entry *entry)
     unlock_mutex(&s->cache.lock);
     if (is_idle)
         chunk_destroy(c);
-    if (entry->place != 0) /* all of it: the kernel drops no part of a large folio */
-        pack_name(place_pack(entry->place), name);
-    else
-        store_file_name(entry, name);
+    store_file_name(entry, name);
     if (names_open(s, name, O_RDONLY, &fd) != 0)
         return;
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
@@ -216,8 +199,8 @@ void chunk_unlock(struct chunk *c)
 
 static uint16_t blocks_of(const struct chunk *c)
 {
-    uint32_t pages = (c->place == 0 ? 1u : 0u) + c->header.has_reserved +
-                     (uint32_t)__builtin_popcount(c->header.tail_pages);
+    uint32_t pages =
+        1u + c->header.has_reserved + (uint32_t)__builtin_popcount(c->header.tail_pages);
     return (uint16_t)(pages + c->placed_blocks);
 }
 
@@ -228,8 +211,7 @@ static struct store_entry entry_of(const struct chunk *c)
                             .length = c->header.length,
                             .shard = c->header.shard,
                             .blocks = blocks_of(c),
-                            .copies = c->header.copies,
-                            .place = c->place};
+                            .copies = c->header.copies};
     if (c->header.flags & HEADER_SUSPECT)
         e.flags |= STORE_ENTRY_SUSPECT;
     if (c->state != CHUNK_PRESENT)
@@ -241,7 +223,6 @@ static struct store_entry entry_of(const struct chunk *c)
 
 static void note_entry(struct store *s, struct chunk *c, bool for_index)
 {
-    packs_count(&s->packs, c->entry.place, c->place);
     if (c->entry_known && c->entry_present)
         sizes_take(s, &c->entry);
     c->entry_known = true;
@@ -314,13 +295,12 @@ static int load(struct store *s, struct chunk *c, bool will_read)
                                           .shard = e.shard,
                                           .copies = e.copies,
                                           .length = e.length};
-        c->placed_blocks = e.blocks > 0 && e.place == 0 ? e.blocks - 1u : e.blocks;
+        c->placed_blocks = e.blocks > 0 ? e.blocks - 1u : 0;
         if (e.flags & STORE_ENTRY_SUSPECT)
             c->header.flags = HEADER_SUSPECT;
     } else {
         return status;
     }
-    c->place = e.place;
     struct store_entry now = entry_of(c);
     lock_mutex(&s->cache.lock);
     c->entry = e; /* the shard's totals have counted this entry so far */
@@ -445,7 +425,7 @@ static bool is_same_entry(const struct store_entry *a, const struct store_entry 
 {
     return chunk_version_compare(&a->version, &b->version) == 0 && a->length == b->length &&
            a->shard == b->shard && a->copies == b->copies && a->blocks == b->blocks &&
-           a->flags == b->flags && a->place == b->place;
+           a->flags == b->flags;
 }
 
 /* Listings and sizes go by the entry and by the pending change, and never look at the header. */
@@ -472,7 +452,6 @@ static void assert_placed_blocks(const struct chunk *c)
 static void assert_unreferenced(const struct cache *cache, const struct chunk *c, bool is_thorough)
 {
     CHECK((c->fd >= 0) == (c->state == CHUNK_PRESENT));
-    CHECK(c->place == 0 || (c->entry_present && !c->tail && !c->reserved));
     CHECK(c->entry_known == (c->state != CHUNK_UNKNOWN));
     CHECK(c->entry_present == (c->entry_known && c->state != CHUNK_ABSENT));
     CHECK(c->overwritten.first <= c->overwritten.last && c->overwritten.last < CHUNK_BLOCK_COUNT);

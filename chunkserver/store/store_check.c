@@ -37,14 +37,14 @@ __attribute__((format(printf, 3, 4))) static void fault(struct checker *k,
         k->on_fault(k->context, id, text);
 }
 
-static void check_blocks(struct checker *k, int fd, uint64_t place, const struct chunk_header *h,
+static void check_blocks(struct checker *k, int fd, const struct chunk_header *h,
                          const uint8_t *page, const uint8_t *tail, uint8_t *data)
 {
     uint32_t end = (h->length + BLOCK_SIZE - 1) / BLOCK_SIZE;
     for (uint32_t first = 0; first < end; first += READ_BLOCKS) {
         uint32_t count = end - first < READ_BLOCKS ? end - first : READ_BLOCKS;
         size_t size = 0, wanted = (size_t)count * BLOCK_SIZE;
-        if (io_read(fd, data, wanted, block_at(place, first), &size) != 0)
+        if (io_read(fd, data, wanted, DATA_AT + (uint64_t)first * BLOCK_SIZE, &size) != 0)
             fault(k, &h->id, "blocks %u to %u cannot be read", first, first + count - 1);
         memset(data + size, 0, wanted - size);
         for (uint32_t i = 0; i < count; i++) {
@@ -95,10 +95,9 @@ static void check_chunk(struct checker *k, const struct store_entry *e, uint8_t 
         suspect != ((e->flags & STORE_ENTRY_SUSPECT) != 0))
         fault(k, &e->id, "index and header differ");
     k->report.bytes_used += h.length;
-    if (e->place == 0)
-        check_table(k, fd, &h);
+    check_table(k, fd, &h);
     if (k->blocks)
-        check_blocks(k, fd, e->place, &h, page, tail, data);
+        check_blocks(k, fd, &h, page, tail, data);
     free(tail);
     (void)close(fd);
 }
@@ -129,7 +128,7 @@ static int visit_file(void *context, const struct store_entry *found)
     struct store_entry e;
     k->file_count++;
     int status = store_stat(k->store, &found->id, &e);
-    if (status == -ERR_LOST_CHUNK || (status == 0 && e.place != 0))
+    if (status == -ERR_LOST_CHUNK)
         fault(k, &found->id, "a file that the index does not know");
     else if (status == 0 && (e.shard != found->shard || e.copies != found->copies))
         fault(k, &found->id, "the file is in another directory than the index says");

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_blocks.h"
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/banned.h"
 
@@ -27,8 +26,6 @@ int edit_begin(struct store *s, const struct chunk_id *id, struct chunk **ret_ch
     if (status != 0)
         return status;
     status = chunk_usable(c, ret_fault);
-    if (status == 0)
-        status = chunk_unpack(s, c);
     if (status == 0)
         status = intent_cover(s, c, true); /* durable before the first byte changes */
     if (status != 0)
@@ -383,8 +380,8 @@ int store_quarantine(struct store *s, const char *name)
 }
 
 /* FINAL unlinks the file. QUARANTINE moves it to trash/ for a while. KEPT leaves it there until the
- * operator removes it, because it may be the last copy. STRAY is QUARANTINE without a flush. */
-enum removal { REMOVAL_FINAL, REMOVAL_QUARANTINE, REMOVAL_STRAY, REMOVAL_KEPT };
+ * operator removes it, because it may be the last copy. */
+enum removal { REMOVAL_FINAL, REMOVAL_QUARANTINE, REMOVAL_KEPT };
 
 static int remove_file(struct store *s, const struct chunk *c, enum removal how)
 {
@@ -398,28 +395,6 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
         return status;
     int error = names_remove(s, name);
     return error == 0 ? 0 : store_write_error(s, "delete of a chunk", error);
-}
-
-/* A million unpacked strays must not fill a disk that is being relieved. */
-static bool is_roomy(struct store *s)
-{
-    struct store_space space;
-    return store_space(s, &space) == 0 && space.bytes_free > space.bytes_reserve &&
-           space.inodes_free >= space.inodes_total / 10;
-}
-
-/* trash/ holds only files. Without space for one the record is given up, as a file is whose name
- * finds none. */
-static int remove_record(struct store *s, struct chunk *c, enum removal how)
-{
-    if (how == REMOVAL_FINAL || how == REMOVAL_STRAY) {
-        int status = how == REMOVAL_STRAY && is_roomy(s) ? record_copy_to_trash(s, c) : 0;
-        return status == 0 || status == -ERR_NO_SPACE ? record_erase(s, c->place, false) : status;
-    }
-    int status = chunk_unpack(s, c);
-    if (status == -ERR_NO_SPACE && how != REMOVAL_KEPT)
-        return record_erase(s, c->place, true);
-    return status == 0 ? remove_file(s, c, how) : status;
 }
 
 static bool is_elsewhere(const struct chunk *c, const struct store_entry *place)
@@ -441,7 +416,7 @@ static int delete_chunk(struct store *s, const struct chunk_id *id, const struct
     status = c->state == CHUNK_ABSENT || is_elsewhere(c, place) ? -ERR_LOST_CHUNK
                                                                 : intent_cover(s, c, false);
     if (status == 0)
-        status = c->place != 0 ? remove_record(s, c, how) : remove_file(s, c, how);
+        status = remove_file(s, c, how);
     if (status != 0) {
         chunk_let_go(s, c, false);
         return status;
@@ -474,7 +449,7 @@ int store_remove_some(struct store *s, uint8_t copies, uint32_t shard, uint32_t 
         uint32_t wanted = count_max - removed < REMOVE_BATCH ? count_max - removed : REMOVE_BATCH;
         status = store_list(s, copies, shard, &cursor, batch, wanted, &found);
         for (uint32_t i = 0; status == 0 && i < found && !atomic_load(stop); i++) {
-            int error = delete_chunk(s, &batch[i].id, &batch[i], REMOVAL_STRAY);
+            int error = delete_chunk(s, &batch[i].id, &batch[i], REMOVAL_QUARANTINE);
             removed += error == 0;
             if (error != 0 && error != -ERR_LOST_CHUNK && first_error == 0)
                 first_error = error;

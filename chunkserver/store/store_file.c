@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_blocks.h"
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/write_out.h"
 #include "common/base/banned.h"
@@ -38,9 +37,9 @@ static int merge_edge(struct store *s, struct chunk *c, const struct plan *p, ui
                       uint8_t *into, struct store_fault *ret_fault)
 {
     const struct store_write *w = p->w;
-    uint64_t start = (uint64_t)block * BLOCK_SIZE, end = (uint64_t)w->offset + w->data.size;
-    uint64_t from = w->offset > start ? w->offset : start;
-    uint64_t to = end < start + BLOCK_SIZE ? end : start + BLOCK_SIZE;
+    uint64_t block_at = (uint64_t)block * BLOCK_SIZE, end = (uint64_t)w->offset + w->data.size;
+    uint64_t from = w->offset > block_at ? w->offset : block_at;
+    uint64_t to = end < block_at + BLOCK_SIZE ? end : block_at + BLOCK_SIZE;
     memset(into, 0, BLOCK_SIZE);
     if (c->state == CHUNK_PRESENT && chunk_crc(c, block) != 0 &&
         !lost_is_covered(c, block, w->offset, (uint32_t)end)) {
@@ -48,7 +47,7 @@ static int merge_edge(struct store *s, struct chunk *c, const struct plan *p, ui
         if (status != 0)
             return status;
     }
-    memcpy(into + (from - start), w->data.data + (from - w->offset), to - from);
+    memcpy(into + (from - block_at), w->data.data + (from - w->offset), to - from);
     return 0;
 }
 
@@ -236,27 +235,6 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     return chunk_write_header(s, c, range);
 }
 
-/* The write goes into the file before that has its name. So it cannot tear, and needs no intent. */
-static int write_unpacking(struct store *s, struct chunk *c, const struct plan *p)
-{
-    struct unpacking u;
-    struct block_range range = {p->source.first, p->source.last};
-    uint32_t first_new = range.first > c->placed_blocks ? range.first : c->placed_blocks;
-    int status = range.last < first_new
-                     ? 0
-                     : store_take_space(s, (uint64_t)(range.last + 1 - first_new) * BLOCK_SIZE);
-    if (status == 0)
-        status = unpack_begin(s, c, &u);
-    if (status != 0)
-        return status;
-    status = chunk_want_tail(s, &u.chunk, range);
-    if (status == 0 && p->w->data.size > 0)
-        status = source_write(s, &u.chunk, &p->source);
-    if (status == 0)
-        take_plan(&u.chunk, p);
-    return unpack_end(s, c, &u, status);
-}
-
 /* A chunk is in one shard for ever: what lies in another one's directory is not it (D14). */
 static int put_away_stray(struct store *s, struct chunk *c, const struct store_write *w)
 {
@@ -269,8 +247,6 @@ static int put_away_stray(struct store *s, struct chunk *c, const struct store_w
         return -ERR_STALE_HANDLE;
     int status = intent_cover(s, c, false);
     store_file_name(&e, name);
-    if (status == 0)
-        status = chunk_unpack(s, c);
     if (status == 0)
         status = store_quarantine(s, name);
     if (status == 0) {
@@ -292,15 +268,9 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     status = fresh ? 0 : chunk_usable(c, ret_fault);
     if (status == 0 && w->data.size > 0)
         status = make_plan(s, c, &p, ret_fault);
-    if (status == 0 && fresh && packs_take(s, w)) {
-        *ret_changed = true;
-        return packs_append(s, c, w, &p.source, p.crcs_inline);
-    }
     if (status == 0 && fresh)
         status = create_chunk(s, c, w);
-    if (status == 0 && c->place != 0) {
-        status = write_unpacking(s, c, &p);
-    } else if (status == 0) {
+    if (status == 0) {
         *ret_changed = true;
         if (w->data.size == 0 && !fresh)
             status = intent_cover(s, c, true);
@@ -358,7 +328,7 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
     status = write_locked(s, c, w, ret_fault, &changed);
     if (changed)
         chunk_publish(s, c, true);
-    if (status == 0 && (w->flags & STORE_WRITE_GENTLY) && c->place == 0)
+    if (status == 0 && (w->flags & STORE_WRITE_GENTLY))
         status = begin_flush(s, c);
     chunk_unlock(c);
     if (status == 0 && (w->flags & STORE_WRITE_SYNC))

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_blocks.h"
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -31,7 +30,7 @@ static int export_block(struct store *s, const struct chunk *c, uint32_t block, 
                         uint8_t *ret_state)
 {
     uint32_t crc = chunk_crc(c, block);
-    uint64_t at = block_at(c->place, block);
+    uint64_t at = DATA_AT + (uint64_t)block * BLOCK_SIZE;
     size_t size = 0;
     int status = crc == 0 ? 0 : store_read_place(s, c->fd, into, BLOCK_SIZE, at, &size);
     if (status != 0 && status != -ERR_CORRUPT)
@@ -139,7 +138,7 @@ static int put_block(struct store_import *im, const struct store_blocks *b, uint
     }
     if (data != own && b->states[i] == STORE_BLOCK_TORN && memcmp(data, zeros, BLOCK_SIZE) == 0)
         return 0; /* store_accept_block looks whether it was ever written */
-    int error = io_write(c->fd, data, BLOCK_SIZE, block_at(c->place, block));
+    int error = io_write(c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE);
     return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
 }
 
@@ -172,16 +171,21 @@ static int take_place(struct store *s, struct chunk *c, struct store_import *im)
     c->intent_generation = 0;
     int status = intent_cover(s, c, true);
     if (status == 0)
-        status = chunk_unpack(s, c);
-    if (status == 0)
         status = chunk_write_header(s, made, (struct block_range){0, CHUNK_BLOCK_COUNT - 1});
     if (status == 0)
         status = store_take_name(s, made->fd, im->made, im->name,
                                  header_has_losses(&made->header) ? TRASH_KEPT : "");
     if (status != 0)
         return status;
-    chunk_take_file(c, made);
+    chunk_forget_file(c);
     c->state = CHUNK_PRESENT;
+    c->fd = made->fd;
+    c->tail = made->tail;
+    c->header = made->header;
+    c->placed_blocks = made->placed_blocks;
+    memcpy(c->page, made->page, sizeof c->page);
+    made->fd = -1;
+    made->tail = NULL;
     return 0;
 }
 

@@ -305,7 +305,7 @@ static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry
     if (!present)
         return remove_key(txn, x->chunks, &id_key);
     pack_shard_key(e->copies, e->shard, &e->id, place);
-    value.mv_size = pack_record(e, id, record);
+    pack_record(e, id, record);
     if ((error = mdb_put(txn, x->chunks, &id_key, &value, 0)) != 0)
         return error;
     if (!known && (error = mdb_put(txn, x->shards, &place_key, &nothing, 0)) != 0)

@@ -22,7 +22,6 @@ enum {
     SLOT_SIZE = 512,
     SLOT_CRC_AT = SLOT_SIZE - 4,
     SCRUB_AT = 128,
-    PACK_AT = 176,
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
@@ -84,7 +83,6 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u64(slot + 112, l->flushed_index);
     put_u32(slot + 120, l->number);
     put_u32(slot + 124, l->level);
-    put_u32(slot + PACK_AT, l->pack);
     pack_scrub(&l->scrub, slot + SCRUB_AT);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
@@ -105,7 +103,6 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .flushed_index = get_u64(slot + 112),
         .number = get_u32(slot + 120),
         .level = (uint16_t)get_u32(slot + 124),
-        .pack = get_u32(slot + PACK_AT),
         .scrub = unpack_scrub(slot + SCRUB_AT),
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -38,17 +37,6 @@ static int load_tail(struct store *s, int fd, const struct chunk_header *h, uint
     return 0;
 }
 
-int load_open(struct store *s, const char *name, int *ret_fd)
-{
-    int error = names_open(s, name, O_RDWR, ret_fd);
-    if (error != 0)
-        return error == ENOENT                 ? -ERR_LOST_CHUNK
-               : store_lacks_descriptor(error) ? -ERR_LIMIT
-               : names_is_bad_file(s, error)   ? -ERR_CORRUPT
-                                               : err_from_errno(error);
-    return 0;
-}
-
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,
                 struct chunk_header *ret_header, uint8_t page[HEADER_SIZE], uint8_t **ret_tail)
 {
@@ -57,17 +45,16 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     uint8_t *tail = NULL;
     size_t size;
 
-    if (entry->place != 0) {
-        *ret_tail = NULL;
-        return record_load(s, entry, ret_fd, ret_header, page);
-    }
     store_file_name(entry, name);
-    int fd, status = load_open(s, name, &fd);
-    if (status != 0)
-        return status;
+    int fd, error = names_open(s, name, O_RDWR, &fd);
+    if (error != 0)
+        return error == ENOENT                 ? -ERR_LOST_CHUNK
+               : store_lacks_descriptor(error) ? -ERR_LIMIT
+               : names_is_bad_file(s, error)   ? -ERR_CORRUPT
+                                               : err_from_errno(error);
     if (will_read && entry->length <= PREFETCH_MAX)
         (void)posix_fadvise(fd, 0, (off_t)(DATA_AT + entry->length), POSIX_FADV_WILLNEED);
-    status = store_read_place(s, fd, page, HEADER_SIZE, 0, &size);
+    int status = store_read_place(s, fd, page, HEADER_SIZE, 0, &size);
     if (status == 0)
         status = size == HEADER_SIZE ? header_unpack(page, &h) : -ERR_CORRUPT;
     if (status == 0 && (!chunk_id_equal(&h.id, &entry->id) || h.shard != entry->shard ||

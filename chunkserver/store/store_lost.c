@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_blocks.h"
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/banned.h"
 
@@ -23,7 +22,7 @@ static bool is_good(const struct chunk *c, uint32_t block)
     size_t size;
     if (chunk_crc(c, block) == 0)
         return true;
-    if (io_read(c->fd, data, BLOCK_SIZE, block_at(c->place, block), &size) != 0)
+    if (io_read(c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size) != 0)
         return false;
     memset(data + size, 0, BLOCK_SIZE - size);
     return chunk_block_crc(&c->id, block, data) == chunk_crc(c, block);
@@ -218,8 +217,6 @@ static int make_lost(struct store *s, struct chunk *c)
     bool known = was.version.epoch != 0 && !(was.flags & HEADER_SUSPECT);
     store_file_name(&e, name);
     int status = intent_cover(s, c, true);
-    if (status == 0)
-        status = chunk_unpack(s, c);
     if (status == 0)
         status = store_open_draft(s, name, made, &c->fd);
     if (status != 0)

@@ -1,20 +1,18 @@
 /* The state behind store.h, and the internal functions of this room.
  *
- * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > packs.lock > (label.lock |
- * intent.lock | index.lock | packs.flush_lock) > cache.lock, told_lock. The last two are never held
- * over a system call that may wait.
+ * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > (label.lock | intent.lock |
+ * index.lock) > cache.lock, told_lock. The last two are never held over a system call that may
+ * wait.
  *
  * store_assert_invariants checks what the comments of these structs promise. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 
-#include <dirent.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <lmdb.h>
 
 #include "chunkserver/store/store.h"
-#include "chunkserver/store/store_head.h"
 #include "chunkserver/store/store_header.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
@@ -43,7 +41,6 @@ struct label {
     struct store_position position;
     uint64_t flushed_index; /* see store_hear_index */
     uint32_t number;
-    uint32_t pack;  /* records newer than generation_clean are in this pack or later ones */
     uint16_t level; /* see store_raise_level; 0 = none was heard */
     struct store_scrub scrub;
     uint64_t generation_clean;       /* intents up to this generation need no look */
@@ -144,8 +141,7 @@ struct chunk {
     pthread_mutex_t flushing;
     pthread_rwlock_t lock; /* guards this group */
     enum chunk_state state;
-    int fd;         /* -1 unless PRESENT */
-    uint64_t place; /* of its record, and then `fd` is the pack, only to be read; 0 = none */
+    int fd; /* -1 unless PRESENT */
     struct chunk_header header;
     uint8_t *tail;                  /* TAIL_SIZE bytes, NULL while no block that far is written */
     uint64_t intent_generation;     /* covered by the intent log in this generation */
@@ -211,34 +207,6 @@ struct store_sizes {
     atomic_uint_fast64_t chunks;           /* of all shards */
 };
 
-/* See store_pack.h. */
-struct packs {
-    atomic_bool is_allowed; /* the label has LEVEL_PACKS, durably */
-
-    pthread_mutex_t lock;          /* guards this group, and each write to a table */
-    int fd;                        /* of the open pack; -1 = none is open */
-    uint32_t number;               /* of the newest pack */
-    uint32_t row, block;           /* of the next record */
-    struct map erased;             /* the numbers of packs that may have unflushed erases */
-    atomic_uint_fast64_t appended; /* the last complete record; may be read without the lock */
-
-    pthread_mutex_t flush_lock; /* guards this group */
-    pthread_cond_t flush_ended;
-    uint64_t flushed; /* records up to this place are durable, unless the target has failed */
-    bool is_flushing;
-
-    /* guarded by cache.lock; at most one item for each pack */
-    struct map uses; /* number -> struct pack_use */
-    struct list to_clean;
-};
-
-/* Where a chunk's block is in its pack; or with `place` 0, in its file. */
-static inline uint64_t block_at(uint64_t place, uint32_t block)
-{
-    uint64_t start = place != 0 ? (uint64_t)place_block(place) * BLOCK_SIZE : DATA_AT;
-    return start + (uint64_t)block * BLOCK_SIZE;
-}
-
 struct atomic_counters {
 #define C(name, help) atomic_uint_fast64_t name;
     STORE_COUNTERS(C)
@@ -257,7 +225,6 @@ struct store {
     struct intent_log intents;
     struct store_index index;
     struct cache cache;
-    struct packs packs;
     struct store_sizes sizes;
     struct map suspicions;    /* id -> struct suspicion. Fixed once open */
     pthread_rwlock_t names;   /* written while a whole directory of chunks moves; taken last */
@@ -290,8 +257,6 @@ int store_write_error(struct store *s, const char *what, int errno_value);
 /* No descriptor is free now. That is -ERR_LIMIT, upon which clients try again: the disk is good. */
 bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
-/* True while half of the reserve is left, of bytes and of inodes. */
-bool store_has_spare(struct store *s);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
 /* Makes the directory that a chunk file is to lie in; its name is durable. */
 int store_make_dir(struct store *s, const char *name);
@@ -334,9 +299,7 @@ bool cache_peek(struct store *s, const struct chunk_id *id, bool *ret_present,
                 struct store_entry *ret_entry);
 /* All chunks in memory, referenced; the caller unrefs each and frees the array. */
 struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count);
-void chunk_forget_file(struct chunk *c); /* fd closed, tail freed, no place */
-/* The chunk gets the descriptor, header and CRCs of a draft. */
-void chunk_take_file(struct chunk *c, struct chunk *made);
+void chunk_forget_file(struct chunk *c); /* fd closed, tail freed */
 int chunk_usable(const struct chunk *c, struct store_fault *ret_fault);
 void cache_assert_invariants(const struct cache *cache, const struct chunk_id *id); /* locked */
 
@@ -344,11 +307,8 @@ void cache_assert_invariants(const struct cache *cache, const struct chunk_id *i
  * its check. Otherwise it has rotted. */
 bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
                        const uint8_t data[BLOCK_SIZE]);
-/* At the start: this chunk has become suspect, and none of its blocks was ever overwritten. */
-void suspicion_note_new(struct store *s, const struct store_entry *e);
 
-/* store_load.c: reading a header from disk. -ERR_LOST_CHUNK: the file is gone. */
-int load_open(struct store *s, const char *name, int *ret_fd);
+/* store_load.c: reading a header from disk */
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,
                 struct chunk_header *ret_header, uint8_t page[HEADER_SIZE], uint8_t **ret_tail);
 
@@ -435,7 +395,6 @@ void sizes_release(struct store *s);
 void sizes_assert_invariants(const struct store_sizes *sizes); /* needs cache.lock */
 
 /* store_sync.c */
-int store_sync_dir(struct store *s, uint8_t copies, uint32_t shard);
 int flush_all(struct store *s);
 int chunk_flush(struct store *s, struct chunk *c);
 int store_checkpoint(struct store *s);
@@ -459,7 +418,6 @@ int names_resume(struct store *s);
 int store_recover(struct store *s, bool index_trusted, bool log_whole, enum store_start *ret_start,
                   struct err_text *why);
 void store_recover_release(struct store *s);
-DIR *store_open_dir(const struct store *s, const char *name); /* NULL with errno */
 /* Calls `visit` for each chunk file; entry has id, shard, copies. Stops at its first error. */
 typedef int store_visit(void *context, const struct store_entry *entry);
 int store_walk(struct store *s, store_visit *visit, void *context, struct err_text *why);

@@ -12,12 +12,12 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
     size_t done = 0;
     if (nowait) {
         struct iovec part = {into, size};
-        ssize_t n = preadv2(c->fd, &part, 1, (off_t)(block_at(c->place, 0) + offset), RWF_NOWAIT);
+        ssize_t n = preadv2(c->fd, &part, 1, (off_t)(DATA_AT + offset), RWF_NOWAIT);
         /* Short may mean "not in memory" or "end of the file", and what fails needs a look that
          * takes long: a worker finds out. */
         return n == (ssize_t)size ? 0 : -ERR_BUSY;
     }
-    if (io_read(c->fd, into, size, block_at(c->place, 0) + offset, &done) != 0)
+    if (io_read(c->fd, into, size, DATA_AT + offset, &done) != 0)
         return -ERR_IO;
     memset(into + done, 0, size - done);
     return 0;
@@ -46,7 +46,7 @@ static int read_singly(struct store *s, struct chunk *c, const struct blocks *b,
 {
     for (uint32_t i = 0; i < b->count; i++) {
         uint8_t *data = b->data + (size_t)i * BLOCK_SIZE;
-        uint64_t at = block_at(c->place, b->first + i);
+        uint64_t at = DATA_AT + (uint64_t)(b->first + i) * BLOCK_SIZE;
         size_t size = 0;
         int status = b->crcs[i] == 0 ? 0 : store_read_place(s, c->fd, data, BLOCK_SIZE, at, &size);
         memset(data + size, 0, BLOCK_SIZE - size);
@@ -164,7 +164,7 @@ bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset
     if (offset > CHUNK_SIZE || size > CHUNK_SIZE - offset ||
         chunk_acquire(s, id, CHUNK_READ, &c) != 0)
         return false;
-    bool has_place = c->state == CHUNK_PRESENT && (c->place == 0 || store_has_spare(s));
+    bool has_place = c->state == CHUNK_PRESENT;
     uint32_t end = (offset + size + BLOCK_SIZE - 1) / BLOCK_SIZE;
     for (uint32_t block = offset / BLOCK_SIZE; has_place && block < end; block++)
         has_place = chunk_has_place(c, block);

@@ -34,13 +34,13 @@ void pack_shard_key(uint8_t copies, uint32_t shard, const struct chunk_id *id,
     pack_id(id, key + 3);
 }
 
-static uint32_t record_crc(const void *id, const uint8_t *record, size_t size)
+static uint32_t record_crc(const void *id, const uint8_t *record)
 {
-    return checksum_crc32(checksum_crc32(0, id, ID_KEY_SIZE), record, size - 4);
+    return checksum_crc32(checksum_crc32(0, id, ID_KEY_SIZE), record, RECORD_CRC_AT);
 }
 
-size_t pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
-                   uint8_t record[RECORD_SIZE])
+void pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
+                 uint8_t record[RECORD_SIZE])
 {
     put_u64(record, e->version.epoch);
     put_u64(record + 8, e->version.seq);
@@ -51,20 +51,15 @@ size_t pack_record(const struct store_entry *e, const uint8_t id[ID_KEY_SIZE],
     record[23] = e->flags;
     record[24] = (uint8_t)e->blocks;
     record[25] = (uint8_t)(e->blocks >> 8);
-    put_u64(record + RECORD_PLACE_AT, e->place);
-    size_t size = e->place != 0 ? RECORD_SIZE : RECORD_SIZE_MIN;
-    put_u32(record + size - 4, record_crc(id, record, size));
-    return size;
+    put_u32(record + RECORD_CRC_AT, record_crc(id, record));
 }
 
 bool unpack_record(const MDB_val *key, const MDB_val *value, struct store_entry *ret_entry)
 {
-    size_t size = value->mv_size;
-    if (key->mv_size != ID_KEY_SIZE || (size != RECORD_SIZE && size != RECORD_SIZE_MIN))
+    if (key->mv_size != ID_KEY_SIZE || value->mv_size != RECORD_SIZE)
         return false;
     const uint8_t *id = key->mv_data, *r = value->mv_data;
-    uint64_t place = size == RECORD_SIZE ? get_u64(r + RECORD_PLACE_AT) : 0;
-    if (get_u32(r + size - 4) != record_crc(id, r, size) || (size == RECORD_SIZE && place == 0))
+    if (get_u32(r + RECORD_CRC_AT) != record_crc(id, r))
         return false;
     *ret_entry = (struct store_entry){
         .id = {get_big_endian(id, 8), (uint32_t)get_big_endian(id + 8, 4),
@@ -75,7 +70,6 @@ bool unpack_record(const MDB_val *key, const MDB_val *value, struct store_entry 
         .blocks = (uint16_t)(r[24] | r[25] << 8),
         .copies = r[22],
         .flags = r[23],
-        .place = place,
     };
     return true;
 }

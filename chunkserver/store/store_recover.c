@@ -11,7 +11,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -58,7 +57,8 @@ static int unreadable(const char *name, int errno_value, struct err_text *why)
                    name, strerror(errno_value));
 }
 
-DIR *store_open_dir(const struct store *s, const char *name)
+/* NULL with errno. */
+static DIR *open_dir(const struct store *s, const char *name)
 {
     int fd = openat(s->root, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
@@ -75,7 +75,7 @@ static int walk_dir(struct store *s, const char *name, struct store_entry *e, st
 {
     struct dirent *d;
     int status = 0;
-    DIR *dir = store_open_dir(s, name);
+    DIR *dir = open_dir(s, name);
     if (!dir)
         return unreadable(name, errno, why);
     while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
@@ -91,7 +91,7 @@ int store_walk(struct store *s, store_visit *visit, void *context, struct err_te
 {
     struct dirent *d;
     int status = 0;
-    DIR *root = store_open_dir(s, ".");
+    DIR *root = open_dir(s, ".");
     if (!root)
         return unreadable(".", errno, why);
     while (status == 0 && (errno = 0, d = readdir(root)) != NULL) {
@@ -175,13 +175,6 @@ static void note_suspicion(struct recovery *r, const struct chunk_header *h)
     if (!r->all_suspect && r->store->label.logs_overwrites)
         n->overwritten = overwrite ? overwrite->blocks : (struct block_range){1, 0};
     free(map_put_bytes(&r->store->suspicions, key, n));
-}
-
-void suspicion_note_new(struct store *s, const struct store_entry *e)
-{
-    struct suspicion *n = xmalloc(sizeof *n);
-    *n = (struct suspicion){.version = e->version, .overwritten = {1, 0}};
-    free(map_put_bytes(&s->suspicions, slice_of(&e->id, sizeof e->id), n));
 }
 
 /* NULL: it was a suspect before this start, or has changed since. */
@@ -327,9 +320,6 @@ static int repair_index(struct recovery *r, const struct intent *intents, uint32
     for (uint32_t i = 0; i < count && status == 0; i++) {
         struct store_entry e = {
             .id = intents[i].id, .shard = intents[i].shard, .copies = intents[i].copies};
-        struct store_entry known;
-        if (index_get(r->store, &e.id, &known) == 0 && known.place != 0)
-            packs_want_cleaning(&r->store->packs, place_pack(known.place)); /* and a scan */
         status = intents[i].is_overwrite ? 0 : visit_file(r, &e);
     }
     return status;
@@ -411,8 +401,6 @@ int store_recover(struct store *s, bool index_trusted, bool log_whole, enum stor
         status = rebuild_index(r, why);
     if (status == 0)
         status = write_batch(r);
-    if (status == 0)
-        status = packs_recover(s, usable, &r->generation_max, why);
     /* The label is about to call these generations clean. */
     if (status == 0 && r->unclean && syncfs(s->root) != 0) {
         (void)store_fail(s, "flush of the directory", errno); /* what a killed process left, too */

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_pack.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -53,15 +52,13 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     *ret_goal = goal_of(s, c);
     ret_goal->copies = c->header.copies;
     ret_goal->shard = c->header.shard;
-    uint64_t place = c->place;
-    bool wanted =
-        c->state == CHUNK_PRESENT && place == 0 && (ret_goal->dirty || ret_goal->name_dirty);
+    bool wanted = c->state == CHUNK_PRESENT && (ret_goal->dirty || ret_goal->name_dirty);
     int fd = wanted ? fcntl(c->fd, F_DUPFD_CLOEXEC, 0) : -1;
     int error = wanted && fd < 0 ? errno : 0;
     chunk_unlock(c);
     ret_goal->name_dirty = ret_goal->name_dirty && wanted;
     if (!wanted)
-        return place != 0 ? packs_flush(s, place) : 0;
+        return 0;
     if (error != 0)
         return store_lacks_descriptor(error) ? -ERR_LIMIT : err_from_errno(error);
     if (fdatasync(fd) != 0)
@@ -71,9 +68,9 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     return error == 0 ? 0 : store_fail(s, "flush of a chunk", error);
 }
 
-int store_sync_dir(struct store *s, uint8_t copies, uint32_t shard)
+static int sync_dir(struct store *s, const struct flush_goal *goal)
 {
-    struct store_entry e = {.shard = shard, .copies = copies};
+    struct store_entry e = {.shard = goal->shard, .copies = goal->copies};
     char name[FILE_NAME_SIZE];
     store_file_name(&e, name);
     name[6] = '\0'; /* "2-03ff" */
@@ -95,7 +92,7 @@ int chunk_flush(struct store *s, struct chunk *c)
     lock_mutex(&c->flushing);
     int status = flush_data(s, c, &goal);
     if (status == 0 && goal.name_dirty)
-        status = store_sync_dir(s, goal.copies, goal.shard);
+        status = sync_dir(s, &goal);
     if (status == 0)
         reached(s, c, &goal);
     unlock_mutex(&c->flushing);
@@ -115,7 +112,7 @@ static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal 
     for (uint32_t i = 0; i < count && status == 0; i++) {
         if (!goals[i].name_dirty)
             continue;
-        status = store_sync_dir(s, goals[i].copies, goals[i].shard);
+        status = sync_dir(s, &goals[i]);
         for (uint32_t j = count; j-- > i;)
             if (goals[j].shard == goals[i].shard && goals[j].copies == goals[i].copies)
                 goals[j].name_dirty = false;
@@ -149,7 +146,7 @@ static bool is_for_syncfs(struct store *s, struct chunk **chunks, uint32_t count
     uint32_t in_hurry = 0;
     lock_mutex(&s->cache.lock);
     for (uint32_t i = 0; i < count; i++)
-        in_hurry += !chunks[i]->written_gently && chunks[i]->entry.place == 0;
+        in_hurry += !chunks[i]->written_gently;
     unlock_mutex(&s->cache.lock);
     return in_hurry >= SYNCFS_FROM;
 }
@@ -201,24 +198,18 @@ int store_checkpoint(struct store *s)
     uint64_t old = atomic_load(&s->intents.generation), heard = atomic_load(&s->heard_index);
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
-    bool is_next = s->label.generation_clean + 1 == old;
-    uint32_t pack = is_next ? place_pack(atomic_load(&s->packs.appended)) : 0;
-    if (is_next)
+    if (s->label.generation_clean + 1 == old)
         intent_next_generation(&s->intents, old + 1);
     else
         old--;
     wait_for_changes(s);
     int status = flush_all(s);
-    if (status == 0)
-        status = packs_flush_erases(s);
     if (status != 0)
         return status;
     bool index_good = index_commit(s) == 0;
     lock_mutex(&s->label_lock);
     s->label.generation_clean = old;
     s->label.index_good = index_good;
-    if (pack != 0)
-        s->label.pack = pack;
     if (heard != 0)
         s->label.flushed_index = heard;
     int error = label_write(s->label_fd, &s->label);
@@ -287,7 +278,7 @@ int store_sync_shard(struct store *s, uint8_t copies, uint32_t shard)
     }
     int status = flush_these(s, dirty, due);
     unref_all(s, dirty, count);
-    return status == 0 ? packs_flush_erases(s) : status; /* an old record must not beat its heir */
+    return status;
 }
 
 static int flush_due(struct store *s, uint64_t now_ms)
@@ -318,10 +309,6 @@ int store_sync_some(struct store *s, uint64_t now_ms)
     if (now_ms > atomic_load(&s->now_ms))
         atomic_store(&s->now_ms, now_ms);
     int status = flush_due(s, now_ms);
-    if (status == 0)
-        status = packs_check_open(s);
-    if (status == 0)
-        status = packs_clean_some(s);
     if (status != 0)
         return status;
     unsigned used = atomic_load(&s->intents.used);

@@ -323,8 +323,6 @@ static void beat_send(struct chunkserver *cs, bool failed)
     struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
     rpc_server_relays(cs->server, relays, sizeof relays);
-    cs->rot.found += store.bad_heads > cs->rot.bad_heads;
-    cs->rot.bad_heads = store.bad_heads;
     struct msg_heartbeat m = {.target = cs->target,
                               .incarnation = cs->info.incarnation,
                               .table_version = cs->table.version,

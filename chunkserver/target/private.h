@@ -200,7 +200,7 @@ struct lacking {
 
 /* Counts blocks and headers that went bad on this disk: found, and acknowledged by the leader. */
 struct rot {
-    uint64_t found, told, bad_heads; /* the third: the store's counter at the last heartbeat */
+    uint64_t found, told;
 };
 
 static inline uint64_t shard_key(uint8_t copies, uint32_t shard)

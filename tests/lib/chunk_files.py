@@ -1,87 +1,42 @@
-"""Chunks of targets, as docs/reference/disk-formats.md says: found, parsed, checked, damaged.
-
-A packed chunk goes by the path that its file would have.
-
-usage: chunk_files.py ls DATA...          the paths of all chunks of these targets
-       chunk_files.py spoil AT PATH...    flips a bit in that byte of their contents
-       chunk_files.py rm PATH...
-"""
-import collections, glob, hashlib, os, struct, sys, zlib
+"""Chunk files of targets, as docs/reference/disk-formats.md says: found, parsed, checked, damaged. For servers that are stopped."""
+import hashlib, os, struct, zlib
 
 HEADER, BLOCK, SECTOR, CRCS_IN_HEADER, TAIL_AT = 4096, 4096, 512, 889, 67112960
 CRCS_IN_SECTOR = 127
-HEAD, ROWS = 128, 1024
-Record = collections.namedtuple('Record', 'pack heads_at head data_at')
-records = {}  # by path, as the last listing has found them
-
-
-def read(path, at, size):
-    with open(path, 'rb') as f:
-        return os.pread(f.fileno(), size, at)
-
-
-def write(path, at, data):
-    with open(path, 'r+b') as f:
-        os.pwrite(f.fileno(), data, at)
-
-
-def flip(path, at, mask=4):
-    write(path, at, bytes([read(path, at, 1)[0] ^ mask]))
-
-
-def records_in(data):
-    found = {}
-    for pack in sorted(glob.glob(f'{data}/packed/*')):
-        try:
-            table = read(pack, 0, 2 * ROWS * HEAD)
-        except FileNotFoundError:  # cleaned meanwhile
-            continue
-        for row in range(ROWS):
-            heads_at = [(side * ROWS + row) * HEAD for side in (0, 1)]
-            for head in (table[at:at + HEAD] for at in heads_at):
-                if head[-4:] == struct.pack('<I', zlib.crc32(head[:-4])):
-                    inode, index, generation, block, shard, copies = struct.unpack_from('<QII16xH18xHB', head)
-                    found[f'{data}/{copies:x}-{shard:04x}/{inode:x}.{index:x}.{generation:x}'] = Record(pack, heads_at, head, block * BLOCK)
-    records.update(found)
-    return found
-
-
-def record_of(path):
-    """None: it has a file, or is not there."""
-    if os.path.exists(path):
-        return None
-    return records.get(path) or records_in(path.rsplit('/', 2)[0]).get(path)
-
-
-def listing(data):
-    """The paths of a target's chunks, without trash."""
-    return sorted({*records_in(data), *glob.glob(f'{data}/?-*/*.*.*')})
-
-
-def spoil(path, at):
-    record = record_of(path)
-    flip(*((record.pack, record.data_at + at) if record else (path, HEADER + at)))
-
-
-def remove(path):
-    if not (record := record_of(path)):
-        return os.remove(path)
-    for at in record.heads_at:
-        write(record.pack, at, bytes(HEAD))
-
-
-def everything(cluster):
-    """Paths of all chunks of the cluster: {(directory, name): [(server, path)]}."""
-    found = {}
-    for data in sorted(glob.glob(f'{cluster}/c*/data')):
-        for path in listing(data):
-            found.setdefault(tuple(path.split('/')[-2:]), []).append((data.split('/')[-2], path))
-    return found
 
 
 def find(cluster, inode):
-    """[(server, path)] of all chunks of an inode."""
-    return sorted(place for (_, name), places in everything(cluster).items() if name.startswith(f'{inode:x}.') for place in places)
+    """{(server, path)} of all chunk files of an inode, without trash."""
+    found = []
+    for server in sorted(os.listdir(cluster)):
+        data = os.path.join(cluster, server, 'data')
+        if not server.startswith('c') or not os.path.isdir(data):
+            continue
+        for directory in sorted(os.listdir(data)):
+            if '-' not in directory or directory == 'trash' or not os.path.isdir(os.path.join(data, directory)):
+                continue
+            for name in sorted(os.listdir(os.path.join(data, directory))):
+                parts = name.split('.')
+                if len(parts) == 3 and int(parts[0], 16) == inode:
+                    found.append((server, os.path.join(data, directory, name)))
+    return found
+
+
+def everything(cluster):
+    """Paths of all chunk files of the cluster: {(directory, name): [(server, path)]}."""
+    found = {}
+    for server in sorted(os.listdir(cluster)):
+        data = os.path.join(cluster, server, 'data')
+        if not server.startswith('c') or not os.path.isdir(data):
+            continue
+        for directory in sorted(os.listdir(data)):
+            path = os.path.join(data, directory)
+            if '-' not in directory or not os.path.isdir(path):
+                continue
+            for name in sorted(os.listdir(path)):
+                if len(name.split('.')) == 3:
+                    found.setdefault((directory, name), []).append((server, os.path.join(path, name)))
+    return found
 
 
 class Chunk:
@@ -89,22 +44,10 @@ class Chunk:
 
     def __init__(self, path):
         self.path = path
+        with open(path, 'rb') as f:
+            self.bytes = bytearray(f.read())
         name = os.path.basename(path).split('.')
         self.id = tuple(int(part, 16) for part in name)
-        self.record = record_of(path)
-        if self.record:
-            self.unpack(self.record.head)
-        else:
-            with open(path, 'rb') as f:
-                self.bytes = bytearray(f.read())
-
-    def unpack(self, head):
-        length, shard, copies, flags = struct.unpack_from('<IHBB', head, 48)
-        fields = struct.pack('<8sII16sII16sI', b'CAIRNCHK', 1, flags, head[:16], shard, copies, head[16:32], length)
-        self.bytes = bytearray(fields.ljust(SECTOR, b'\0') + head[60:124]).ljust(HEADER, b'\0')
-        self.bytes += read(self.record.pack, self.record.data_at, length + -length % BLOCK)
-        for sector in range(8):
-            self.seal(sector)
 
     def field(self, at, form):
         return struct.unpack_from('<' + form, self.bytes, at)[0]
@@ -141,8 +84,6 @@ class Chunk:
         wrong = []
         if len(self.bytes) < HEADER or self.bytes[:8] != b'CAIRNCHK':
             return ['no header']
-        if self.record:
-            wrong += [f'head at {at}' for at in self.record.heads_at if read(self.record.pack, at, HEAD) != self.record.head]
         for sector in range(8):
             if self.field(sector * SECTOR + 508, 'I') != self.sector_crc(sector) and any(self.bytes[sector * SECTOR:(sector + 1) * SECTOR]):
                 wrong.append(f'sector {sector}')
@@ -181,17 +122,3 @@ def compare(cluster, inodes, copies=None):
         if len({(c.version, c.length, hashlib.sha256(c.contents()).digest()) for c in found}) != 1:
             wrong.append(f'{directory}/{name}: copies differ: {[(c.version, c.length) for c in found]}')
     return chunks, wrong
-
-
-if __name__ == '__main__':
-    command, *words = sys.argv[1:]
-    if command == 'ls':
-        sys.stdout.writelines(f'{path}\n' for data in words for path in listing(data.rstrip('/')))
-    elif command == 'spoil':
-        for path in words[1:]:
-            spoil(path, int(words[0]))
-    elif command == 'rm':
-        for path in words:
-            remove(path)
-    else:
-        sys.exit(__doc__)

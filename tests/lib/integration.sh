@@ -86,13 +86,6 @@ for directory, _, names in os.walk(sys.argv[1]):
             os.close(fd)
 P
 }
-# on_disk ls|spoil|rm ...: chunks as the targets hold them, packed or not.
-on_disk() { python3 "$lib/chunk_files.py" "$@"; }
-# unpack FILE...: of a mount. Their first chunks get chunk files, as each chunk does that is changed.
-unpack() {
-    local file
-    for file; do sync "$file" && dd if="$file" of="$file" bs=1 count=1 conv=notrunc,fsync status=none || return 1; done
-}
 # unsupervise MOUNT: when its process is killed, no successor comes, as on a host that has died.
 unsupervise() { pkill -9 -f "^cairn-watcher $1\$"; }
 # A new mount has empty caches.

@@ -44,7 +44,6 @@ t0084-trash                  FILES=20000 LEVELS=1000 OPEN_SECONDS=60
 t0086-trash-space            DISK_MIB=4000
 t0088-quota-random           OPERATIONS=100000
 t0067-scrub                  FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100
-t0165-packs                  FILES=20000 FLIPS=5000
 t0069-restore                FILES=4000 SHARDS=1024
 t0070-backup                 NAMES=1000000
 t0075-catch-up               STATE_KIB=1400
@@ -65,5 +64,5 @@ tests/sim/sim-behind         SEEDS=5000
 tests/sim/sim-ring
 tests/unit/metaserver/test-metaserver-store         LONG=1
 tests/unit/metaserver/fs/test-metaserver-fs         FLIPS=100000
-tests/unit/chunkserver/store/test-chunkserver-store EVERY=1 CUTS=200 CHUNKS=1000000
+tests/unit/chunkserver/store/test-chunkserver-store EVERY=1
 TABLE

@@ -11,7 +11,7 @@ health_says() { "$cairn" health | grep -E "$1"; }
 backup() { "$cairn" meta backup "$work/$1"; }
 restore() { "$cairn" meta restore "$work/$1"/*.backup "${@:2}"; }
 wipe() { for one in "$D"/m[0-9]*; do "$cairn" dev kill "${one##*/}"; rm -rf "$one/data"; done > /dev/null 2>&1; }
-chunks_of() { on_disk ls "$D"/c[345]/data | grep "/[12]-..../$(printf %x "$1")\."; }
+chunks_of() { find "$D"/c[345]/data/[12]-* -name "$(printf %x "$1").*" | grep .; }
 has_gone() { ! chunks_of "$1"; }
 is_serving() { all_copies && timeout 10 ls "$M/two"; }
 verdicts() { grep -c inventory.dead "$D/c3/log"; }

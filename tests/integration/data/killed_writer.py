@@ -1,6 +1,5 @@
 """The steps of t0066. usage: killed_writer.py STEP MOUNT SECOND-MOUNT CHUNK-DATA"""
 import mmap, os, pathlib, sys, time
-import chunk_files
 
 step, one, two, chunks = sys.argv[1:5]
 LOST, END = b'lost' * 5000, 40000
@@ -49,7 +48,7 @@ def write():
     for name, data, way in CASES:
         os.pwrite(os.open(f'{two}/{name}', os.O_RDWR), LOST, len(data))
     limit = time.monotonic() + 30
-    while sum(LOST in chunk_files.Chunk(path).bytes for path in chunk_files.listing(chunks)) < len(CASES):
+    while sum(LOST in path.read_bytes() for path in pathlib.Path(chunks).glob('1-*/*')) < len(CASES):
         assert time.monotonic() < limit
         time.sleep(.1)
     # Not by a new process: it would close its copies of the descriptors, and a close commits.

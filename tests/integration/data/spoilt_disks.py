@@ -20,8 +20,6 @@ import sys
 import threading
 import time
 
-import chunk_files
-
 cairn, top, replicas, seed, rounds = sys.argv[1], sys.argv[2], *map(int, sys.argv[3:6])
 rng = random.Random(seed)
 disk, mount, cluster = f'{top}/disk', f'{top}/mnt', f'{top}/disk/cluster'
@@ -131,25 +129,17 @@ def back_up(generation, with_index=True):
             shutil.rmtree(f'{top}/backup{generation % 3}.{server}/index')
 
 
-def names_in(directory):
-    return {os.path.basename(path) for path in chunk_files.listing(os.path.dirname(directory)) if os.path.dirname(path) == directory}
-
-
 def spoil_shard(kind, server, shard, generation):
     """Returns how many settled files have lost their chunk there."""
     directory, older = f'{data_of(server)}/{shard}', f'{top}/backup{generation % 3}.{server}/{shard}'
-    before, in_backup = names_in(directory), names_in(older)
-    if kind == 'older shards' and in_backup:
-        for name in before:
-            chunk_files.remove(f'{directory}/{name}')
-        os.makedirs(directory, exist_ok=True)
-        for name in in_backup:
-            chunk_files.Chunk(f'{older}/{name}').save(f'{directory}/{name}')
-        hit = before - in_backup
+    before = set(os.listdir(directory))
+    if kind == 'older shards' and os.path.isdir(older):
+        copy(older, directory)
+        hit = before - set(os.listdir(directory))
     else:
         hit = {name for name in sorted(before) if rng.random() < 0.7}
-        for path in (f'{directory}/{name}' for name in hit):
-            os.truncate(path, 0) if kind == 'emptied' and os.path.exists(path) else chunk_files.remove(path)
+        for name in hit:
+            os.truncate(f'{directory}/{name}', 0) if kind == 'emptied' else os.remove(f'{directory}/{name}')
     return sum(int(name.split('.')[0], 16) in settled.values() for name in hit)
 
 
@@ -161,9 +151,9 @@ def spoil(kind, generation, may_keep_index):
         return {victim}, {victim}, False
     holders, lost = collections.defaultdict(list), collections.Counter()
     for server in servers:
-        for shard in sorted({path.split('/')[-2] for path in chunk_files.listing(data_of(server))}):
-            if shard.startswith(f'{replicas}-'):
-                holders[shard].append(server)
+        for directory in sorted(glob.glob(f'{data_of(server)}/{replicas}-*')):
+            if os.listdir(directory):
+                holders[os.path.basename(directory)].append(server)
     suspects = rng.sample(servers, len(servers) - 1)  # one disk stays as it is, and must not be named
     for shard, of_shard in sorted(holders.items()) if kind != 'index' else []:
         server = rng.choice([server for server in of_shard if server in suspects] or [None])

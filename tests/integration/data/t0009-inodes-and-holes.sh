@@ -59,7 +59,7 @@ python3 - "$M/small" > "$work/closed" 2> "$work/refused" << 'P'
 import sys
 for n in range(2000):
     with open(f'{sys.argv[1]}/{n}', 'w') as f:
-        f.write(f'{n}\n'.rjust(70000))  # too large to be packed
+        f.write(f'{n}\n')
     print(n)
 P
 check "the program is told that there is no space" grep -q "No space left on device" "$work/refused"
@@ -69,7 +69,7 @@ check "health says why" wait_for 20 is_named
 check "no copy is missing" all_copies
 check "a file that is there can grow" dd if=/dev/zero of="$M/image" bs=4K seek=200 count=1 conv=notrunc,fsync
 check "remount" remount
-all_there() { [ -s "$work/closed" ] && (cd "$M/small" && xargs cat < "$work/closed") | tr -d ' ' | cmp - "$work/closed"; }
+all_there() { [ -s "$work/closed" ] && (cd "$M/small" && xargs cat < "$work/closed") | cmp - "$work/closed"; }
 check "each file that was closed is there" all_there
 check "delete" rm -r "$M/image"
 writes() { echo text | dd of="$M/small/again" conv=fsync; }

@@ -28,7 +28,7 @@ for want in sys.argv[1:]:
 ' "$@"; }
 # Every chunk of the files has its copies in two different servers, as the files on the disks show. DIRECTORY...
 distinct_hosts() {
-    on_disk ls "$@" | python3 -c '
+    find "$@" -type f -not -path '*/trash/*' -size +0 2> /dev/null | python3 -c '
 import collections, re, sys
 hosts = collections.defaultdict(list)
 for line in sys.stdin:

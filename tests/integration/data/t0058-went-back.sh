@@ -19,7 +19,6 @@ start_alone() {
     before=$(grep -c 'target.waited.*name=c1' "$D/m1/log")
     "$cairn" dev start m1 c1 > /dev/null && wait_for 60 has_waited "$before"
 }
-lose_chunks() { rm -rf "$D"/c1/data/{2-*/*,packed,index}; }
 up() { cluster_up --meta 1 --chunk 2 && wait_for 60 all_copies; }
 # Stops all with a copy of c1's disk in $work/backup, and runs again until the log knows a later label.
 back_up_and_write() {
@@ -61,7 +60,7 @@ check "until an operator has seen that" "$cairn" target accept c1
 check "then all is well" wait_for 20 "$cairn" health
 
 stop_c2; cluster_down
-lose_chunks
+rm -r "$D"/c1/data/2-*/* "$D/c1/data/index"
 check "a disk without its chunks stays alone for longer than return_wait" start_alone
 sync_alone() { "$cairn" dev start mount > /dev/null && for i in $(seq 8); do echo own > "$M/own$i" && sync "$M/own$i" || return 1; done; }
 check "D37: it syncs a file in a later epoch than its write" sync_alone
@@ -72,17 +71,17 @@ check "and what was synced without it stays" test "$(for i in $(seq 8); do "$cai
 check "health names the disk" wait_for 20 health_says 'DISK_LACKED  c1'
 "$cairn" target accept c1 > /dev/null
 
-chunks_of() { on_disk ls "$D/$1/data" | sed 's|.*/||'; }
+chunks_of() { find "$D/$1"/data/2-* -type f -printf '%f\n' | sort; }
 is_filled() { [ "$(chunks_of c1)" = "$(chunks_of c2)" ]; }
 wait_for 60 all_copies
-"$cairn" dev kill c1 > /dev/null; lose_chunks; "$cairn" dev start c1 > /dev/null
+"$cairn" dev kill c1 > /dev/null; rm -r "$D"/c1/data/2-*/* "$D/c1/data/index"; "$cairn" dev start c1 > /dev/null
 check "a disk without its index is filled anew, though nothing is read" wait_for 60 is_filled
 wait_for 60 all_copies
 
 write_and_lose() { write_all tri 60 && lost=$(printf '%x' "$(stat -c %i "$M/f1")"); }
 check "the log follows the label once more" back_up_and_write write_and_lose
 stop_c2; go_back
-on_disk rm "$(on_disk ls "$D/c2/data" | grep -F "/$lost.")" && rm -r "$D/c2/data/index"
+rm -r "$D"/c2/data/2-*/"$lost".* "$D/c2/data/index"
 up
 check "a disk that went back does not stand in for a chunk that the other has lost" test "$(count_of tri) $(count_of two)" = "59 0"
 rm "$M/f1" && purge_trash
@@ -98,13 +97,13 @@ check "the newest copies that are left count" has thr 60
 
 wait_for 60 all_copies
 cluster_down
-chunks=$(on_disk ls "$D"/c?/data)
+chunks=$(find "$D"/c?/data/2-* -type f | sort)
 mv "$D/m1/data" "$work/metadata"
 "$cairn" dev start m1 > /dev/null; timeout 20 "$cairn" dev start c1 > /dev/null 2>&1
 check "a disk with chunks does not join metadata that was wiped" wait_for 30 grep 'register.refused.*metadata was wiped' "$D/c1/log"
 refuse "health is not OK" 1 NOT_FORMED "$cairn" health
 cluster_down
-check "no chunk was touched" test "$chunks" = "$(on_disk ls "$D"/c?/data)"
+check "no chunk was touched" test "$chunks" = "$(find "$D"/c?/data/2-* -type f | sort)"
 rm -r "$D/m1/data"; mv "$work/metadata" "$D/m1/data"
 up
 check "with its metadata the cluster is as it was" has thr 60

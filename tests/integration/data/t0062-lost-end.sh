@@ -5,7 +5,7 @@
 begin t0062-lost-end
 cluster_up --meta 1 --chunk 2 --replicas 1
 seq 2000 > "$work/synced"
-cp "$work/synced" "$M/log" && unpack "$M/log"
+cp "$work/synced" "$M/log" && sync "$M/log"
 # What a power cut leaves: the chunk file of before the append, and no index.
 cluster_down
 chunk=$(find "$D"/c?/data -type f -size +8k -regex '.*/data/[0-9a-f]-[0-9a-f]*/.*')

@@ -1,7 +1,6 @@
 #!/bin/bash
 # P4, D23, D24: bits flip, blocks change places and chunk files vanish under running servers, and nobody reads. One scrub repairs
 # all, so that a server can then be destroyed. It reads the disk, not the page cache, and also runs by itself.
-# These files are too large to be packed; t0165 has the small ones.
 # FILES=1000 FLIPS=10000 SWAPS=100 REMOVALS=100 for the long form; SEED= repeats it.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0067-scrub
@@ -11,8 +10,8 @@ cluster_up
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 exec < /dev/null
 mkdir "$work/files"
-for n in $(seq "${FILES:-40}"); do head -c $((n % 20 ? 70000 + n * 7919 % 600000 : 2500000)) /dev/urandom > "$work/files/f$n"; done
-{ echo "a needle for the scrub"; head -c 70000 /dev/urandom; } > "$work/files/needle"
+for n in $(seq "${FILES:-40}"); do head -c $((n % 20 ? 9000 + n * 7919 % 600000 : 2500000)) /dev/urandom > "$work/files/f$n"; done
+{ echo "a needle for the scrub"; head -c 9000 /dev/urandom; } > "$work/files/needle"
 "$cairn" cp -q -r "$work/files" cairn:/ && sync -f "$D"
 says() { "$cairn" "$1" | grep -E "$2"; }
 are_whole() { python3 "$here/rot.py" "$D"; }

@@ -16,9 +16,8 @@ dd if="$work/data" of="$M/far" bs=1M seek=64 conv=notrunc status=none
 ln "$M/gone" "$M/d/link"
 touch "$M/empty" && truncate -s 1G "$M/holes"
 sync "$M"/{f*,middle,apart,gone,short,last,away,"$odd"}
-unpack "$M"/{gone,short,last,away,"$odd"}
-copies_of() { on_disk ls "$D"/c?/data | grep -F "/$(printf %x "$(stat -c %i "$M/$1")").${2:-0}."; }
-spoil() { on_disk spoil "$2" "$1"; }
+copies_of() { find "$D"/c?/data/2-* -name "$(printf %x "$(stat -c %i "$M/$1")").${2:-0}.*" | sort; }
+spoil() { printf ROT | dd of="$1" bs=1 seek=$((4096 + $2)) conv=notrunc status=none; }
 says() { "$cairn" health | grep -E "$1"; }
 listed() { "$cairn" damage ls -0 2> /dev/null | sort -z | tr '\0\n' ' ?'; }
 unreadable() {
@@ -63,7 +62,7 @@ rm -r $files "$D"/c?/data/index
 cluster_up
 check "all are in sync after the start" wait_for 30 all_copies
 # shellcheck disable=SC2086
-on_disk rm $far
+rm $far
 for file in $no_files; do rm "$file" && mkdir "$file"; done
 for file in $middle; do spoil "$file" 9000; done
 for file in $last; do spoil "$file" 49990; done

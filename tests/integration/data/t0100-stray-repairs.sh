@@ -12,9 +12,9 @@ head -c 50000 /dev/urandom > "$work/data"
 for n in $(seq 60); do cp "$work/data" "$M/f$n"; done
 sync "$M"/f*
 "$cairn" dev kill c2 > /dev/null
-on_both() { on_disk ls "$D"/c[12]/data | sed 's|/c2/|/c1/|' | sort | uniq -d; }
-mapfile -t shared < <(on_both)
-on_disk spoil 16000 "${shared[@]}"
+for file in "$D"/c1/data/2-*/*; do
+    [ -e "${file/\/c1\//\/c2\/}" ] && printf ROT | dd of="$file" bs=1 seek=20000 conv=notrunc status=none
+done
 check "the server is away" wait_for 20 says SERVER_DOWN
 refuse "its drain does not call it safe" 6 "c2 is NOT safe to give up" "$cairn" server drain c2 --wait
 refuse "it cannot be removed" 7 "c2 may have bytes that the cluster has lost" "$cairn" server remove c2
@@ -32,7 +32,7 @@ check "health agrees" eval '! says DAMAGED'
 check "now it is safe" wait_for 10 "$cairn" server drain c2 --wait
 "$cairn" dev kill c2 c1 > /dev/null
 drop_pages "$M"
-lost_by_c1() { on_both | sed 's|.*/||'; }
+lost_by_c1() { for file in "$D"/c2/data/2-*/*; do [ -e "${file/\/c2\//\/c1\/}" ] && basename "$file"; done; }
 same() {
     local chunk count=0
     for chunk in $(lost_by_c1); do

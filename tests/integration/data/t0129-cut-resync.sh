@@ -16,7 +16,7 @@ zero_copy() {
 is_copied_again() { wait_for 60 has_found "$1" && wait_for 60 all_copies && grep -q contents "$copy"; }
 restart() { end_c1 TERM && "$cairn" dev start c1 && wait_for 60 all_copies; }
 
-yes contents | head -c 70000 > "$M/file" && sync "$M/file"
+echo contents > "$M/file" && sync "$M/file"
 copy=$(find "$D"/c1/data/2-* -type f)
 check "the copy is older than the last orderly stop" restart
 echo other > "$M/other" && sync "$M/other"

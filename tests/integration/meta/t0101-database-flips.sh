@@ -5,7 +5,7 @@
 begin t0101-database-flips
 flips=${FLIPS:-16} seed=${SEED:-$RANDOM}
 head -c 9000 /dev/urandom > "$work/data"
-chunks() { on_disk ls "$D"/c?/data; find "$D"/c?/data/trash -type f | sort; }
+chunks() { find "$D"/c?/data/2-* "$D"/c?/data/trash -type f | sort; }
 same() { for file in "$M"/d/*; do [ ! -s "$file" ] || cmp "$work/data" "$file" || return 1; done; }
 
 for metas in 1 3; do

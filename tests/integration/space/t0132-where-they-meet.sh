@@ -78,7 +78,7 @@ check "its server gets a maintenance" eval 'timeout 60 "$cairn" server maintenan
 check "and the disk stays drained" eval '"$cairn" target ls | grep "^c2\.2 .*drain"'
 
 # ---- a removed file loses its chunks
-mkdir "$M/d" && echo x > "$M/d/f" && unpack "$M/d/f" && inode=$(printf %x "$(stat -c %i "$M/d/f")") && rm -r "$M/d" && sync "$M"
+mkdir "$M/d" && echo x > "$M/d/f" && sync "$M/d/f" && inode=$(printf %x "$(stat -c %i "$M/d/f")") && rm -r "$M/d" && sync "$M"
 find "$D"/c? -name "$inode.*" -exec truncate -s 0 {} +
 timeout 200 "$cairn" scrub --wait > /dev/null 2>&1
 refuse "the check of files names it" 1 "^/d/f .*in the trash" "$cairn" damage ls

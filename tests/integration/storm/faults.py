@@ -167,17 +167,15 @@ def blackout(e):
 def flip_a_bit(e, path, twins):
     """Whether it did. Only in a small chunk that is at rest, and whose other copies are equal."""
     try:
-        record = chunk_files.record_of(path)
-        if not record and (time.time() - os.path.getmtime(path) < 6 or not chunk_files.HEADER < os.path.getsize(path) < 2 << 20):
+        if time.time() - os.path.getmtime(path) < 6 or not chunk_files.HEADER < os.path.getsize(path) < 2 << 20:
             return False
         chunk = chunk_files.Chunk(path)
         data = chunk.contents()
         if not data or any(chunk_files.Chunk(twin).contents() != data for twin in twins):
             return False
-        if record and e.chance.random() < 0.3:
-            chunk_files.flip(record.pack, e.chance.choice(record.heads_at) + e.chance.randrange(chunk_files.HEAD))
-        else:
-            chunk_files.spoil(path, e.chance.randrange(len(data)))
+        at = chunk_files.HEADER + e.chance.randrange(len(data))
+        with open(path, 'r+b', buffering=0) as file:
+            os.pwrite(file.fileno(), bytes([chunk.bytes[at] ^ 4]), at)
         return True
     except (OSError, IndexError):  # it was deleted or truncated meanwhile
         return False
@@ -190,7 +188,6 @@ def rot(e):
     e.begin('on', server)
     chunks, count = list(chunk_files.everything(e.site.work).items()), 0
     e.chance.shuffle(chunks)
-    time.sleep(6)  # a record has no time of its own: now these are at rest
     for (shard, name), places in chunks:
         twins = dict(places)
         path = twins.pop(server.name, None)

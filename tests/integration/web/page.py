@@ -101,7 +101,7 @@ def full_quota():
 
 
 def damaged_file():
-    write('victim', 70000)  # too large to be packed
+    write('victim', 50000)
     for copy in glob.glob(f'{cluster}/c?/data/2-*/**/{os.stat(f"{mount}/victim").st_ino:x}.0.*', recursive=True):
         with open(copy, 'r+b') as f:
             f.seek(9000)

@@ -120,31 +120,9 @@ static void wait_while(const atomic_bool *held, int fd)
     (void)atomic_fetch_sub(&held_count, 1);
 }
 
-static _Thread_local unsigned changes_left;
-static void (*at_change)(void);
-
-void disk_call_at_change(unsigned n, void (*call)(void))
-{
-    changes_left = n;
-    at_change = call;
-}
-
-static void count_change(void)
-{
-    if (changes_left > 0 && --changes_left == 0)
-        at_change();
-}
-
-int fallocate(int fd, int mode, off_t offset, off_t size)
-{
-    count_change();
-    return (int)syscall(SYS_fallocate, fd, mode, offset, size);
-}
-
 /* Before a change or a flush. False: it fails. */
 static bool may_change(int fd)
 {
-    count_change();
     if (atomic_load(&slow_us) > 0 && is_under(fd, held_part))
         (void)usleep(atomic_load(&slow_us));
     wait_while(&holding, fd);
@@ -295,7 +273,6 @@ int linkat(int from, const char *name, int to, const char *new_name, int flags)
 
 int unlinkat(int dir, const char *name, int flags)
 {
-    count_change();
     if (is_lost(dir, name) || is_sealed(dir))
         return -1;
     return (int)syscall(SYS_unlinkat, dir, name, flags);

@@ -19,9 +19,6 @@ void disk_fail_flushes(unsigned count);
 void disk_fail_flush_after(unsigned good_count); /* one does, after so many others */
 void disk_fail_write_out(void);                  /* the next start of a write-out does */
 
-/* This thread makes the call before its n-th write, flush, punch or unlink from now. */
-void disk_call_at_change(unsigned n, void (*call)(void));
-
 /* These bytes cannot be read (EIO) before all of them have been written. */
 void disk_spoil(const char *part, uint64_t at, uint64_t size);
 /* Nothing there can be read or written. */

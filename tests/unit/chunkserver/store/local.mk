@@ -3,7 +3,6 @@ check_PROGRAMS += %D%/test-chunkserver-store
 %C%_test_chunkserver_store_SOURCES = \
     tests/unit/chunkserver/faults.c tests/unit/chunkserver/faults.h \
     %D%/fixture.c %D%/fixture.h \
-    %D%/loop_disk.h \
     %D%/main.c \
     %D%/steps.h \
     %D%/suites.h \
@@ -18,8 +17,6 @@ check_PROGRAMS += %D%/test-chunkserver-store
     %D%/test_left.c \
     %D%/test_lost.c \
     %D%/test_names.c \
-    %D%/test_pack_disk.c \
-    %D%/test_packs.c \
     %D%/test_strays.c \
     %D%/test_store.c \
     %D%/test_threads.c

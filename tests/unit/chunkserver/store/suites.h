@@ -16,8 +16,6 @@ extern CU_TestInfo store_kill_tests[];
 extern CU_TestInfo store_left_tests[];
 extern CU_TestInfo store_lost_tests[];
 extern CU_TestInfo store_name_tests[];
-extern CU_TestInfo store_pack_disk_tests[];
-extern CU_TestInfo store_pack_tests[];
 extern CU_TestInfo store_strays_tests[];
 extern CU_TestInfo store_thread_tests[];
 

@@ -14,12 +14,14 @@
 
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/store/fixture.h"
-#include "tests/unit/chunkserver/store/loop_disk.h"
 #include "common/base/banned.h"
 
 enum { BLOCKS = 1000, LENGTH = BLOCKS * 4096, CHUNKS = 6 };
 static uint8_t data[LENGTH], back[LENGTH], synced[CHUNKS][LENGTH];
 static char image[300], mounted[300];
+
+#define EXT4_SHUTDOWN        0x8004587d
+#define EXT4_SHUTDOWN_NO_LOG 2u /* what the journal has not written is gone */
 
 __attribute__((format(printf, 1, 2))) static bool run(const char *format, ...)
 {
@@ -36,14 +38,8 @@ static void attach(void)
     CHECK(run("mount -o loop '%s' '%s'", image, mounted));
 }
 
-void disk_mount_again(void)
-{
-    CHECK(run("umount '%s'", mounted));
-    attach();
-}
-
 /* A target on a file system of `size`; false (with the reason) where that cannot be had. */
-bool disk_setup(const char *size)
+static bool disk_setup(const char *size)
 {
     if (geteuid() != 0) {
         tap_skip("needs root to mount a loop file");
@@ -72,7 +68,7 @@ bool disk_setup(const char *size)
     return true;
 }
 
-void disk_teardown(void)
+static void disk_teardown(void)
 {
     (void)store_close(f.store);
     f.store = NULL;
@@ -82,7 +78,7 @@ void disk_teardown(void)
 }
 
 /* Takes all space but `keep` bytes with a file that is not the store's. */
-void fill_disk(uint64_t keep)
+static void fill_disk(uint64_t keep)
 {
     char path[400];
     (void)snprintf(path, sizeof path, "%s/ballast", mounted);
