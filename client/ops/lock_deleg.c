@@ -25,8 +25,9 @@ struct lock_deleg {
     struct client_file *f;  /* a reference */
     struct meta_op *moving; /* the take or the return in flight; NULL = the mount is the judge */
     bool is_wanted;         /* it is to be returned */
-    struct bytes row;       /* common/wire/lock_row.h */
-    struct list pending;    /* in order; at most one for each call and each background unlock */
+    bool awaits_queue;
+    struct bytes row;    /* common/wire/lock_row.h */
+    struct list pending; /* in order; at most one for each call and each background unlock */
     struct loop_defer go_on;
     struct loop_timer again;
 };
@@ -35,6 +36,7 @@ struct pending {
     struct list node;
     struct client_file *f;
     struct lock_question question;
+    uint64_t after;             /* it waits until so many queued changes have a reply */
     struct loop_timer deadline; /* while it is in lock_deleg.pending */
 };
 
@@ -197,6 +199,29 @@ static void move(struct lock_deleg *d, struct wire_message message)
     meta_op_start(d->moving, META_CHANGE, message.code);
 }
 
+static void on_queue_sent(void *take_file, int status)
+{
+    struct client_file *f = take_file;
+    (void)status; /* a lock does not depend on lost changes */
+    if (f->lock_deleg) {
+        f->lock_deleg->awaits_queue = false;
+        loop_defer_schedule(&f->lock_deleg->go_on);
+    }
+    file_drop(f);
+}
+
+/* What a program has changed under a lock is in the log before the lock is free, whoever judges. */
+static bool waits_for_queue(struct lock_deleg *d, const struct pending *p)
+{
+    if (p->after <= d->f->c->queue.answered)
+        return false;
+    if (!d->awaits_queue) {
+        d->awaits_queue = true;
+        queue_wait(d->f->c, 0, on_queue_sent, file_hold(d->f));
+    }
+    return true;
+}
+
 /* Does one thing that is due, and returns false if there is none. A mount that the leader has not
  * heard lately may have lost its session, and another one may have the lock (L49). */
 static bool step(struct lock_deleg *d)
@@ -213,7 +238,10 @@ static bool step(struct lock_deleg *d)
     }
     if (d->is_wanted || list_empty(&d->pending))
         return false;
-    judge_here(d, CONTAINER_OF(d->pending.next, struct pending, node));
+    struct pending *first = CONTAINER_OF(d->pending.next, struct pending, node);
+    if (waits_for_queue(d, first))
+        return false;
+    judge_here(d, first);
     return true;
 }
 
@@ -270,7 +298,8 @@ static void on_deadline(void *take_p)
 void lock_judge(struct client_file *f, struct lock_question question)
 {
     struct pending *p = xmalloc(sizeof *p);
-    *p = (struct pending){.f = f, .question = question};
+    *p = (struct pending){
+        .f = f, .question = question, .after = question.is_query ? 0 : f->c->queue.added};
     list_init(&p->node);
     loop_timer_init(&p->deadline, f->c->loop, on_deadline, p);
     if (question.lock.type != LOCK_NONE && should_take(f))

@@ -15,6 +15,7 @@ struct locker {
     uint64_t session;               /* of `held` */
     uint64_t asked_ms, held_ms;     /* asked_ms 0 = no call is under way */
     bool must_unlock;
+    uint64_t queued; /* changes of the mount, when the call began */
 };
 
 struct lockers {
@@ -71,6 +72,8 @@ static void note_grant(struct locker *l)
         fail("L49: mount %u grants a lock without a session", l->all->mount);
     if (leader_has_session(l->session) && is_in_the_way(l, UINT64_MAX))
         fail("L12: mount %u has got a lock that another program holds", l->all->mount);
+    if (l->all->client->queue.answered < l->queued)
+        fail("mount %u: a lock has overtaken queued changes", l->all->mount);
     l->held = l->asked;
     l->held_ms = loop_now_ms();
 }
@@ -115,6 +118,7 @@ static void act(void *arg)
     struct lockers *all = l->all;
     uint64_t first = between(0, BYTES - 1);
     l->asked_ms = loop_now_ms();
+    l->queued = all->client->queue.added;
     l->asked = (struct client_lock){
         .kind = LOCK_FCNTL, .owner = (uint64_t)(l - all->owners), .last = LOCK_END};
     l->held.type = LOCK_NONE;
