@@ -99,6 +99,14 @@ def read(path, top=None):
         return None
 
 
+def read_at(fd, size, offset):
+    """Short only at the file's end. If a page fails, the kernel returns the pages before it, and the error at the next call."""
+    data = b''
+    while len(data) < size and (more := os.pread(fd, size - len(data), offset + len(data))):
+        data += more
+    return data
+
+
 def write(fd, data):
     while data:
         data = data[os.write(fd, data[:300000]):]
@@ -386,7 +394,7 @@ class Image(OneFile):
 
     def judge(self, client, fd, numbers):
         os.fstat(fd)  # a paused mount's kernel would serve its old pages: semantics.md, "Known gaps"
-        data = os.pread(fd, len(numbers) * self.SECTOR, self.BASE + numbers[0] * self.SECTOR)
+        data = read_at(fd, len(numbers) * self.SECTOR, self.BASE + numbers[0] * self.SECTOR)
         for at, number in enumerate(numbers):
             seen = data[at * self.SECTOR:(at + 1) * self.SECTOR]
             if not any(seen == self.sector(number, version) for version in self.model[number]):
@@ -427,7 +435,7 @@ class Sparse(Workload):
 
     def judge(self, client, fd, index):
         mark = self.marks[index] if index < len(self.marks) else bytes(8)
-        if (seen := os.pread(fd, 8, index * self.CHUNK)) != mark:
+        if (seen := read_at(fd, 8, index * self.CHUNK)) != mark:
             self.finding(f'chunk {index} on {client} has {seen}, and not {mark}', since=self.known)
 
     def step(self):
