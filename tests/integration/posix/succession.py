@@ -151,8 +151,11 @@ def a_stuck_handover_lets_other_calls_pass():
     with stopped('c1'), stopped('c2'):
         os.write(file, b'b')
         replacing = start(replace)
-        for n in range(100):
+        for n in itertools.count():  # until the handover has held one call up, and let it pass
+            began = time.monotonic()
             os.mkdir(f'{n}'), time.sleep(0.01)
+            if time.monotonic() > began + 2 or not replacing.is_alive():
+                break
     replacing.join(60)
     assert replacing.exitcode == 0
 
