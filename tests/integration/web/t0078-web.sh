@@ -51,6 +51,7 @@ refuse "and drains nothing" 7 "may only watch" "${watcher[@]}" server drain c1 -
 "$cairn" replicas set 3 "$M/file" --wait > /dev/null 2>&1
 "$cairn" server drain c3 --accept-degraded --yes > /dev/null 2>&1 # it stays blocked, so there is a problem to describe
 check "a problem is shown" wait_for 30 eval 'code -H "$bearer" $at/api/v1/status && grep JOB_BLOCKED "$work/body"'
+check "and so is the drain's" wait_for 30 eval 'code -H "$bearer" $at/api/v1/status && grep "(drain c3): .* cannot proceed" "$work/body"'
 check "the API is what the commands print, and what openapi.json says" /usr/bin/python3 "$here/web_api.py" "$at" "$token" "$cairn"
 
 "$cairn" umount "$M" && "$cairn" dev kill m1 > /dev/null
