@@ -229,7 +229,7 @@ static bool step(struct lock_deleg *d)
     if (d->moving)
         return false;
     bool is_sure = delegs_are_sure(d->f->c);
-    d->is_wanted = d->is_wanted || !is_sure;
+    d->is_wanted = d->is_wanted || !is_sure || !delegs_is_alone(d->f->c, d->f->inode);
     if (d->is_wanted && !loop_timer_is_running(&d->again)) {
         struct slice row = bytes_slice(&d->row);
         struct wire_list locks = {.count = lock_row_count(row), .raw = row};
@@ -262,8 +262,8 @@ void lock_deleg_return(struct client_file *f)
     loop_defer_schedule(&f->lock_deleg->go_on);
 }
 
-/* Safety does not need the write delegation. But it shows that no other mount uses the file. And a
- * silent holder of it loses its session anyway, so the mount risks nothing more. */
+/* A mount judges only with the write delegation. That outlasts an eviction, and another mount's
+ * lock call waits for it (L53). It also shows that no other mount uses the file. */
 static bool should_take(const struct client_file *f)
 {
     const struct client *c = f->c;

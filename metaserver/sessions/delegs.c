@@ -154,7 +154,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 }
 
 struct expired {
-    struct list node; /* m->sessions->expired, the oldest first */
+    struct list node; /* m->sessions->expired */
     uint64_t session, until_ms;
 };
 
@@ -164,37 +164,44 @@ void delegs_dropped(struct metaserver *m, uint64_t session)
     sessions_go_on(m);
 }
 
-static void wait_for(struct metaserver *m, uint64_t session, uint64_t since_ms)
+/* From then on no chunkserver accepts the writes of a lost session (L16), and its mount has stopped
+ * serving reads and judging locks, even if it has not heard of its end (L53). */
+static uint64_t harmless_at(const struct metaserver *m, uint64_t lost_ms, uint64_t heard_ms)
+{
+    uint64_t fenced_ms = lost_ms + m->options.lease + LEASE_MARGIN_MS;
+    return fenced_ms > heard_ms + HOLDER_SILENT_MS ? fenced_ms : heard_ms + HOLDER_SILENT_MS;
+}
+
+static void wait_for(struct metaserver *m, uint64_t session, uint64_t until_ms)
 {
     struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
-    e->until_ms = since_ms + m->options.lease + LEASE_MARGIN_MS;
+    e->until_ms = until_ms;
     list_append(&m->sessions->expired, &e->node);
 }
 
-void delegs_expired(struct metaserver *m, uint64_t session)
+void delegs_expired(struct metaserver *m, uint64_t session, uint64_t heard_ms)
 {
-    wait_for(m, session, loop_now_ms());
+    wait_for(m, session, harmless_at(m, loop_now_ms(), heard_ms));
 }
 
-/* A session that was lost just before this term may still have writes in flight. This leader does
- * not know its files, so all grants wait for one target lease after that loss (L16). */
+/* This leader does not know the files of a session that was lost just before its term. So all
+ * grants wait. */
 void delegs_began(struct metaserver *m)
 {
-    bool is_recent = loop_now_ms() < m->allowlist_loss_ms + m->options.lease + LEASE_MARGIN_MS;
-    if (m->allowlist_loss_ms == 0 || !is_recent)
+    uint64_t until_ms = harmless_at(m, m->allowlist_loss_ms, m->allowlist_loss_ms);
+    if (m->allowlist_loss_ms == 0 || loop_now_ms() >= until_ms)
         return;
     deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
-    wait_for(m, HOLDER_FORMER, m->allowlist_loss_ms);
+    wait_for(m, HOLDER_FORMER, until_ms);
 }
 
 void delegs_tick(struct metaserver *m)
 {
-    while (!list_empty(&m->sessions->expired)) {
-        struct expired *e = CONTAINER_OF(m->sessions->expired.next, struct expired, node);
+    LIST_EACH_OF(struct expired, e, &m->sessions->expired, node) {
         uint64_t session = e->session;
         if (loop_now_ms() < e->until_ms)
-            return;
+            continue;
         list_remove(&e->node);
         free(e);
         delegs_dropped(m, session);

@@ -27,8 +27,9 @@ void delegs_dropped(struct metaserver *m, uint64_t session);
 
 /* The session has expired, and may have writes in flight. Its delegations are dropped once no
  * chunkserver accepts these writes. By then each chunkserver has the new allowlist, or has lost its
- * target lease (L16). */
-void delegs_expired(struct metaserver *m, uint64_t session);
+ * target lease (L16). They also stay until the client has stopped trusting them (L53).
+ * `heard_ms`: its last keep-alive; 0 = it trusts nothing. */
+void delegs_expired(struct metaserver *m, uint64_t session, uint64_t heard_ms);
 /* A new leader has loaded the sessions. Grants wait for any that may have ended just before. */
 void delegs_began(struct metaserver *m);
 void delegs_tick(struct metaserver *m);

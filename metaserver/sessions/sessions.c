@@ -120,13 +120,14 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     s->alive = NULL;
     session_figures_end(&s->figures, is_lost);
     private_ended(m, &s->privates);
+    uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0;
     free(s);
     leases_session_ended(m->sessions->leases, session);
     locks_session_ended(m, session);
     pause_leave(&m->sessions->pausing.pause, session);
     sessions_go_on(m);
     if (is_lost)
-        delegs_expired(m, session);
+        delegs_expired(m, session, heard_ms);
     else
         delegs_dropped(m, session);
 }
@@ -389,6 +390,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         answer_alive(m, s); /* an older one */
     s->alive = take_request;
     if (ask.is_abandoned) {
+        s->is_abandoned = true;
         if (!s->expiring)
             session_expire(m, s);
         return;

@@ -23,6 +23,7 @@ struct session_state {
     bool reclaimed;                   /* it has listed its open files to this leader */
     bool reconcile;                   /* orphans that it does not have open are to be released */
     bool expiring;
+    bool is_abandoned;            /* the successor of its crashed process has said so */
     bool is_credit_wanted;        /* its next keep-alive reply recalls its credit */
     bool may_hold;                /* it may still hold delegations of the last leader */
     uint64_t lease_number;        /* the lease number of its delegations */

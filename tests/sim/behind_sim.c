@@ -425,6 +425,19 @@ static void on_trouble(void *arg)
     }
 }
 
+/* The operator evicts a mount that cannot hear it. Only the lockers work meanwhile. */
+static void evict_one(void)
+{
+    struct bytes body = {0};
+    unsigned mount = lockers_busy_mount();
+    trace("mount %u is evicted", mount);
+    net_cut(mount, REST_MS / 2);
+    encode_session_evict(&body, &(struct msg_session_evict){.evicted = mount_session(mount)});
+    net_operator(MSG_session_evict, &body);
+    rest(REST_MS);
+    settle();
+}
+
 /* ---- seeds ---- */
 
 static void start(void)
@@ -490,6 +503,8 @@ int main(void)
             play_round(i % (2 * SETTLE) > SETTLE / 2 && i % (2 * SETTLE) < 3 * SETTLE / 2);
             if (i % SETTLE == 0)
                 settle();
+            if (i % SETTLE == 0 && refusals_happen() && locks_happen())
+                evict_one();
         }
         if (!is_bad)
             stop();

@@ -151,11 +151,12 @@ extern struct lock_counts {
 /* The caller frees the result when the client is closed. */
 struct lockers *lockers_start(struct client *client, unsigned mount);
 void lockers_stop(struct lockers *all);
+unsigned lockers_busy_mount(void);
 
 /* ---- behind_sim.c ---- */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
-bool refusals_happen(void); /* in this seed */
+bool refusals_happen(void); /* in this seed; evictions, too */
 bool pauses_happen(void);
 bool locks_happen(void);
 

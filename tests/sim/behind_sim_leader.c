@@ -411,7 +411,7 @@ void leader_begin(void)
     struct bytes body = {0};
     m = (struct metaserver){.loop = the_loop, .driver = &raft};
     raft = (struct raft_driver){.term = 1};
-    m.options.lease = 3000;
+    m.options.lease = refusals_happen() ? 500 : 3000; /* a long fence would hide L53 */
     list_init(&raft.proposals);
     loop_timer_init(&raft.commit, the_loop, on_commit, NULL);
     loop_timer_init(&m.tick, the_loop, on_tick, NULL);

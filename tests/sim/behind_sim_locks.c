@@ -15,6 +15,7 @@ struct locker {
     uint64_t session;               /* of `held` */
     uint64_t asked_ms, held_ms;     /* asked_ms 0 = no call is under way */
     bool must_unlock;
+    bool is_told;    /* the call for `held` has returned to its program */
     uint64_t queued; /* changes of the mount, when the call began */
 };
 
@@ -43,9 +44,14 @@ static bool is_in_the_way(const struct locker *l, uint64_t since_ms)
     return false;
 }
 
+unsigned lockers_busy_mount(void)
+{
+    return (unsigned)(loop_now_ms() / BUSY_MS % MOUNTS);
+}
+
 static bool is_busy(const struct locker *l)
 {
-    return l->must_unlock || loop_now_ms() / BUSY_MS % MOUNTS == l->all->mount;
+    return l->must_unlock || lockers_busy_mount() == l->all->mount;
 }
 
 static void rest(struct locker *l)
@@ -57,8 +63,22 @@ static void rest(struct locker *l)
 
 static void on_sized(void *arg, int status)
 {
+    struct locker *l = arg;
     (void)status;
-    rest(arg);
+    l->is_told = true;
+    rest(l);
+}
+
+static bool is_locked_elsewhere(unsigned mount)
+{
+    for (unsigned i = 0; i < MOUNTS * OWNERS; i++) {
+        if (i / OWNERS == mount || !living[i / OWNERS])
+            continue;
+        const struct locker *o = &living[i / OWNERS]->owners[i % OWNERS];
+        if (o->held.type != LOCK_NONE && o->is_told && leader_has_session(o->session))
+            return true;
+    }
+    return false;
 }
 
 static void note_grant(struct locker *l)
@@ -67,7 +87,10 @@ static void note_grant(struct locker *l)
     l->session = client_session(l->all->client);
     lock_counts.granted++;
     lock_counts.local += is_local;
-    /* A reply may be late, and a refused batch ends a session without any silence. */
+    l->is_told = false;
+    if (is_local && is_locked_elsewhere(l->all->mount))
+        fail("L53: mount %u judges locks while another mount has one", l->all->mount);
+    /* Without refusals and evictions, only silence ends a session. */
     if (!leader_has_session(l->session) && is_local && !refusals_happen())
         fail("L49: mount %u grants a lock without a session", l->all->mount);
     if (leader_has_session(l->session) && is_in_the_way(l, UINT64_MAX))

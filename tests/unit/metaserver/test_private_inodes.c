@@ -1,6 +1,5 @@
 /* Private inodes of a mount that other clients ask for (docs/internals/coherence.md, "Metadata
- * write-behind"). The leader is that of sim-behind, in simulated time; the mounts are written
- * here. */
+ * write-behind"). The leader is that of sim-behind, in simulated time. The mounts are here. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -17,6 +16,11 @@ static uint8_t the_hold; /* that the last answer gave */
 /* The mounts of this test have no client. */
 void mounts_check(void)
 {
+}
+
+bool refusals_happen(void)
+{
+    return false;
 }
 
 bool locks_happen(void)
