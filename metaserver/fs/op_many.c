@@ -12,25 +12,34 @@ uint64_t fs_block_of(struct fs_view *v, uint64_t session)
     return window_get(v, session, &w) == 0 ? block_of_inode(w.number) : 0;
 }
 
-int number_use(struct op *o, uint64_t number, uint64_t parent)
+static bool is_in_block(const struct session_window *w, uint64_t number, uint64_t parent)
 {
-    uint64_t session = o->result->session, plain = number_of_inode(number);
-    struct session_window w;
-    int status = window_get(o->view, session, &w);
-    if (status)
-        return status;
-    bool is_free = w.number != 0 && block_of_inode(number) == block_of_inode(w.number) &&
-                   plain > w.number && export_of(number) == export_of(parent);
-    if (!is_free) /* in a batch the client already uses this number */
-        return o->block != 0 ? -ERR_INVALID : 0;
+    return w->number != 0 && block_of_inode(number) == block_of_inode(w->number) &&
+           export_of(number) == export_of(parent);
+}
+
+static int accept_number(struct op *o, struct session_window *w, uint64_t number)
+{
     if (o->check_only)
         return 0;
-    w.number = plain;
-    memset(w.skipped, 0, sizeof w.skipped);
-    window_put(o->fs, session, &w);
+    if (number_of_inode(number) > w->number)
+        w->number = number_of_inode(number);
+    window_put(o->fs, o->result->session, w);
     o->number = number;
-    o->generation = w.generation;
+    o->generation = w->generation;
     return 0;
+}
+
+int number_use(struct op *o, uint64_t number, uint64_t parent)
+{
+    struct session_window w;
+    int status = window_get(o->view, o->result->session, &w);
+    if (status)
+        return status;
+    if (!is_in_block(&w, number, parent) || number_of_inode(number) <= w.number)
+        return o->block != 0 ? -ERR_INVALID : 0; /* in a batch the client already uses it */
+    memset(w.skipped, 0, sizeof w.skipped);
+    return accept_number(o, &w, number);
 }
 
 bool number_may_come(const struct session_window *w, uint64_t number)
@@ -43,24 +52,17 @@ bool number_may_come(const struct session_window *w, uint64_t number)
 /* A sliding window, as against replays in IPsec (RFC 4303, 3.4.3). */
 int number_use_for_put(struct op *o, uint64_t number, uint64_t parent)
 {
-    uint64_t session = o->result->session, plain = number_of_inode(number);
+    uint64_t plain = number_of_inode(number);
     struct session_window w;
-    int status = window_get(o->view, session, &w);
+    int status = window_get(o->view, o->result->session, &w);
     if (status)
         return status;
-    if (w.number == 0 || block_of_inode(number) != block_of_inode(w.number) ||
-        export_of(number) != export_of(parent) || !number_may_come(&w, number))
+    if (!is_in_block(&w, number, parent) || !number_may_come(&w, number))
         return -ERR_STALE_HANDLE;
-    if (o->check_only)
-        return 0;
     for (uint64_t n = plain; n > w.number && plain - n < PUT_WINDOW; n--)
         w.skipped[n % PUT_WINDOW / 8] |= (uint8_t)(1u << n % 8);
     w.skipped[plain % PUT_WINDOW / 8] &= (uint8_t) ~(1u << plain % 8);
-    w.number = plain > w.number ? plain : w.number;
-    window_put(o->fs, session, &w);
-    o->number = number;
-    o->generation = w.generation;
-    return 0;
+    return accept_number(o, &w, number);
 }
 
 /* Reserves a block of inode numbers for the session. Blocks come only from the lower half, or a
