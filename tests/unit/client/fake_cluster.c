@@ -263,6 +263,10 @@ static void on_change(struct fake_target *t, struct rpc_request *req)
     CHECK(decode_chunk_change(req->body, &m) == 0);
     if (is_stale(k, req, &m.shard))
         return;
+    if (k->defers_syncs && m.kind == CHANGE_SYNC) {
+        rpc_reply_error(req, -ERR_BUSY, "", NULL);
+        return;
+    }
     k->changes++;
     struct fake_chunk *c = find(k, &m.id, m.shard.copies, false);
     if (!c) {

@@ -67,6 +67,7 @@ struct fake_cluster {
     bool is_silent;           /* keep-alives are not answered until it is false */
     bool keep_garbage;        /* the old chunks of a moved file stay */
     bool hold;                /* chunk writes are not answered until it is false */
+    bool defers_syncs;        /* they get -ERR_BUSY */
 
     /* what was seen */
     unsigned writes, reads, changes, syncs, commits, setattrs, goodbyes, overlaps, crc_wrong,

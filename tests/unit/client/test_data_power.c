@@ -36,6 +36,36 @@ static void sync_after_a_power_cut(void)
     client_release(df.handle);
 }
 
+/* Returns when the leader has the commit of an overwrite, whose fsync still waits for the sync. */
+static void commit_before_the_sync(void)
+{
+    unsigned commits = df.cluster->commits;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    df.cluster->defers_syncs = true;
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    while (df.pending > 0 && (df.cluster->commits == commits ||
+                              df.handle->file->attr.version != df.cluster->files[2].version))
+        data_sleep_ms(5);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    df.cluster->defers_syncs = false;
+}
+
+/* P1: the commit's reply alone does not end the fsync. */
+static void overwrite_commits_beside_its_sync(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    commit_before_the_sync();
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    commit_before_the_sync();
+    fake_cluster_power_cut(df.cluster, true);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_read(0, 8192), 0);
+    CU_ASSERT_EQUAL(df.read_size, 8192);
+    client_release(df.handle);
+}
+
 static void close_and_age(void)
 {
     uint64_t until_ms = loop_now_ms() + 200;
@@ -428,6 +458,7 @@ static void recall_outlasts_no_session(void)
     T(recall_takes_growth_back)                       \
     T(recall_syncs_small_growth)                      \
     T(later_growth_stays)                             \
+    T(overwrite_commits_beside_its_sync)              \
     T(late_sync_commits_nothing)                      \
     T(late_sync_leaves_the_leader_alone)              \
     T(append_after_a_refused_write_stays)             \

@@ -1,5 +1,6 @@
 /* L12: who waits for a lock, at a real leader: woken in order, taken back, over a change of leader,
  * behind a client that is silent, in a circle. */
+#include "metaserver/leases/deleg_table.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 enum { SOON_MS = 500, MOMENT_MS = 200 };
@@ -162,12 +163,33 @@ static void silent_holder(void)
     CU_ASSERT_EQUAL(lock(&two, 1, LOCK_EXCLUSIVE, 0, 9), 0);
 }
 
+/* A mount that is heard, and never returns its lock delegation, loses its session. */
+static void stuck_judge(void)
+{
+    struct bytes body = {0};
+    CU_ASSERT_EQUAL(file_create(&two, "delegated", &file), 0);
+    ENCODE(meta_lock_take, &body, .caller = caller_of(&two, true), .inode = file);
+    CU_ASSERT_EQUAL_FATAL(ask(MSG_meta_lock_take, &body)->status, 0);
+    uint64_t begun = loop_now_ms();
+    int status;
+    while ((status = lock(&three, 1, LOCK_SHARED, 0, 0)) == -ERR_BUSY &&
+           loop_now_ms() < begun + 2 * HOLDER_SLOW_MS) {
+        (void)session_alive(&two, false, NULL, 0, NULL);
+        CU_ASSERT_EQUAL(session_alive(&three, false, NULL, 0, NULL), 0);
+        pause_ms(MOMENT_MS);
+    }
+    CU_ASSERT_EQUAL(status, 0);
+    CU_ASSERT_TRUE(loop_now_ms() >= begun + HOLDER_SLOW_MS);
+    CU_ASSERT_EQUAL(session_alive(&two, false, NULL, 0, NULL), -ERR_NO_SESSION);
+}
+
 #define TESTS(T)     \
     T(in_order)      \
     T(taken_back)    \
     T(circle)        \
     T(new_leader)    \
     T(silent_holder) \
+    T(stuck_judge)   \
     T(own_no_more)   \
     T(listed_all_the_same)
 
