@@ -212,12 +212,13 @@ def job_drain():
     wait_idle()
     idle = drain()[1]
     out('idle', idle, 'MB/s')
-    sh('cairn dev down --dir cluster && rm -r cluster && cairn dev up --dir cluster --mount mnt')  # a second drain differs
+    sh('cairn dev down --dir cluster && mv cluster first && cairn dev up --dir cluster --mount mnt')  # a second drain differs
     fill('source', 4)
     with open('mnt/database', 'wb') as file:
         for chunk in range(32):  # on all servers
             os.pwrite(file.fileno(), NOISE[:4096], chunk << 26)
         os.fsync(file.fileno())
+        wait_idle()  # the disk, too
         alone = beside_client(file.fileno(), lambda: time.sleep(2 * RT))[1]
         (_, beside), p99 = beside_client(file.fileno(), drain)
     out('beside_client', beside, 'MB/s')
