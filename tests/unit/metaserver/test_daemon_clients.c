@@ -460,6 +460,10 @@ static void leads_while_busy(void)
             ask_async(MSG_meta_claim, &body, &claimed);
             wait_answer(&claimed);
             good += claimed.status == 0;
+            if (alive.is_done) { /* on a slow machine the loop outlasts a lease */
+                (void)take_alive(&alive);
+                send_alive(&alive);
+            }
         }
     }
     CU_ASSERT_EQUAL(good, questions);
