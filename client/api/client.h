@@ -396,6 +396,15 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
                       enum client_fallocate_mode mode, uint64_t offset, uint64_t size,
                       client_done_fn *done, void *arg);
 
+/* `size`: the bytes that were cloned; not 0, but perhaps fewer than asked for. */
+typedef void client_clone_fn(void *arg, int status, uint64_t size);
+/* Appends up to `size` bytes from `offset` of `from` to `to`, and moves no data.
+ * -ERR_NOT_SUPPORTED: nothing was done, and the caller must copy. docs/internals/snapshots.md has
+ * the conditions. Both handles belong to one client. */
+void client_clone(struct client_handle *from, struct client_handle *to,
+                  const struct client_caller *who, uint64_t offset, uint64_t size,
+                  client_clone_fn *done, void *arg);
+
 enum client_seek { CLIENT_SEEK_DATA, CLIENT_SEEK_HOLE };
 typedef void client_seek_fn(void *arg, int status, uint64_t offset);
 /* lseek(2): finds the next data or hole at or after `offset`, in blocks of 4 KiB. The end of the

@@ -113,4 +113,10 @@ struct slice msg_changes(uint16_t code, struct slice body);
 /* Iterates over all codes: pass 0 first; 0 at the end. */
 uint16_t msg_next_code(uint16_t code);
 
+/* The chunk that a slot of this file names. */
+static inline struct chunk_id slot_chunk(uint64_t inode, const struct rec_chunk_slot *slot)
+{
+    return (struct chunk_id){slot->origin ? slot->origin : inode, slot->index, slot->generation};
+}
+
 #endif

@@ -35,7 +35,8 @@ enum { TAIL_IS_LONG = 255 }; /* in place of its size: a u32 follows */
     X(u64, blocks, 1)           \
     X(u32, restores, 2)         \
     X(u64, quota_epoch, 2)      \
-    X(u64, quota, 2)
+    X(u64, quota, 2)            \
+    X(u32, frozen_below, 3)
 
 static uint8_t *grow(struct bytes *out, size_t size)
 {

@@ -83,6 +83,7 @@ struct wire_attr {
      * log index of the last pause. Listings and renames leave both 0, which counts as out of date
      * after the first pause. */
     uint64_t quota_epoch, quota;
+    uint32_t frozen_below; /* the file's own chunks of lower generations never change */
 };
 typedef struct wire_attr wire_attr;
 
@@ -442,6 +443,38 @@ static inline uint64_t rights_key(uint64_t inode)
 static inline uint64_t block_of_inode(uint64_t inode)
 {
     return number_of_inode(inode) >> NUMBERS_SHIFT;
+}
+
+/* ---- clones and snapshots (docs/internals/snapshots.md) ---- */
+
+enum {
+    LEVEL_FROZEN = 3,          /* brought frozen chunks; the client level must reach it, too */
+    CLONE_BYTES_MIN = 1 << 20, /* less is copied: that is as fast, and no write waits for a thaw */
+    SNAPSHOT_LANES = 64,       /* directories with snapshots or a schedule */
+    SNAPSHOTS_MAX = 4096,      /* in the cluster */
+    SNAPSHOT_NAME_MAX = 64,
+    SCHEDULE_KEPT_MAX = 1000,
+    /* Prefixes of inode numbers: those of exports, of snapshots, and of each lane's SNAP_DIR. */
+    PREFIX_SNAPSHOTS = 0x8000,
+    PREFIX_SNAP_DIRS = 0x10000 - SNAPSHOT_LANES,
+};
+#define SNAP_DIR       ".snap"
+#define SCHEDULED_NAME "auto-%Y.%m.%d-%H.%M.%S" /* for strftime, in UTC */
+
+/* True for a SNAP_DIR and for all below it. */
+static inline bool inode_is_snapped(uint64_t inode)
+{
+    return export_of(inode) >= PREFIX_SNAPSHOTS;
+}
+
+static inline bool inode_is_snap_dir(uint64_t inode)
+{
+    return export_of(inode) >= PREFIX_SNAP_DIRS;
+}
+
+static inline uint64_t inode_with_prefix(uint64_t inode, uint16_t prefix)
+{
+    return (uint64_t)prefix << EXPORT_SHIFT | number_of_inode(inode);
 }
 
 /* The extended attributes that Cairn interprets. */
