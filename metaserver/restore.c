@@ -165,7 +165,7 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     int more = 1, status = 0;
     while (status == 0 && more == 1) {
         bytes_clear(&part);
-        more = fs_snapshot_next(arg, CHECKPOINT_BLOCK_SIZE, &part);
+        more = fs_stream_next(arg, CHECKPOINT_BLOCK_SIZE, &part);
         status = more < 0 ? more : checkpoint_put(writer, part.data, part.size);
     }
     bytes_release(&part);
@@ -179,17 +179,17 @@ static int begin_log(struct restore *r, struct err_text *why)
     struct metaserver *m = r->m;
     struct raft_config alone = {0};
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
-    struct fs_snapshot *snapshot = NULL;
+    struct fs_stream *snapshot = NULL;
     struct checkpoint_id id = {0, 0};
     int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
     if (status == 0)
-        status = fs_snapshot_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
-                                   &snapshot);
+        status = fs_stream_begin(m->view, slice_of(config, raft_config_encode(&alone, config)),
+                                 &snapshot);
     if (status == 0) {
-        fs_snapshot_position(snapshot, &id.index, &id.term);
+        fs_stream_position(snapshot, &id.index, &id.term);
         status = checkpoint_store_write(m->checkpoints, id, produce, snapshot, why);
     }
-    fs_snapshot_end(snapshot);
+    fs_stream_end(snapshot);
     if (status == 0)
         status = checkpoint_store_remove(m->checkpoints, r->backup.id);
     if (status == 0)

@@ -326,16 +326,16 @@ unsigned fs_copies_wanted(const struct fs *fs);
  * them. Never the cluster's default, and none while deletes are held. */
 unsigned fs_copies_unused(const struct fs *fs);
 
-/* ---- snapshots: the whole state in one piece: (index, term), rows, the driver's config ---- */
+/* ---- the stream of a checkpoint: (index, term), rows, the driver's config ---- */
 
-struct fs_snapshot;
-/* Borrows the view until fs_snapshot_end; config is copied. */
-int fs_snapshot_begin(struct fs_view *view, struct slice config, struct fs_snapshot **ret);
+struct fs_stream;
+/* Borrows the view until fs_stream_end; config is copied. */
+int fs_stream_begin(struct fs_view *view, struct slice config, struct fs_stream **ret);
 /* Appends up to about size_max bytes. 1 = more follows, 0 = the stream is complete. -ERR_CORRUPT:
  * the store holds rows that it was never given, or lacks some. */
-int fs_snapshot_next(struct fs_snapshot *s, size_t size_max, struct bytes *out);
-void fs_snapshot_end(struct fs_snapshot *s);
-void fs_snapshot_position(const struct fs_snapshot *s, uint64_t *ret_index, uint64_t *ret_term);
+int fs_stream_next(struct fs_stream *s, size_t size_max, struct bytes *out);
+void fs_stream_end(struct fs_stream *s);
+void fs_stream_position(const struct fs_stream *s, uint64_t *ret_index, uint64_t *ret_term);
 
 /* Fills an empty store from the stream, in pieces of any size; fs_open it afterwards. A store whose
  * load did not finish is refused by fs_open. -ERR_CORRUPT, -ERR_VERSION, -ERR_NOT_EMPTY_STATE. */

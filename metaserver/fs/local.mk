@@ -46,7 +46,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/restore.c %D%/restore.h %D%/restore_newer.c \
     %D%/rows.c \
     %D%/session.c \
-    %D%/snapshot.c \
+    %D%/stream.c \
     %D%/state.h \
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/trash.c %D%/trash.h \

@@ -35,7 +35,7 @@ struct checkpointer {
     atomic_bool is_cancelled; /* its result is of no use any more */
     uint64_t kept_bytes;      /* log still in memory after the last one */
     struct fs_view *view;
-    struct fs_snapshot *snapshot;
+    struct fs_stream *snapshot;
     struct checkpoint_id id;
     struct err_text why;
     char error[300];   /* of the last one; "" = it succeeded */
@@ -55,7 +55,7 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     int status;
     do {
         bytes_clear(&part);
-        status = fs_snapshot_next(c->snapshot, PART_SIZE, &part);
+        status = fs_stream_next(c->snapshot, PART_SIZE, &part);
         if (status == -ERR_CORRUPT)
             meta_end_by_damage(); /* now, while a good checkpoint and its log remain */
         more = status > 0;
@@ -75,7 +75,7 @@ static void run(struct work *work)
     if (getpriority(PRIO_PROCESS, 0) < CHECKPOINT_NICE)
         (void)setpriority(PRIO_PROCESS, 0, CHECKPOINT_NICE);
     work->status = checkpoint_store_write(c->m->checkpoints, c->id, produce, c, &c->why);
-    fs_snapshot_end(
+    fs_stream_end(
         c->snapshot); /* early: it keeps old pages of the database from being used again */
     c->snapshot = NULL;
 }
@@ -134,7 +134,7 @@ static void done(struct work *work)
     struct checkpointer *c = CONTAINER_OF(work, struct checkpointer, work);
     struct metaserver *m = c->m;
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
-    fs_snapshot_end(c->snapshot);
+    fs_stream_end(c->snapshot);
     fs_view_end(c->view); /* it kept old pages of the database from being used again */
     c->is_running = false;
     if (atomic_load(&c->is_cancelled))
@@ -263,11 +263,11 @@ void checkpointer_tick(struct metaserver *m)
     (void)meta_commit(m);
     if (fs_view_begin(m->fs, &c->view) != 0)
         return;
-    if (fs_snapshot_begin(c->view, slice_of(config, (size_t)config_size), &c->snapshot) != 0) {
+    if (fs_stream_begin(c->view, slice_of(config, (size_t)config_size), &c->snapshot) != 0) {
         fs_view_end(c->view);
         return;
     }
-    fs_snapshot_position(c->snapshot, &c->id.index, &c->id.term);
+    fs_stream_position(c->snapshot, &c->id.index, &c->id.term);
     c->is_running = true;
     CHECK(work_submit(c->pool, &c->work) == 0);
 }

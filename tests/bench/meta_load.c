@@ -133,7 +133,7 @@ static int produce(void *arg, struct checkpoint_writer *writer)
     int status;
     do {
         bytes_clear(&part);
-        more = fs_snapshot_next(arg, PART_SIZE, &part);
+        more = fs_stream_next(arg, PART_SIZE, &part);
         status = more < 0 ? more : checkpoint_put(writer, part.data, part.size);
     } while (status == 0 && more);
     bytes_release(&part);
@@ -149,17 +149,17 @@ static void write_checkpoint(struct load *l, const char *dir, const char *peers)
     struct checkpoint_store *store;
     struct checkpoint_id id;
     struct fs_view *view;
-    struct fs_snapshot *snapshot;
+    struct fs_stream *snapshot;
     struct err_text why = {""};
     path_of(path, dir, "checkpoints");
     CHECK(uuid_parse(META_CLUSTER, &cluster) == 0);
     CHECK(checkpoint_store_open(path, &cluster, 1, &store, &why) == 0);
     CHECK(fs_view_begin(l->fs, &view) == 0);
-    CHECK(fs_snapshot_begin(view, slice_of(config, raft_config_encode(&members, config)),
-                            &snapshot) == 0);
-    fs_snapshot_position(snapshot, &id.index, &id.term);
+    CHECK(fs_stream_begin(view, slice_of(config, raft_config_encode(&members, config)),
+                          &snapshot) == 0);
+    fs_stream_position(snapshot, &id.index, &id.term);
     CHECK(checkpoint_store_write(store, id, produce, snapshot, &why) == 0);
-    fs_snapshot_end(snapshot);
+    fs_stream_end(snapshot);
     fs_view_end(view);
     checkpoint_store_close(store);
 }

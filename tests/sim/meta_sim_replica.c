@@ -108,13 +108,13 @@ void replica_end(struct sim *s, struct node *n)
 
 static void write_image(struct sim *s, const struct replica *r, uint32_t config, struct bytes *out)
 {
-    struct fs_snapshot *snapshot;
+    struct fs_stream *snapshot;
     int more = 1;
-    CHECK(fs_snapshot_begin(r->view, slice_of(&config, sizeof config), &snapshot) == 0);
+    CHECK(fs_stream_begin(r->view, slice_of(&config, sizeof config), &snapshot) == 0);
     while (more == 1)
-        more = fs_snapshot_next(snapshot, (size_t)prng_between(&s->prng, 1, 4000), out);
+        more = fs_stream_next(snapshot, (size_t)prng_between(&s->prng, 1, 4000), out);
     CHECK(more == 0);
-    fs_snapshot_end(snapshot);
+    fs_stream_end(snapshot);
 }
 
 void replica_checkpoint(struct sim *s, struct node *n, struct state *state)

@@ -50,7 +50,7 @@ static int take_snapshot(uint32_t *ret_crc)
     struct kv *kv;
     struct fs *fs;
     struct fs_view *view;
-    struct fs_snapshot *s;
+    struct fs_stream *s;
     struct bytes stream = {0};
     int status = kv_lmdb_open(dir, 64 << 20, &kv);
     if (status)
@@ -61,11 +61,11 @@ static int take_snapshot(uint32_t *ret_crc)
         return status;
     }
     CHECK(fs_view_begin(fs, &view) == 0);
-    status = fs_snapshot_begin(view, S(""), &s);
+    status = fs_stream_begin(view, S(""), &s);
     if (status == 0) {
-        while ((status = fs_snapshot_next(s, 1000, &stream)) == 1)
+        while ((status = fs_stream_next(s, 1000, &stream)) == 1)
             ;
-        fs_snapshot_end(s);
+        fs_stream_end(s);
     }
     fs_view_end(view);
     fs_close(fs);

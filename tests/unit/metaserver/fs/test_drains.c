@@ -253,13 +253,13 @@ static void load_anew(void)
 {
     struct kv *copy = kv_mem_create();
     struct bytes stream = {0}, config = {0};
-    struct fs_snapshot *s;
+    struct fs_stream *s;
     struct fs_load *l;
     machine_check(&m);
-    CHECK(fs_snapshot_begin(m.view, S(""), &s) == 0);
-    while (fs_snapshot_next(s, 1 << 20, &stream) == 1)
+    CHECK(fs_stream_begin(m.view, S(""), &s) == 0);
+    while (fs_stream_next(s, 1 << 20, &stream) == 1)
         continue;
-    fs_snapshot_end(s);
+    fs_stream_end(s);
     CHECK(fs_load_begin(copy, &l) == 0 && fs_load_add(l, bytes_slice(&stream)) == 0 &&
           fs_load_end(l, &config) == 0);
     struct machine old = m;

@@ -441,15 +441,15 @@ static void snapshot_carries_everything(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, c, ROOT_INODE, S("last"), 0755), 0);
     struct bytes answer = {0}, stream = {0}, config = {0};
     bytes_append(&answer, m.result.body.data, m.result.body.size);
-    struct fs_snapshot *s;
+    struct fs_stream *s;
     struct fs_load *l;
-    CU_ASSERT_EQUAL_FATAL(fs_snapshot_begin(m.view, S("config"), &s), 0);
+    CU_ASSERT_EQUAL_FATAL(fs_stream_begin(m.view, S("config"), &s), 0);
     int more;
     do {
-        more = fs_snapshot_next(s, 700, &stream);
+        more = fs_stream_next(s, 700, &stream);
     } while (more == 1);
     CU_ASSERT_EQUAL(more, 0);
-    fs_snapshot_end(s);
+    fs_stream_end(s);
     CU_ASSERT_EQUAL_FATAL(fs_load_begin(copy, &l), 0);
     for (size_t at = 0; at < stream.size; at += 333) {
         size_t size = stream.size - at < 333 ? stream.size - at : 333;

@@ -23,7 +23,7 @@ enum {
 
 /* ---- writing ---- */
 
-struct fs_snapshot {
+struct fs_stream {
     struct fs_view *view;
     struct kv_cursor *cursor; /* its own: the view stays free for queries */
     struct bytes header;
@@ -43,7 +43,7 @@ static bool is_ascending(struct slice before, struct slice key)
 
 /* Checks the next row. A checkpoint that fs_load_add would refuse must not be written, because the
  * log before it will be trimmed. */
-static bool is_next(struct fs_snapshot *s, struct slice key, struct slice value)
+static bool is_next(struct fs_stream *s, struct slice key, struct slice value)
 {
     if (s->rows_left == 0 || key.size > KV_KEY_SIZE_MAX || value.size > KV_VALUE_SIZE_MAX ||
         !is_ascending(slice_of(s->last_key, s->last_size), key))
@@ -54,13 +54,13 @@ static bool is_next(struct fs_snapshot *s, struct slice key, struct slice value)
     return true;
 }
 
-int fs_snapshot_begin(struct fs_view *view, struct slice config, struct fs_snapshot **ret)
+int fs_stream_begin(struct fs_view *view, struct slice config, struct fs_stream **ret)
 {
     struct fs_state state;
     int status = state_read(view, &state);
     if (status)
         return status;
-    struct fs_snapshot *s = xcalloc(1, sizeof *s);
+    struct fs_stream *s = xcalloc(1, sizeof *s);
     s->view = view;
     s->index = state.applied_index;
     s->term = state.applied_term;
@@ -79,7 +79,7 @@ int fs_snapshot_begin(struct fs_view *view, struct slice config, struct fs_snaps
     return 0;
 }
 
-int fs_snapshot_next(struct fs_snapshot *s, size_t size_max, struct bytes *out)
+int fs_stream_next(struct fs_stream *s, size_t size_max, struct bytes *out)
 {
     size_t start = out->size;
     struct slice key, value;
@@ -110,7 +110,7 @@ int fs_snapshot_next(struct fs_snapshot *s, size_t size_max, struct bytes *out)
     return 1;
 }
 
-void fs_snapshot_end(struct fs_snapshot *s)
+void fs_stream_end(struct fs_stream *s)
 {
     if (!s)
         return;
@@ -119,7 +119,7 @@ void fs_snapshot_end(struct fs_snapshot *s)
     free(s);
 }
 
-void fs_snapshot_position(const struct fs_snapshot *s, uint64_t *ret_index, uint64_t *ret_term)
+void fs_stream_position(const struct fs_stream *s, uint64_t *ret_index, uint64_t *ret_term)
 {
     *ret_index = s->index;
     *ret_term = s->term;
