@@ -35,9 +35,10 @@ static int find_rights(struct metaserver *m, const struct rpc_request *request, 
     return status;
 }
 
+/* The state machine knows the export of a snapshot (view_enter). */
 static bool is_within(void *arg, uint64_t *inode)
 {
-    return export_of(*inode) == *(const uint16_t *)arg;
+    return inode_is_snapped(*inode) || export_of(*inode) == *(const uint16_t *)arg;
 }
 
 /* Confines a client to its export (S23). */

@@ -5,6 +5,7 @@
 
 #include "common/net/key.h"
 #include "metaserver/fs/restore.h"
+#include "metaserver/fs/snapshots.h"
 #include "metaserver/node/metaserver.h"
 
 /* ---- start.c ---- */
@@ -75,6 +76,7 @@ struct request_needs {
     uint64_t leaves;     /* it asks for ".." of this directory; 0 = of none */
     bool names_no_inode; /* its inode 0 stands for the whole cluster */
     bool adds;           /* it may add bytes or files to a quota */
+    uint64_t only_reads; /* with RIGHT_WRITE: an inode that may lie in a snapshot all the same */
 };
 /* Checks each incoming request, and passes it to its handler. Here and below, `arg` is the
  * metaserver. */
@@ -126,7 +128,7 @@ void upgrade_on_raise(struct metaserver *m, struct rpc_request *take_request);
 /* The limits that requests.tbl can name. Each returns 0, or the error to refuse the request with.
  */
 typedef int limit_fn(struct metaserver *m, const struct rpc_request *request, struct err_text *why);
-limit_fn limit_acl, limit_batch, limit_commit, limit_create, limit_job;
+limit_fn limit_acl, limit_batch, limit_clone, limit_commit, limit_create, limit_job;
 /* Checks the limits of all requests, and `limit` unless that is NULL. Servers always pass. */
 int limits_check(struct metaserver *m, const struct rpc_request *request, limit_fn *limit,
                  struct err_text *why);
@@ -140,6 +142,18 @@ void hashes_on_report(struct metaserver *m, struct rpc_request *take_request);
 /* ---- sums.c ---- */
 /* After an upgrade from level 1: proposes the next step of counting the sums. */
 void sums_tick(struct metaserver *m);
+
+/* ---- schedule.c ---- */
+struct schedules *schedules_create(void); /* the caller frees it */
+/* Takes or removes a scheduled snapshot, if one is due. */
+void schedules_tick(struct metaserver *m);
+struct snapshot_texts {
+    struct fs_lane holder, late;
+    struct fs_snapshot oldest;
+};
+/* Fills in the late schedules, and the snapshots that hold most. `r` borrows from `texts`. With
+ * NULL it gets no names. */
+void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct msg_status_r *r);
 
 /* ---- sweep.c ---- */
 /* Proposes the next step of sweeping leftovers, if there are any. */

@@ -64,6 +64,8 @@ static void reply(struct fsck *f)
                            .file_bytes = c->file_bytes,
                            .garbage = c->garbage,
                            .orphans = c->orphans,
+                           .shared_chunks = c->shared_chunks,
+                           .saved_rows = c->saved_rows,
                            .trash_names = c->trash_names,
                            .sessions = c->sessions,
                            .targets = (uint32_t)c->targets,

@@ -65,6 +65,16 @@ int limit_commit(struct metaserver *m, const struct rpc_request *request, struct
     return check_commit(m, is_confined(m, request), request->body, why);
 }
 
+/* A clone adds chunks as a commit does. */
+int limit_clone(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
+{
+    struct msg_meta_clone ask;
+    if (is_confined(m, request) && decode_meta_clone(request->body, &ask) == 0 &&
+        ask.offset / CHUNK_SIZE >= CONFINED_CHUNKS)
+        return err_set(ERR_FILE_TOO_BIG, why, "a client in an export cannot write beyond 16 TiB");
+    return 0;
+}
+
 int limit_batch(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct slice changes = msg_changes(request->code, request->body);

@@ -15,6 +15,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/restore.c \
     %D%/restore_chunks.c \
     %D%/restore_survey.c \
+    %D%/schedule.c \
     %D%/server.c \
     %D%/start.c \
     %D%/state_hash.c \

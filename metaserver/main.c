@@ -134,6 +134,7 @@ static void on_tick(void *arg)
     sessions_tick(m);
     sums_tick(m);
     sweep_tick(m);
+    schedules_tick(m);
     slow_tick(m);
     targets_tick(m);
     jobs_tick(m);
@@ -287,7 +288,8 @@ static int start(struct metaserver *m, struct err_text *why)
                                         .role = ROLE_META,
                                         .node = (uint32_t)m->options.id,
                                         .instance = random_u64(),
-                                        .level = m->fs ? fs_level(m->fs) : 0};
+                                        .level = m->fs ? fs_level(m->fs) : 0,
+                                        .client_level = m->fs ? fs_client_level(m->fs) : 0};
     m->results = meta_results_create();
     m->checkpointer = checkpointer_create(m);
     m->fsck = fsck_create(m);
@@ -296,6 +298,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->dumper = dumper_create();
     m->garbage = garbage_create();
     m->expiry = expiry_create(m);
+    m->schedules = schedules_create();
     m->planner = planner_create();
     m->jobs = jobs_create();
     m->copies = copies_create(m);
@@ -336,6 +339,7 @@ static void stop(struct metaserver *m, bool is_clean)
         rpc_server_destroy(m->server);
     garbage_destroy(m->garbage);
     expiry_destroy(m->expiry);
+    free(m->schedules);
     planner_destroy(m->planner);
     jobs_destroy(m->jobs);
     copies_destroy(m);

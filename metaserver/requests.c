@@ -9,6 +9,7 @@
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/freezing.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/quotas.h"
@@ -115,12 +116,33 @@ static const struct request_row *row_of(uint16_t code)
 
 /* ---- dispatch ---- */
 
+static bool is_live(void *only_reads, uint64_t *inode)
+{
+    return !inode_is_snapped(*inode) || *inode == *(const uint64_t *)only_reads;
+}
+
+/* F2, F19: no request changes a snapshot, and no client works that knows no frozen chunks. Such a
+ * client may have connected before the client level rose. */
+static int check_frozen(struct metaserver *m, const struct request_row *row,
+                        const struct rpc_request *request, struct err_text *why)
+{
+    if (request->remote->identity.role != ROLE_CLIENT)
+        return 0;
+    struct request_needs needs = row->needs(request->body);
+    if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
+                                                       &needs.only_reads, NULL) == -ERR_REFUSED)
+        return err_set(ERR_READ_ONLY, why, "a snapshot cannot be changed");
+    return program_may_mount(&request->remote->program, fs_client_level(m->fs), why);
+}
+
 static void dispatch_at_leader(struct metaserver *m, const struct request_row *row,
                                struct rpc_request *take_request)
 {
     struct err_text why = {""};
     bool is_old = take_request->remote->program.level_max < LEVEL_SUMS;
     int status = sessions_may_use(m, take_request) ? 0 : -ERR_NO_SESSION;
+    if (status == 0)
+        status = check_frozen(m, row, take_request, &why);
     if (status == 0)
         status = limits_check(m, take_request, row->limit, &why);
     if (status == 0 && is_old && row->needs(take_request->body).adds)

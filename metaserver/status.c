@@ -141,13 +141,17 @@ static struct wire_list list_notes(struct metaserver *m, struct rec_note ret[NOT
 }
 
 /* A client that is bound to an export learns no paths. */
-static void fill_quotas(struct metaserver *m, const struct rpc_remote *remote,
-                        struct fs_quota *ret_fullest, struct msg_status_r *r)
+static bool may_see_paths(struct metaserver *m, const struct rpc_remote *remote)
 {
     struct fs_client client;
-    bool tells_path =
-        !remote->has_client_key ||
-        (fs_find_client(meta_view(m), &remote->identity.client, &client) == 0 && client.root == 0);
+    return !remote->has_client_key ||
+           (fs_find_client(meta_view(m), &remote->identity.client, &client) == 0 &&
+            client.root == 0);
+}
+
+static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *ret_fullest,
+                        struct msg_status_r *r)
+{
     for (struct fs_quota q = {.dir = 0}; fs_next_quota(meta_view(m), q.dir, &q) == 0;) {
         unsigned percent = quota_percent(q.used, q.limit);
         r->quotas_nearly_full += percent >= QUOTA_WARN_PERCENT;
@@ -216,10 +220,16 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .trash_bytes = counts.trash_bytes,
         .trash_keep_ms = fs_trash_keep_ms(m->fs),
         .trash_early_ns = counts.trash_early_ns,
+        .client_level = fs_client_level(m->fs),
+        .snapshot_count = counts.snapshot_count,
+        .snapshot_bytes = counts.snapshot_bytes,
     };
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
-    fill_quotas(m, take_request->remote, &fullest, &r);
+    bool tells_paths = may_see_paths(m, take_request->remote);
+    struct snapshot_texts texts;
+    fill_quotas(m, tells_paths, &fullest, &r);
+    schedules_report(m, tells_paths ? &texts : NULL, &r);
     r.metas =
         (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++)
@@ -252,7 +262,8 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
     unsigned copies = counts.copies ? counts.copies : 1;
     inodes /= copies;                             /* a file with contents needs one for each copy */
     if (!fs_config(m->fs, CONFIG_hold_deletes)) { /* the trash gives way, so it counts as free */
-        uint64_t trash = counts.trash_bytes < kept ? counts.trash_bytes : kept;
+        uint64_t trash = counts.trash_bytes - counts.trash_shared_bytes; /* F15 */
+        trash = trash < kept ? trash : kept;
         kept -= trash;
         left += trash;
         inodes += counts.trash_files;

@@ -4,6 +4,7 @@
 #include "metaserver/chunkservers/targets.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/sessions.h"
 
 /* A server that is down may come back with any release. */
 static int judge(const char *name, bool is_heard, struct slice release, unsigned level_max,
@@ -27,6 +28,8 @@ static int check(struct metaserver *m, struct slice body, struct err_text *why)
     struct msg_level_raise ask;
     uint64_t commit;
     int status = decode_level_raise(body, &ask);
+    if (status == 0 && ask.client_level > fs_client_level(m->fs))
+        status = sessions_name_older(m, ask.client_level, why);
     if (status != 0 || ask.level <= fs_level(m->fs))
         return status;
     unsigned count = status_fill_metas(m, metas, &commit);

@@ -40,3 +40,13 @@ int program_may_call(const struct program_info *p, const struct program_info *se
                        p->release, server->release);
     return level < p->level_min ? program_runs_at(p, level, why) : 0;
 }
+
+int program_may_mount(const struct program_info *p, unsigned client_level, struct err_text *why)
+{
+    if (p->level_max >= client_level)
+        return 0;
+    return err_set(ERR_VERSION, why,
+                   "Cairn %s is too old for a cluster with clones and snapshots; install Cairn %s "
+                   "on this host",
+                   p->release, this_program.release);
+}

@@ -31,4 +31,7 @@ int program_runs_at(const struct program_info *p, unsigned level, struct err_tex
 int program_may_call(const struct program_info *p, const struct program_info *server,
                      unsigned level, struct err_text *why);
 
+/* The same for a mount or a tool that works on files, and the cluster's client level. */
+int program_may_mount(const struct program_info *p, unsigned client_level, struct err_text *why);
+
 #endif

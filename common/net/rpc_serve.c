@@ -165,6 +165,8 @@ static int admit_hello(struct rpc_session *session, const struct msg_hello *hell
     int status = hello->role == ROLE_CHUNK ? program_runs_at(caller, mine->level, why) : 0;
     if (status == 0 && hello->role != ROLE_META)
         status = program_may_call(caller, &this_program, mine->level, why);
+    if (status == 0 && hello->role == ROLE_CLIENT)
+        status = program_may_mount(caller, mine->client_level, why);
     if (status == 0 && !take_budget(session))
         status = err_set(ERR_LIMIT, why, "this client has too many connections here");
     if (status == 0 && !take_client_place(session))

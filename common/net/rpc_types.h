@@ -14,13 +14,14 @@ enum { SOCK_TEXT_SIZE = 280 }; /* "[address]:port" or "name:port" with its zero 
 
 /* The identity of one end of a connection, as it is sent in hello and hello_r. */
 struct rpc_identity {
-    struct uuid cluster; /* all zero = not known yet */
-    uint8_t role;        /* enum wire_role */
-    uint32_t node;       /* metaserver id or target id; 0 for others */
-    uint64_t instance;   /* incarnation of the process */
-    struct tls *tls;     /* the keys for connections (tls.h); NULL = no TLS */
-    struct uuid client;  /* of a client: the owner of its sessions (S9); all zero for others */
-    uint16_t level;      /* of the cluster, as a metaserver knows it; 0 = not known */
+    struct uuid cluster;   /* all zero = not known yet */
+    uint8_t role;          /* enum wire_role */
+    uint32_t node;         /* metaserver id or target id; 0 for others */
+    uint64_t instance;     /* incarnation of the process */
+    struct tls *tls;       /* the keys for connections (tls.h); NULL = no TLS */
+    struct uuid client;    /* of a client: the owner of its sessions (S9); all zero for others */
+    uint16_t level;        /* of the cluster, as a metaserver knows it; 0 = not known */
+    uint16_t client_level; /* the same */
 };
 
 /* A part of a payload to send. The sender takes references of its own: the caller keeps its one. */

@@ -266,6 +266,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
         struct copy_task task = {.ask = {.id = id,
                                          .copies = f->item.attr.copies,
                                          .new_copies = run->walk.wanted.copies,
+                                         .new_inode = id.inode != f->inode ? f->inode : 0,
                                          .new_generation = f->generation,
                                          .length = length_in_file(f->item.attr.size, id.index)},
                                  .run = f->run,

@@ -1,12 +1,13 @@
-/* The chunks a file has: slots (index -> generation), and the garbage table of dropped ones.
+/* The chunks a file has: slots (index -> generation).
  *
  * The slot of chunk 0 is in the inode, so a small file needs no row K. chunk_get, chunk_put and
  * slot_walk_next hide that from the operations. */
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/shared.h"
 
 #include "common/base/banned.h"
 
-enum { CHUNK_PREFIX = 9, SLOT_FULL_SIZE = 4, SLOT_SIZE = 10 };
+enum { CHUNK_PREFIX = 9, SLOT_FULL_SIZE = 4, SLOT_SIZE = 10, ORIGIN_SIZE = 8 };
 
 uint64_t blocks_of(uint64_t size)
 {
@@ -21,6 +22,11 @@ uint32_t chunk_part(const struct inode *i, uint32_t index)
 
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret)
 {
+    ret->origin = 0;
+    if (value.size > SLOT_SIZE) {
+        value.size -= ORIGIN_SIZE;
+        ret->origin = load_u64(value.data + value.size);
+    }
     if (value.size != SLOT_FULL_SIZE && value.size != SLOT_SIZE)
         return -ERR_CORRUPT;
     ret->generation = load_u32(value.data);
@@ -31,23 +37,26 @@ int slot_unpack(struct slice value, struct rec_chunk_slot *ret)
 
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot)
 {
-    uint8_t value[SLOT_SIZE];
+    uint8_t value[SLOT_SIZE + ORIGIN_SIZE];
     store_u32(value, slot->generation);
     store_u16(value + 4, (uint16_t)slot->blocks);
     store_u32(value + 6, slot->length);
     bool is_full = slot->blocks >= CHUNK_BLOCK_COUNT && slot->length == CHUNK_SIZE;
     size_t size = is_full ? SLOT_FULL_SIZE : SLOT_SIZE;
+    store_u64(value + size, slot->origin);
+    size += slot->origin ? ORIGIN_SIZE : 0;
     row_put(fs, key_of_chunk(inode, slot->index), slice_of(value, size));
 }
 
 /* Reads the file's first row K from this key on. With `has_cursor` that is the cursor's next row.
- */
+ * In a snapshot it may be a hole, with generation 0. */
 static int slot_read(struct fs_view *v, struct row_key from, bool has_cursor,
                      struct rec_chunk_slot *ret)
 {
     struct slice key, value;
     int status = (has_cursor ? row_next : row_seek)(v, from, CHUNK_PREFIX, &key, &value);
-    if (status == 0)
+    *ret = (struct rec_chunk_slot){0};
+    if (status == 0 && !row_is_absent(v, value))
         status = slot_unpack(value, ret);
     if (status == 0)
         ret->index = (uint32_t)key_u64(key, 5);
@@ -132,6 +141,7 @@ void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slo
         slot->generation != (is_new ? i->chunk_generation : old.generation))
         return;
     now = *slot;
+    now.origin = old.origin;
     now.blocks = slot->blocks < CHUNK_BLOCK_COUNT ? slot->blocks : CHUNK_BLOCK_COUNT;
     /* Only a truncate lowers the length. It stops at the file's end, because a move copies no bytes
      * beyond that. */
@@ -146,31 +156,61 @@ void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slo
     chunk_put(o, i, &now);
 }
 
-static void garbage_add(struct op *o, const struct inode *i, uint8_t copies, uint32_t index,
-                        uint32_t generation)
+bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot)
 {
-    struct fs_state *s = &o->fs->state;
-    uint8_t value[GARBAGE_SIZE];
-    store_u64(value, i->number);
-    store_u32(value + 8, index);
-    store_u32(value + 12, generation);
-    value[16] = copies;
-    row_put(o->fs, key_of_u64('G', s->garbage_next++), slice_of(value, sizeof value));
-    s->garbage_count++;
-    copies_count_garbage(o->fs, copies, 1);
+    return slot->origin != 0 || slot->generation < i->history.frozen_below;
+}
+
+void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
+{
+    i->chunk_total++;
+    i->blocks += slot->blocks;
+    chunk_put(o, i, slot);
+}
+
+/* F4: a snapshot takes its reference first. The inode's row changes only later. */
+static void slot_release(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
+{
+    struct row_key key =
+        slot->index == 0 ? key_of_u64('i', i->number) : key_of_chunk(i->number, slot->index);
+    history_keep(o->fs, &key);
+    shared_drop(o->fs, slot_chunk(i->number, slot), i->copies, i->number);
+}
+
+void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)
+{
+    slot_release(o, i, slot);
+    slot->origin = 0;
+    slot->generation = generation;
+    chunk_put(o, i, slot);
+}
+
+bool chunks_may_be_shared(struct fs *fs, const struct inode *i)
+{
+    const struct history_state *h = &fs->state.history;
+    struct slot_walk walk = {.view = &fs->writer, .inode = i};
+    struct rec_chunk_slot slot;
+    struct shared z;
+    if (i->chunk_total == 0 || h->client_level < LEVEL_FROZEN)
+        return false;
+    for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++)
+        if (slot_is_frozen(i, &slot) && shared_get(walk.view, slot_chunk(i->number, &slot), &z) &&
+            z.slots + z.saved > 1)
+            return true;
+    return cover_reader(walk.view, h, cover_of(walk.view, h, i), i->history.born) != 0;
 }
 
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
 {
     row_remove(o->fs, key_of_chunk(i->number, slot->index));
-    garbage_add(o, i, i->copies, slot->index, slot->generation);
+    slot_release(o, i, slot);
 }
 
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 {
     bool drops_first = first == 0 && i->first.generation;
     if (drops_first) {
-        garbage_add(o, i, i->copies, 0, i->first.generation);
+        slot_release(o, i, &i->first);
         i->blocks -= i->first.blocks;
         i->first = (struct rec_chunk_slot){0};
         i->chunk_total--;
@@ -182,11 +222,8 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation)
 {
     struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
     struct rec_chunk_slot slot;
-    while (slot_walk_next(&walk, &slot) == 0) {
-        garbage_add(o, i, i->copies, slot.index, slot.generation);
-        slot.generation = generation;
-        chunk_put(o, i, &slot);
-    }
+    while (slot_walk_next(&walk, &slot) == 0)
+        slot_replace(o, i, &slot, generation);
 }
 
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t copies,
@@ -197,7 +234,7 @@ void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t co
     while (slot_walk_next(&walk, &slot) == 0 && slot.index < end &&
            leftover_spend(o, LEFTOVER_COMMIT_ROWS))
         if (slot.generation != generation)
-            garbage_add(o, i, copies, slot.index, generation);
+            garbage_add(o->fs, (struct chunk_id){i->number, slot.index, generation}, copies);
 }
 
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
@@ -209,8 +246,12 @@ int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32
     int status;
     *ret_end = true;
     while ((status = slot_walk_next(&walk, &slot)) == 0) {
-        if (slot.index >= fence)
+        if (slot.index >= fence || (v->as_of != 0 && chunk_part(i, slot.index) == 0))
             break;
+        if (slot.generation == 0)
+            continue;
+        if (v->as_of != 0)
+            slot.origin = slot_chunk(i->number, &slot).inode;
         if (count == count_max) {
             *ret_end = false;
             break;
@@ -242,8 +283,7 @@ int fs_next_chunk(struct fs_view *view, uint64_t inode, uint32_t from, struct ch
     if (status == 0 && slot.index >= fence_index(view, inode))
         status = -ERR_NO_ENTRY;
     if (status == 0)
-        *ret =
-            (struct chunk_id){.inode = inode, .index = slot.index, .generation = slot.generation};
+        *ret = slot_chunk(inode, &slot);
     return status;
 }
 
@@ -260,7 +300,9 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     /* The new generation keeps out late writes to dropped chunks (D12), and new chunks that a
      * writer never committed. A client also knows by it that an older chunk may have bytes beyond
      * the file's end (D9). */
-    if (is_cut)
+    if (inode_is_due(o->view, &o->fs->state.history, i))
+        inode_freeze(o, i);
+    else if (is_cut)
         i->chunk_generation++;
     inode_set_size(o, i, size);
     struct rec_chunk_slot last;

@@ -1,5 +1,5 @@
 /* Which chunks are part of a file, and which can never be again. */
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/shared.h"
 
 #include "common/base/banned.h"
 
@@ -23,6 +23,10 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     struct session_window w;
     struct inode i;
     struct rec_chunk_slot slot;
+    if (shared_exists(v, *id)) { /* F4: its own file may be gone */
+        *ret_dead = false;
+        return 0;
+    }
     int status = inode_get(v, id->inode, &i);
     if (status == -ERR_NO_ENTRY && session != 0 && window_get(v, session, &w) == 0 &&
         number_may_come(&w, id->inode)) {
@@ -46,7 +50,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     status = chunk_get(v, &i, id->index, &slot);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return status;
-    *ret_dead = status != 0 || slot.generation != id->generation;
+    *ret_dead = status != 0 || slot.origin != 0 || slot.generation != id->generation;
     return 0;
 }
 
@@ -54,10 +58,15 @@ int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *
 {
     struct inode i;
     struct rec_chunk_slot slot;
+    struct shared z;
+    if (shared_get(v, *id, &z)) {
+        *ret_index = z.since;
+        return 0;
+    }
     int status = inode_get(v, id->inode, &i);
     if (status == 0)
         status = S_ISREG(i.mode) ? chunk_get(v, &i, id->index, &slot) : -ERR_NO_ENTRY;
-    if (status == 0 && slot.generation != id->generation)
+    if (status == 0 && (slot.origin != 0 || slot.generation != id->generation))
         status = -ERR_NO_ENTRY;
     if (status == 0)
         *ret_index = i.data_version;

@@ -4,6 +4,7 @@
  * off_t and is never below 256. It stays with the name, so a reader of the directory goes on behind
  * the last cookie it saw whatever comes and goes. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots.h"
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
@@ -46,11 +47,13 @@ static int search(struct fs_view *v, uint64_t parent, struct slice name, struct 
     int status = row_seek(v, start, DENTRY_PREFIX, &key, &value);
     for (; status == 0; status = row_next(v, start, DENTRY_PREFIX, &key, &value)) {
         struct dentry d;
+        if (key_u64(key, 9) >= first + COLLISIONS_MAX)
+            break;
+        if (row_is_absent(v, value))
+            continue;
         status = dentry_unpack(key, value, &d);
         if (status)
             return status;
-        if (d.cookie >= first + COLLISIONS_MAX)
-            break;
         if (slice_equal(d.name, name)) {
             *ret = d;
             return 0;
@@ -77,6 +80,8 @@ int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
     int status = search(v, parent, name, &d, &place);
     if (status != -ERR_NO_ENTRY)
         return status ? status : -ERR_EXISTS;
+    if (slice_equal(name, slice_str(SNAP_DIR)) && lane_of(v, parent) >= 0)
+        return -ERR_READ_ONLY;
     if (place >= first_cookie(name) + COLLISIONS_MAX)
         return -ERR_NO_SPACE;
     *ret_cookie = place;
@@ -103,6 +108,8 @@ bool directory_is_empty(struct fs_view *v, uint64_t number)
 {
     struct slice key, value;
     struct sums sums = sums_get(v, number);
+    if (lane_of(v, number) >= 0)
+        return false; /* it has a SNAP_DIR */
     if (sums.total.orphans.files > 0 && quota_at(v, sums.parent) != 0)
         return false; /* Q10: without it, its orphans could grow past the quota around it */
     return row_seek(v, key_of_u64('D', number), DENTRY_PREFIX, &key, &value) == -ERR_NO_ENTRY;

@@ -8,8 +8,8 @@
 
 enum { PIECE_ROWS = 4096, PIECE_BYTES = 1 << 20 };
 
-/* Entries, xattrs, chunk slots, link targets, the trash and inodes, in key order (state.h). */
-static const char tables[] = "DEKLVi";
+/* Saved slots, entries, xattrs, slots, link targets, the trash and inodes, in key order. */
+static const char tables[] = "5DEKLVi";
 
 void fs_dump_rows_clear(struct fs_dump_rows *rows)
 {
@@ -89,19 +89,36 @@ static int add_xattrs(struct slice key, struct slice value, struct fs_dump_rows 
     return 1;
 }
 
-static int add_chunk(struct slice key, struct slice value, struct fs_dump_rows *rows)
+static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t saved_copies,
+                    struct fs_dump_rows *rows)
 {
-    struct rec_chunk_slot slot;
-    if (key.size != 13 || slot_unpack(value, &slot) != 0)
-        return -ERR_CORRUPT;
-    struct rec_dump_chunk r = {.inode = key_u64(key, 1),
-                               .index = (uint32_t)key_u64(key, 5),
-                               .generation = slot.generation,
-                               .blocks = slot.blocks,
-                               .length = slot.length};
+    struct rec_dump_chunk r = {.inode = inode,
+                               .index = slot->index,
+                               .generation = slot->generation,
+                               .blocks = slot->blocks,
+                               .length = slot->length,
+                               .origin = slot->origin,
+                               .saved_copies = saved_copies};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
+}
+
+static int add_chunk(struct slice key, struct slice value, struct fs_dump_rows *rows)
+{
+    struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
+    if (key.size != 13 || slot_unpack(value, &slot) != 0)
+        return -ERR_CORRUPT;
+    return add_slot(key_u64(key, 1), &slot, 0, rows);
+}
+
+static int add_saved(struct slice key, struct slice value, struct fs_dump_rows *rows)
+{
+    struct rec_chunk_slot slot;
+    struct saved s;
+    if (saved_unpack(key, value, &s) != 0)
+        return -ERR_CORRUPT;
+    return saved_slot(key, &s, &slot) ? add_slot(saved_inode(key), &slot, s.copies, rows) : 0;
 }
 
 static int add_link(struct slice key, struct slice value, struct fs_dump_rows *rows)
@@ -143,7 +160,8 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .first_generation = i.first.generation,
                                .blocks = i.blocks,
                                .first_blocks = i.first.blocks,
-                               .first_length = i.first.length};
+                               .first_length = i.first.length,
+                               .first_origin = i.first.origin};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;
@@ -152,6 +170,8 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
 int fs_dump_add_row(struct slice key, struct slice value, struct fs_dump_rows *rows)
 {
     switch (key.size ? key.data[0] : 0) {
+    case TABLE_SAVED:
+        return rows->with_trash ? add_saved(key, value, rows) : 0;
     case 'D':
         return add_name(key, value, rows);
     case 'E':
@@ -238,7 +258,7 @@ static int walk_table(struct fs_view *v, struct row_key from, struct fs_dump_row
 {
     struct slice key, value;
     bool is_trash = from.bytes[0] == 'V';
-    if (is_trash && !rows->with_trash)
+    if ((is_trash || from.bytes[0] == TABLE_SAVED) && !rows->with_trash)
         return 0;
     int status = row_seek(v, from, 1, &key, &value);
     for (unsigned seen = 1; status == 0; seen++) {

@@ -9,7 +9,8 @@
 
 /* Lists of records, encoded one behind the other. */
 struct fs_dump_rows {
-    /* Set by the caller: also dump the names in the trash, after the links, and their inodes. */
+    /* Set by the caller: also dump the names in the trash, after the links, and their inodes; and
+     * first of all the slots that snapshots have saved. */
     bool with_trash;
     struct bytes names, xattrs, chunks, links, inodes;
     uint32_t name_count, xattr_count, chunk_count, link_count, inode_count;

@@ -1,5 +1,6 @@
 /* The state machine from outside: open, batches, dispatch of commands and queries. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots.h"
 
 #include <stdlib.h>
 
@@ -101,6 +102,11 @@ bool fs_understands(uint16_t code, struct slice body)
 uint16_t fs_level(const struct fs *fs)
 {
     return fs->state.level;
+}
+
+uint16_t fs_client_level(const struct fs *fs)
+{
+    return fs->state.history.client_level;
 }
 
 bool fs_is_query(uint16_t code)
@@ -269,6 +275,10 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
         .trash_last_row = s->trash.last_row,
         .trash_files = s->trash.files,
         .trash_bytes = s->trash.bytes,
+        .trash_shared_bytes = s->trash.shared_bytes,
+        .snapshot_count = s->history.snapshot_count,
+        .snapshot_epoch = s->history.epoch,
+        .snapshot_bytes = s->history.held_bytes,
         .trash_early_ns = s->trash.early_ns,
         .session_count = s->session_count,
         .state_hash = s->hash,
@@ -347,6 +357,7 @@ static void move_to(struct fs *fs, uint64_t index, uint64_t term)
         s->hashes[s->hash_count++ % FS_HASHES_KEPT] = (struct fs_hash){boundary, s->hash};
     s->applied_index = index;
     s->applied_term = term;
+    fs->head_inode = 0;
 }
 
 bool fs_last_hash(const struct fs *fs, uint64_t *ret_index, uint64_t *ret_hash)
@@ -501,6 +512,11 @@ int fs_query(struct fs *fs, struct fs_view *view, uint16_t code, struct slice bo
         return -ERR_NOT_SUPPORTED;
     struct query q = {.fs = fs, .view = view, .out = out};
     int status = row->answer(&q, body);
+    /* A client can name an inode that the snapshot does not show. Its rows need not fit together.
+     */
+    if (status == -ERR_CORRUPT && view->as_of != 0 && view->failure == 0)
+        status = -ERR_STALE_HANDLE;
+    view_leave(view);
     if (status == 0)
         *ret_code = row->reply_code;
     return status;

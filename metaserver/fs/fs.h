@@ -77,7 +77,10 @@ struct fs_status {
     uint64_t trash_names;
     uint64_t trash_last_row;           /* the number of the newest entry that it ever had */
     uint64_t trash_files, trash_bytes; /* of what is only there; bytes with all copies */
-    int64_t trash_early_ns; /* when a name last left the trash before its time; 0 = never */
+    int64_t trash_early_ns;      /* when a name last left the trash before its time; 0 = never */
+    uint64_t trash_shared_bytes; /* of trash_bytes: clones or snapshots may keep them */
+    uint64_t snapshot_epoch, snapshot_bytes; /* as in session_alive_r and status_r */
+    uint32_t snapshot_count;
     uint32_t session_count;
     uint64_t state_hash;
     uint64_t store_bytes;
@@ -85,6 +88,8 @@ struct fs_status {
 void fs_get_status(const struct fs *fs, struct fs_status *ret);
 /* The level of the cluster, as of the last applied entry; 0 before cluster_init. */
 uint16_t fs_level(const struct fs *fs);
+/* Clients below it must be refused (F19); 0 = none. */
+uint16_t fs_client_level(const struct fs *fs);
 /* The level in the committed state of a store that fs_open has refused; 0 = it has none. */
 uint16_t fs_level_in(struct kv *kv);
 
@@ -123,8 +128,10 @@ struct fs_result {
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */
     bool is_too_deep;
-    uint64_t held_quota;  /* credit of this quota is in the way of the change; 0 = of none */
-    uint64_t quota_epoch; /* this entry has begun it; 0 = it has begun none */
+    uint64_t held_quota;     /* credit of this quota is in the way of the change; 0 = of none */
+    uint64_t quota_epoch;    /* this entry has begun it; 0 = it has begun none */
+    uint64_t snapshot_epoch; /* the same */
+    bool reuses_prefixes;    /* all mounts must drop their caches (F18) */
     uint32_t freed_count;
     uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
     uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */

@@ -65,7 +65,8 @@ static int compare_counts(struct walk *w)
     uint64_t files = b->files + b->links + b->others;
     const struct trash_state *t = &w->trash;
     if (a->trash.names != b->trash_names || a->trash.files != t->files ||
-        a->trash.directories != t->directories || a->trash.bytes != t->bytes)
+        a->trash.directories != t->directories || a->trash.bytes != t->bytes ||
+        a->trash.shared_bytes != t->shared_bytes)
         return WRONG(w, "counters of the trash: names %llu/%llu files %llu/%llu bytes %llu/%llu",
                      (unsigned long long)a->trash.names, (unsigned long long)b->trash_names,
                      (unsigned long long)a->trash.files, (unsigned long long)t->files,
@@ -123,7 +124,11 @@ static int walk_all(struct walk *w)
     w->counts->term = w->state.applied_term;
     if (sums_state_get(w->view, &w->sums) != 0)
         return WRONG(w, "the state of the sums is unreadable");
-    status = walk_tree(w);
+    status = walk_shared(w);
+    if (status == 0)
+        status = walk_tree(w);
+    if (status == 0)
+        status = walk_history(w);
     if (status == 0)
         status = walk_sessions(w);
     if (status == 0)

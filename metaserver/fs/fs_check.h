@@ -28,6 +28,7 @@ struct fs_check_counts {
     uint64_t index, term;                       /* of the last entry in the state */
     uint64_t files, directories, links, others; /* links: symbolic ones */
     uint64_t names, chunks, file_bytes, garbage, orphans, sessions, answers, targets, shards;
+    uint64_t shared_chunks, saved_rows;
     uint64_t trash_names; /* the counts of inodes and file_bytes leave out what is only there */
     unsigned findings;
     bool is_broken_off; /* findings_max was reached: there may be more */

@@ -37,6 +37,9 @@ struct walk {
     uint64_t seen_count, seen_max, first, last;
     uint64_t orphans;
     struct trash_state trash;
+    struct history_state history;
+    uint64_t reference_marks;  /* of slots and saved rows, less those that the rows Z count */
+    uint64_t held_marks;       /* of the rows Z, less the held bytes of the snapshots */
     uint64_t removal_marks;    /* of all rows V, less those that the rows B count */
     uint64_t trash_file_bytes; /* sizes of the files that are only there */
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
@@ -69,6 +72,12 @@ struct seen *walk_find(struct walk *w, uint64_t number);
 int walk_sums(struct walk *w);
 void walk_counted_name(const struct walk *w, struct seen *s, struct name_place at);
 int walk_quotas(struct walk *w); /* and credit */
+/* Rows Z, before walk_reference gets each slot; and all else of snapshots, after it
+ * (fs_check_history.c). */
+int walk_shared(struct walk *w);
+int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *slot,
+                   bool is_saved);
+int walk_history(struct walk *w);
 /* Everything else (fs_check_rows.c). */
 int walk_sessions(struct walk *w);
 bool walk_knows_session(struct walk *w, uint64_t session); /* it lives, or has left rows */

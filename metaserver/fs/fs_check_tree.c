@@ -32,6 +32,7 @@ static void count_trashed(struct walk *w, const struct inode *i)
     w->trash.directories += S_ISDIR(i->mode);
     w->trash.files += !S_ISDIR(i->mode);
     w->trash.bytes += i->trash.bytes;
+    w->trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
     w->trash_file_bytes += S_ISREG(i->mode) ? i->size : 0;
 }
 
@@ -84,7 +85,9 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
                        .extras = i.extras};
     if (number == 0 || !inode_was_given(&w->state, number))
         return WRONG(w, "inode %llu: number not given out", (unsigned long long)number);
-    if (S_ISREG(i.mode) && (i.chunk_generation == 0 || i.first.generation > i.chunk_generation))
+    if (S_ISREG(i.mode) &&
+        (i.chunk_generation == 0 || i.history.frozen_below > i.chunk_generation ||
+         (i.first.origin == 0 && i.first.generation > i.chunk_generation)))
         return WRONG(w, "inode %llu: generation", (unsigned long long)number);
     if (i.moved_generation > i.chunk_generation || (i.moving_copies && !S_ISREG(i.mode)))
         return WRONG(w, "inode %llu: move", (unsigned long long)number);
@@ -93,7 +96,7 @@ static int see_inode(struct walk *w, struct slice key, struct slice value)
         (inode_needs_table(i.mode) && !(wanted & 1u << i.copies)))
         return WRONG(w, "inode %llu: no shard table is being formed for %u replicas",
                      (unsigned long long)number, i.copies);
-    return 0;
+    return i.first.generation ? walk_reference(w, number, &i.first, false) : 0;
 }
 
 /* ---- what belongs to them ---- */
@@ -198,18 +201,19 @@ static int see_slot(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
     struct seen *s = walk_find(w, number);
-    struct rec_chunk_slot slot;
-    if (!s && key.size == 13 && (uint32_t)key_u64(key, 5) >= fence_index(w->view, number))
-        return 0; /* a leftover */
+    struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
+    bool is_read = key.size == 13 && slot_unpack(value, &slot) == 0;
+    if (!s && is_read && slot.index >= fence_index(w->view, number))
+        return walk_reference(w, number, &slot, false); /* a leftover */
     w->counts->chunks++;
-    if (key.size != 13 || slot_unpack(value, &slot) != 0 || !s || !S_ISREG(s->mode))
+    if (!is_read || !s || !S_ISREG(s->mode))
         return WRONG(w, "chunk slot of %llu, which is no file", (unsigned long long)number);
     s->slots++;
     s->slot_blocks += slot.blocks;
-    if (slot.generation == 0 || slot.generation > s->chunk_generation)
+    if (slot.generation == 0 || (slot.origin == 0 && slot.generation > s->chunk_generation))
         return WRONG(w, "chunk slot of %llu: generation %u", (unsigned long long)number,
                      slot.generation);
-    return 0;
+    return walk_reference(w, number, &slot, false);
 }
 
 static int see_fence(struct walk *w, struct slice key, struct slice value)

@@ -55,6 +55,7 @@ struct wire_attr inode_attr(const struct inode *i)
         .copies = i->copies,
         .extras = i->extras,
         .restores = i->trash.restores,
+        .frozen_below = i->history.frozen_below,
     };
 }
 
@@ -130,6 +131,7 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
         .version = o->index,
         .data_version = o->index,
         .parent = S_ISDIR(mode) ? parent->number : 0,
+        .history.born = s->history.epoch,
         .chunk_generation = !S_ISREG(mode) ? 0
                             : o->number    ? o->generation
                                            : first_generation(o),

@@ -29,9 +29,17 @@ enum row_flags {
 };
 
 /* These numbers are on disk: only append. */
-enum part_tag { PART_MOVED = 1, PART_SPARSE, PART_TRASH, PART_COUNTED_IN };
+enum part_tag {
+    PART_MOVED = 1,
+    PART_SPARSE,
+    PART_TRASH,
+    PART_COUNTED_IN,
+    PART_BORN,
+    PART_STAMP,
+    PART_FROZEN
+};
 enum {
-    PART_LAST = PART_COUNTED_IN,
+    PART_LAST = PART_FROZEN,
     ROW_SIZE_MAX = SHARED_SIZE + FILE_FIELDS_SIZE + PART_LAST * (PART_HEAD_SIZE + UINT8_MAX),
 };
 
@@ -96,6 +104,12 @@ static size_t part_size(enum part_tag tag, uint32_t mode)
         return S_ISDIR(mode) ? 25 : 16;
     case PART_COUNTED_IN:
         return S_ISDIR(mode) ? 0 : 8;
+    case PART_BORN:
+        return 8;
+    case PART_STAMP:
+        return 16;
+    case PART_FROZEN:
+        return S_ISREG(mode) ? 21 : 0;
     }
     return 0;
 }
@@ -126,6 +140,19 @@ static bool part_pack(enum part_tag tag, const struct inode *i, uint8_t *p)
     case PART_COUNTED_IN:
         store_u64(p, i->counted_in);
         return i->counted_in != 0;
+    case PART_BORN:
+        store_u64(p, i->history.born);
+        return i->history.born != 0;
+    case PART_STAMP:
+        store_u64(p, i->history.stamp.lanes);
+        store_u64(p + 8, i->history.stamp.newest);
+        return i->history.stamp.lanes || i->history.stamp.newest;
+    case PART_FROZEN:
+        store_u64(p, i->history.frozen_at);
+        store_u32(p + 8, i->history.frozen_below);
+        store_u64(p + 12, i->first.origin);
+        p[20] = t->is_shared;
+        return i->history.frozen_at || i->first.origin || t->is_shared;
     }
     return false;
 }
@@ -161,6 +188,18 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         break;
     case PART_COUNTED_IN:
         i->counted_in = load_u64(p);
+        break;
+    case PART_BORN:
+        i->history.born = load_u64(p);
+        break;
+    case PART_STAMP:
+        i->history.stamp = (struct cover){load_u64(p), load_u64(p + 8)};
+        break;
+    case PART_FROZEN:
+        i->history.frozen_at = load_u64(p);
+        i->history.frozen_below = load_u32(p + 8);
+        i->first.origin = load_u64(p + 12);
+        i->trash.is_shared = p[20] != 0;
         break;
     }
     return true;
@@ -265,6 +304,13 @@ uint64_t fs_next_inode(struct fs_view *v, uint64_t from)
 
 void inode_put(struct fs *fs, const struct inode *i)
 {
+    struct row_key key = key_of_u64('i', i->number);
+    history_keep(fs, &key);
+    inode_put_unsaved(fs, i);
+}
+
+void inode_put_unsaved(struct fs *fs, const struct inode *i)
+{
     uint8_t b[ROW_SIZE_MAX];
     store_u16(b, (uint16_t)i->mode);
     b[2] = (uint8_t)(i->copies | i->moving_copies << 4);
@@ -281,5 +327,5 @@ void inode_put(struct fs *fs, const struct inode *i)
     fields_pack(i, b + SHARED_SIZE);
     bool is_tagged = fs->state.level >= LEVEL_INODE_TAGS;
     size_t size = pack_parts(i, is_tagged, b, SHARED_SIZE + fields_size(i->mode));
-    row_put(fs, key_of_u64('i', i->number), slice_of(b, size));
+    row_put_unsaved(fs, key_of_u64('i', i->number), slice_of(b, size));
 }

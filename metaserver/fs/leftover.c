@@ -181,7 +181,8 @@ static bool first_of(struct fs_view *v, char table, uint64_t *ret_number)
 bool fs_has_leftovers(struct fs_view *view)
 {
     uint64_t number;
-    return first_of(view, 'a', &number) || first_of(view, 'd', &number);
+    return first_of(view, 'a', &number) || first_of(view, 'd', &number) ||
+           history_is_sweeping(view);
 }
 
 /* Sessions come first: each search for a lock reads their rows. */
@@ -196,5 +197,6 @@ int op_sweep(struct op *o, const struct msg_sweep *m)
         leftover_end_session(o, number);
     while (status == 0 && first_of(o->view, 'd', &number) && leftover_spend(o, LEFTOVER_ROWS))
         status = sweep_file(o, number);
+    history_sweep(o);
     return status ? status : reply_done(o);
 }

@@ -20,6 +20,14 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/kv_lmdb_pair.c \
     %D%/kv_lmdb_pair.h %D%/kv_mem.c \
     %D%/leftover.c %D%/leftover.h \
+    %D%/cover.c \
+    %D%/history.c %D%/history.h \
+    %D%/fs_check_history.c \
+    %D%/op_clone.c \
+    %D%/op_snapshot.c \
+    %D%/query_snapshot.c \
+    %D%/shared.c %D%/shared.h \
+    %D%/snapshots.c %D%/snapshots.h \
     %D%/mode.h \
     %D%/note.c \
     %D%/op_chunk.c \
@@ -45,6 +53,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/quota.c %D%/quota.h \
     %D%/restore.c %D%/restore.h %D%/restore_newer.c \
     %D%/rows.c \
+    %D%/rows.h \
     %D%/session.c \
     %D%/stream.c \
     %D%/state.h \

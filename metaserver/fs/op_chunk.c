@@ -1,5 +1,7 @@
 /* Contents: commit of what was written, open and its slots, collected garbage. */
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/shared.h"
+#include "metaserver/fs/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -18,7 +20,7 @@ static int slots_check(struct fs_view *v, const struct inode *i, const struct ms
         int status = chunk_get(v, i, slot.index, &present);
         if (status != 0 && status != -ERR_NO_ENTRY)
             return status;
-        if (slot.generation != present.generation)
+        if (slot.generation != present.generation || present.origin != 0)
             return -ERR_STALE_HANDLE;
     }
     return 0;
@@ -97,6 +99,8 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
                                     .chunk_total = i->chunk_total,
                                     .index = index,
                                     .is_unclean = s->expired_index > i->data_version};
+    if (v->as_of == 0 && !inode_is_due(v, &s->history, i))
+        reply.writable_epoch = s->history.epoch;
     int status = chunks_list(v, i, 0, FS_OPEN_CHUNKS_MAX, &list, &reply.chunks.count, &end);
     if (status == 0) {
         reply.chunks.raw = bytes_slice(&list);
@@ -124,7 +128,7 @@ static bool may_open_nameless(struct fs_view *v, const struct msg_meta_open *m,
 int query_meta_open(struct query *q, const struct msg_meta_open *m)
 {
     struct inode i;
-    int status = inode_get(q->view, m->inode, &i);
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (S_ISDIR(i.mode) && (m->flags & (OPEN_WRITE | OPEN_TRUNCATE)))
@@ -145,7 +149,7 @@ int query_meta_open(struct query *q, const struct msg_meta_open *m)
 int query_meta_claim(struct query *q, const struct msg_meta_claim *m)
 {
     struct inode i;
-    int status = inode_get(q->view, m->inode, &i);
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     return S_ISREG(i.mode) ? answer_open(q, &i) : -ERR_INVALID;
@@ -157,7 +161,7 @@ int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
     struct bytes list = {0};
     struct msg_meta_chunks_r reply = {0};
     bool end;
-    int status = inode_get(q->view, m->inode, &i);
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i.mode) || m->count_max == 0)
@@ -216,6 +220,8 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
     struct rec_chunk_slot slot;
+    if (shared_exists(v, *id))
+        return 0;
     int status = inode_get(v, id->inode, &i);
     if (status == 0 && !S_ISREG(i.mode))
         status = -ERR_NO_ENTRY;
@@ -227,5 +233,5 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
     status = chunk_get(v, &i, id->index, &slot);
     if (status)
         return status;
-    return slot.generation == id->generation ? 0 : -ERR_NO_ENTRY;
+    return slot.origin == 0 && slot.generation == id->generation ? 0 : -ERR_NO_ENTRY;
 }

@@ -16,6 +16,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     if (o->check_only)
         return 0;
     s->level = m->level ? m->level : 1;
+    s->history.client_level = s->level >= LEVEL_FROZEN ? LEVEL_FROZEN : 0;
     s->cluster = m->cluster;
     s->copies = m->copies;
     s->shard_count = m->shard_count;
@@ -59,9 +60,12 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
 int op_level_raise(struct op *o, const struct msg_level_raise *m)
 {
     struct fs_state *s = &o->fs->state;
-    if (s->level == 0 || m->level < s->level)
+    if (s->level == 0 || m->level < s->level || m->client_level > s->level)
         return -ERR_INVALID;
-    if (!o->check_only)
-        s->level = m->level;
+    if (o->check_only)
+        return 0;
+    s->level = m->level;
+    if (m->client_level > s->history.client_level)
+        s->history.client_level = m->client_level;
     return reply_done(o);
 }

@@ -223,7 +223,8 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
     *ret_inode = old.number;
     if (status || o->check_only || export_of(old.number))
         return status;
-    if (s->export_next > UINT16_MAX)
+    if (s->export_next > UINT16_MAX ||
+        (s->level >= LEVEL_FROZEN && s->export_next >= PREFIX_SNAPSHOTS))
         return -ERR_LIMIT;
     o->new_export = (uint16_t)s->export_next++;
     struct inode i = inode_make(o, &p.parent, S_IFDIR | 0755, 0, &root);

@@ -3,6 +3,7 @@
  * conflicts with every lock, so no new leader and no older mount can get past it. */
 #include "common/wire/lock_row.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -49,9 +50,21 @@ bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other
            lock_conflicts(&wanted->lock, &other->lock, wanted->session == other->session);
 }
 
+/* Files in a snapshot have locks, too: a database takes them to read. */
+static int check_file(struct fs_view *v, const struct fs_lock *wanted)
+{
+    struct inode i;
+    int status =
+        wanted->lock.type == LOCK_NONE ? 0 : view_enter(v, wanted->session, wanted->inode, &i);
+    view_leave(v);
+    return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+}
+
 int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 {
     struct fs_lock other, wanted = FS_LOCK_OF(m);
+    if (inode_is_snapped(m->inode) && check_file(q->view, &wanted) != 0)
+        return -ERR_STALE_HANDLE;
     int status = lock_is_sane(&wanted.lock) ? fs_find_lock(q->view, &wanted, &other) : -ERR_INVALID;
     if (status && status != -ERR_NO_ENTRY)
         return status;
@@ -86,13 +99,12 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
 {
     struct fs_lock other, wanted = FS_LOCK_OF(m);
     struct slice old = {NULL, 0};
-    struct inode i;
     wanted.lock.pid = m->pid;
     if (!lock_is_sane(&wanted.lock))
         return -ERR_INVALID;
-    int status = wanted.lock.type == LOCK_NONE ? 0 : inode_get(o->view, m->inode, &i);
+    int status = check_file(o->view, &wanted);
     if (status)
-        return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+        return status;
     status = fs_find_lock(o->view, &wanted, &other);
     if (status == 0) /* the client retries after -ERR_BUSY, and the leader recalls the delegation */
         return other.lock.kind == LOCK_DELEGATED ? -ERR_BUSY : -ERR_LOCKED;

@@ -100,14 +100,8 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
         if (m->caller.uid != 0)
             i.mode &= ~set_id_rights(&i, &m->caller);
     }
-    if (m->valid & SETATTR_GENERATION) {
-        i.chunk_generation++;
-        i.data_version = o->index;
-        /* A move owns the generation below the file's. That is now the dead writer's, whose
-         * uncommitted chunks would pass for the move's, and stay on the disks. */
-        if (fs_level(o->fs) >= LEVEL_MOVE_CANCEL)
-            i.moving_copies = 0;
-    }
+    if (m->valid & SETATTR_GENERATION)
+        inode_renew(o, &i);
     if (m->valid & SETATTR_ATIME)
         i.atime_ns = m->atime_ns;
     if (m->valid & SETATTR_MTIME)
@@ -137,7 +131,7 @@ int op_meta_read_times(struct op *o, const struct msg_meta_read_times *m)
             atime_ns <= i.atime_ns)
             continue;
         i.atime_ns = atime_ns;
-        inode_put(o->fs, &i);
+        inode_put_unsaved(o->fs, &i);
     }
     return reply_done(o);
 }

@@ -5,6 +5,7 @@
  *   security.  read by all, set by root; but see may_drop_capability
  *   ACLs       read by all, set by the owner */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -36,7 +37,7 @@ int query_meta_xattrs(struct query *q, const struct msg_meta_xattrs *m)
     struct rec_xattr x;
     struct bytes list = {0}, acl = {0};
     struct msg_meta_xattrs_r reply = {.xattrs = {.count = 0}};
-    int status = inode_get(q->view, m->inode, &i);
+    int status = view_enter(q->view, m->caller.session, m->inode, &i);
     if (status == 0)
         status = xattrs_get(q->view, &i, &row);
     if (status)

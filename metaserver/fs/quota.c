@@ -1,5 +1,6 @@
 /* Quotas: their rows, the check of a change against them, and the command that sets them. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -89,10 +90,10 @@ static uint64_t dir_of(const struct inode *i)
 
 struct wire_attr quota_attr(struct fs_view *v, const struct inode *i)
 {
-    struct wire_attr attr = inode_attr(i);
+    struct wire_attr attr = view_attr(v, i);
     struct sums_state state = state_of(v);
     attr.quota_epoch = state.quota_epoch;
-    attr.quota = state.quota_count == 0 ? 0 : nearest(v, dir_of(i));
+    attr.quota = state.quota_count == 0 || inode_is_snapped(attr.inode) ? 0 : nearest(v, dir_of(i));
     return attr;
 }
 

@@ -88,7 +88,7 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
     uint64_t inode = smaller(seen->inode_number + 1, s->inode_next + INODE_STEP_MAX);
     uint64_t export_id = smaller(seen->export_id + 1u, s->export_next + EXPORT_STEP_MAX);
     s->inode_next = larger(s->inode_next, inode);
-    s->export_next = (uint32_t)larger(s->export_next, export_id);
+    s->export_next = (uint32_t)larger(s->export_next, smaller(export_id, PREFIX_SNAPSHOTS));
 }
 
 /* Raises a generation above `least` by a multiple of FS_MOVE_STEP, so that the same backup can be
@@ -120,7 +120,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
             continue;
         i.chunk_generation = raised(i.chunk_generation, generation);
         i.moving_copies = 0;
-        inode_put(fs, &i);
+        inode_put_unsaved(fs, &i);
     }
     return 1;
 }
@@ -162,8 +162,11 @@ static int sweep_all(struct op *o)
 static int follow_files(struct op *o, struct fs_found *chunks, size_t count,
                         struct fs_restored *restored)
 {
-    int status = 0;
-    restore_sort_newer(chunks, count);
+    int status = fs_begin_batch(o->fs);
+    if (status != 0)
+        return status;
+    count = restore_sort_newer(o->view, chunks, count);
+    status = fs_commit_batch(o->fs);
     for (size_t at = 0; status == 0 && at < count;) {
         status = fs_begin_batch(o->fs);
         if (status != 0)

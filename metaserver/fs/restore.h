@@ -14,11 +14,12 @@ struct fs_found {
     bool is_newer;     /* it was written after the backup */
     bool is_in_backup; /* the backup names it */
     bool has_old;      /* the chunk that the backup names in its place is there, too */
+    bool is_origin;    /* it is only listed to show that a shared chunk is there */
 };
 
 /* `chunks`: all with one shard number, of all tables, each once. Keeps the files' own chunks that
- * are newer than the backup, and the whole ones that moves have made since. Sets their
- * `is_in_backup` and `has_old`, and lowers *count. Errors are those of the store. */
+ * are newer than the backup, the whole ones that moves and thaws have made since, and shared ones.
+ * Sets their `is_in_backup` and `has_old`, and lowers *count. Errors are those of the store. */
 int fs_keep_newer(struct fs_view *view, struct fs_found *chunks, size_t *count);
 
 /* What the disks know. Each number is the highest that any of them has seen. */

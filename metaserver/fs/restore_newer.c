@@ -1,9 +1,10 @@
 /* Files whose chunks are newer than the backup. Such a file was written in place, or it was moved
- * and has its bytes under other chunk ids (docs/internals/backup.md, "Files with newer chunks"). */
+ * or thawed, and has its bytes under other chunk ids (docs/internals/backup.md, "Files with newer
+ * chunks"). */
 #include <stdlib.h>
 
 #include "metaserver/fs/restore.h"
-#include "metaserver/fs/state.h"
+#include "metaserver/fs/shared.h"
 
 #include "common/base/banned.h"
 
@@ -32,6 +33,11 @@ static int by_move(const void *left, const void *right)
                                                 : ORDER(a->copies, b->copies);
 }
 
+static int by_chunk(const void *left, const void *right)
+{
+    return by_move(left, right) != 0 ? by_move(left, right) : by_slot(left, right);
+}
+
 static size_t run_length(const struct fs_found *first, size_t count,
                          int (*compare)(const void *, const void *))
 {
@@ -56,33 +62,50 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
 static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
                           const struct rec_chunk_slot *slot)
 {
-    return chunk->id.generation == slot->generation && chunk->copies == i->copies;
+    struct chunk_id id = slot_chunk(i->number, slot);
+    return chunk_id_equal(&chunk->id, &id) && chunk->copies == i->copies;
+}
+
+/* F7: a thaw looks like a truncate and a rewrite. A half copy is too short. */
+static bool may_be_thawed(const struct fs_found *chunk, const struct inode *i)
+{
+    return !chunk->has_old && !chunk->is_in_backup && chunk->copies == i->copies &&
+           chunk->id.generation >= i->chunk_generation;
+}
+
+/* Generation 0 if the backup has no such slot. */
+static int slot_in_backup(struct fs_view *v, const struct chunk_id *id, struct inode *ret_inode,
+                          struct rec_chunk_slot *ret)
+{
+    *ret = (struct rec_chunk_slot){0};
+    int status = inode_get(v, id->inode, ret_inode);
+    if (status == 0 && S_ISREG(ret_inode->mode))
+        status = chunk_get(v, ret_inode, id->index, ret);
+    return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
 /* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
 static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t count,
                      struct fs_found *kept, size_t *kept_count)
 {
-    struct inode i;
-    struct rec_chunk_slot slot = {.generation = 0};
-    int status = inode_get(v, chunks->id.inode, &i);
-    if (status != 0 || !S_ISREG(i.mode))
-        return status == -ERR_NO_ENTRY ? 0 : status;
-    status = chunk_get(v, &i, chunks->id.index, &slot);
-    if (status != 0)
-        return status == -ERR_NO_ENTRY ? 0 : status; /* it was appended */
+    struct inode i = {0};
+    struct rec_chunk_slot slot;
+    int status = slot_in_backup(v, &chunks->id, &i, &slot);
     bool has_old = false;
     for (size_t n = 0; n < count; n++)
         has_old |= is_slot_chunk(&chunks[n], &i, &slot);
-    for (size_t n = 0; n < count; n++) {
+    for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
-        if (one.is_in_backup ? one.is_newer
-                             : is_of_a_move(&i, one.id.generation) && one.length >= slot.length)
+        bool is_successor = (is_of_a_move(&i, one.id.generation) || may_be_thawed(&one, &i)) &&
+                            one.length >= slot.length;
+        bool is_news = slot.generation != 0 && (one.is_in_backup ? one.is_newer : is_successor);
+        one.is_origin = !is_news && shared_exists(v, one.id);
+        if (is_news || one.is_origin)
             kept[(*kept_count)++] = one;
     }
-    return 0;
+    return status;
 }
 
 int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
@@ -111,10 +134,24 @@ static bool replaces(const struct inode *i, const struct fs_found *chunks, size_
     return is_needed && count == i->chunk_total;
 }
 
-void restore_sort_newer(struct fs_found *chunks, size_t count)
+/* The chunk of a slot with an origin lies in another shard, so sift_slot has not seen it. */
+size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count)
 {
+    struct inode i;
+    struct rec_chunk_slot slot;
+    size_t kept = 0;
     if (count > 0)
-        qsort(chunks, count, sizeof *chunks, by_move);
+        qsort(chunks, count, sizeof *chunks, by_chunk);
+    for (size_t n = 0; n < count; n++) {
+        if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.origin == 0)
+            continue;
+        struct fs_found old = {.id = slot_chunk(i.number, &slot), .copies = i.copies};
+        chunks[n].has_old = bsearch(&old, chunks, count, sizeof *chunks, by_chunk) != NULL;
+    }
+    for (size_t n = 0; n < count; n++)
+        if (!chunks[n].is_origin)
+            chunks[kept++] = chunks[n];
+    return kept;
 }
 
 /* The file takes the chunks of its last whole move, if there is one. */
@@ -123,7 +160,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     for (size_t at = 0, n; at < count; at += n) {
         const struct fs_found *first = chunks + at;
         n = run_length(first, count - at, by_move);
-        if (first->is_in_backup || !replaces(i, first, n))
+        if (first->is_in_backup || !is_of_a_move(i, first->id.generation) || !replaces(i, first, n))
             continue;
         chunks_replace(o, i, first->id.generation);
         copies_set(o->fs, i, first->copies);
@@ -133,6 +170,23 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
         return true;
     }
     return false;
+}
+
+/* Each slot whose chunk is gone takes the newest one that may be its copy. True if any does. */
+static bool follow_thaws(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
+{
+    uint32_t highest = 0;
+    struct rec_chunk_slot slot;
+    for (const struct fs_found *chunk = chunks; chunk < chunks + count; chunk++) {
+        if (!may_be_thawed(chunk, i) || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
+            (slot.origin == 0 && slot.generation >= chunk->id.generation))
+            continue;
+        slot_replace(o, i, &slot, chunk->id.generation);
+        highest = slot.generation > highest ? slot.generation : highest;
+    }
+    if (highest != 0)
+        i->chunk_generation = highest;
+    return highest != 0;
 }
 
 size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
@@ -147,12 +201,14 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
     for (size_t k = 0; k < n; k++)
         is_written |= chunks[k].is_in_backup;
     bool has_moved = follow_move(o, &i, chunks, n);
+    is_written |= !has_moved && follow_thaws(o, &i, chunks, n);
     if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
         inode_contents_changed(o, &i);
         i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
     }
     restored->written_count += is_written;
     restored->moved_count += has_moved && !is_written;
-    inode_put(o->fs, &i);
+    if (is_written || has_moved)
+        inode_put(o->fs, &i);
     return n;
 }

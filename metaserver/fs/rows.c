@@ -7,7 +7,7 @@
 
 enum { STATE_MARK = 0x4d43 }; /* begins row M, so that damage does not pass for a later level */
 
-static void key_add_u64(struct row_key *k, uint64_t v)
+void key_add_u64(struct row_key *k, uint64_t v)
 {
     uint64_t big = __builtin_bswap64(v);
     memcpy(k->bytes + k->size, &big, 8);
@@ -19,6 +19,20 @@ static void key_add_u32(struct row_key *k, uint32_t v)
     uint32_t big = __builtin_bswap32(v);
     memcpy(k->bytes + k->size, &big, 4);
     k->size += 4;
+}
+
+void key_add(struct row_key *k, struct slice bytes)
+{
+    CHECK(k->size + bytes.size <= ROW_KEY_MAX);
+    memcpy(k->bytes + k->size, bytes.data, bytes.size);
+    k->size += bytes.size;
+}
+
+struct row_key key_of_slice(struct slice bytes)
+{
+    struct row_key k = {.size = 0};
+    key_add(&k, bytes);
+    return k;
 }
 
 struct row_key key_of_table(char table)
@@ -86,7 +100,18 @@ int view_fail(struct fs_view *v, int status)
     return status;
 }
 
-int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value)
+struct fs_view view_beside(const struct fs_view *v)
+{
+    return (struct fs_view){.kv = v->kv};
+}
+
+int view_rejoin(struct fs_view *v, struct fs_view *beside)
+{
+    view_drop_cursor(beside);
+    return view_fail(v, beside->failure);
+}
+
+int row_get_live(struct fs_view *v, struct row_key key, struct slice *ret_value)
 {
     return view_fail(v, v->kv->ops->get(v->kv, slice_of(key.bytes, key.size), ret_value));
 }
@@ -98,8 +123,8 @@ static int in_table(struct row_key *key, size_t prefix_size, struct slice found)
     return 0;
 }
 
-int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
-             struct slice *ret_value)
+int row_seek_live(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
+                  struct slice *ret_value)
 {
     int status = v->cursor ? 0 : v->kv->ops->cursor_open(v->kv, &v->cursor);
     if (status == 0)
@@ -107,9 +132,32 @@ int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
     return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
 }
 
+static bool is_in_history(const struct fs_view *v, const struct row_key *key)
+{
+    return v->as_of != 0 && history_has_table(key->bytes[0]);
+}
+
+int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value)
+{
+    return is_in_history(v, &key) ? history_get(v, &key, ret_value)
+                                  : row_get_live(v, key, ret_value);
+}
+
+int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
+             struct slice *ret_value)
+{
+    return is_in_history(v, &key) ? history_seek(v, &key, prefix_size, ret_key, ret_value)
+                                  : row_seek_live(v, key, prefix_size, ret_key, ret_value);
+}
+
 int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
              struct slice *ret_value)
 {
+    if (is_in_history(v, &key)) {
+        key = v->at;
+        key_add_u64(&key, UINT64_MAX); /* behind all its saved rows */
+        return history_seek(v, &key, prefix_size, ret_key, ret_value);
+    }
     CHECK(v->cursor != NULL);
     int status = v->cursor->ops->next(v->cursor, ret_key, ret_value);
     return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
@@ -129,19 +177,28 @@ void state_mix(struct fs_state *s, const void *data, size_t size)
     s->hash ^= s->hash >> 29;
 }
 
-void row_put(struct fs *fs, struct row_key key, struct slice value)
+void row_put_unsaved(struct fs *fs, struct row_key key, struct slice value)
 {
     CHECK(fs->in_batch);
     state_mix(&fs->state, key.bytes, key.size);
     state_mix(&fs->state, value.data, value.size);
     view_fail(&fs->writer, fs->kv->ops->put(fs->kv, slice_of(key.bytes, key.size), value));
+    history_changed(fs, &key, false);
+}
+
+void row_put(struct fs *fs, struct row_key key, struct slice value)
+{
+    history_keep(fs, &key);
+    row_put_unsaved(fs, key, value);
 }
 
 void row_remove(struct fs *fs, struct row_key key)
 {
     CHECK(fs->in_batch);
+    history_keep(fs, &key);
     state_mix(&fs->state, key.bytes, key.size);
     view_fail(&fs->writer, fs->kv->ops->remove(fs->kv, slice_of(key.bytes, key.size)));
+    history_changed(fs, &key, true);
 }
 
 static bool get_hashes(struct wire_in *in, struct fs_state *s)
@@ -178,6 +235,25 @@ static void put_trash(struct bytes *out, const struct trash_state *t)
     put_i64(out, t->early_ns);
 }
 
+static bool get_history(struct wire_in *in, struct fs_state *s)
+{
+    struct history_state *h = &s->history;
+    return get_u16(in, &h->client_level) && get_u32(in, &h->snapshot_count) &&
+           get_u64(in, &h->epoch) && get_u64(in, &h->lanes) && get_u64(in, &h->prefixes) &&
+           get_u64(in, &h->held_bytes) && get_u64(in, &s->trash.shared_bytes);
+}
+
+static void put_history(struct bytes *out, const struct fs_state *s)
+{
+    put_u16(out, s->history.client_level);
+    put_u32(out, s->history.snapshot_count);
+    put_u64(out, s->history.epoch);
+    put_u64(out, s->history.lanes);
+    put_u64(out, s->history.prefixes);
+    put_u64(out, s->history.held_bytes);
+    put_u64(out, s->trash.shared_bytes);
+}
+
 static bool get_state(struct wire_in *in, struct fs_state *s)
 {
     return get_u64(in, &s->applied_index) && get_u64(in, &s->applied_term) &&
@@ -190,7 +266,8 @@ static bool get_state(struct wire_in *in, struct fs_state *s)
            get_u64(in, &s->orphan_count) && get_u32(in, &s->session_count) &&
            get_u64(in, &s->expired_index) && get_u64(in, &s->hash) && get_hashes(in, s) &&
            get_u32(in, &s->target_next) && get_copies(in, s) &&
-           (s->level < 2 || get_trash(in, &s->trash)) && in->at == in->end;
+           (s->level < 2 || get_trash(in, &s->trash)) &&
+           (s->level < LEVEL_FROZEN || get_history(in, s)) && in->at == in->end;
 }
 
 int state_unpack(struct slice value, struct fs_state *ret)
@@ -269,6 +346,8 @@ void state_write(struct fs *fs)
     }
     if (s->level >= 2)
         put_trash(&out, &s->trash);
+    if (s->level >= LEVEL_FROZEN)
+        put_history(&out, s);
     /* Not through row_put: the hash must not depend on where a replica's batches end. */
     struct row_key key = key_of_table('M');
     view_fail(&fs->writer,

@@ -117,6 +117,7 @@ static int answer_open(struct op *o, uint64_t session, const struct fs_client *c
                                        .rights = client->rights,
                                        .root = client->root,
                                        .quota_epoch = fs_quota_epoch(o->view),
+                                       .snapshot_epoch = s->history.epoch,
                                        .level = s->level >= LEVEL_REMOVALS ? s->level : 0};
     encode_session_open_r(o->reply, &reply);
     return 0;

@@ -2,6 +2,7 @@
  * the operations share. Functions that change rows run inside a batch, on the loop.
  *
  * Keys begin with the letter of their table; numbers in keys are big-endian, so that they sort.
+ *   1 to 6                 snapshots and saved rows (history.h)
  *   A session sequence     the stored answer: u16 status, u16 code, body
  *   B removal uid          struct removal (removal.h)
  *   B 0 slot               a removal that has lost its last name: u64 removal, u32 uid, u64 gone
@@ -14,7 +15,7 @@
  *   I inode session        the session has this orphan open, so a quota is charged; empty
  *   J number               struct job
  *   K inode index          a chunk slot: u32 generation; unless the chunk is full, also u16 blocks
- *                          with data, u32 length. The slot of chunk 0 is in the inode
+ *                          with data, u32 length; then perhaps u64 origin. Chunk 0 is in the inode
  *   L inode                the target of a symbolic link
  *   M                      struct fs_state
  *   N copies               the shard table for this number of replicas is wanted; empty
@@ -31,6 +32,7 @@
  *                          while puts have skipped numbers also these two, and `skipped`
  *   X uuid                 a target that was removed: u32 its number, u64 the incarnation it had
  *   Y kind                 a record note
+ *   Z chunk                struct shared (shared.h)
  *   a session              an ended session with leftovers (leftover.h); empty
  *   b inode directory      u32 spare names: those there besides the one by which the inode counts
  *   c session directory    credit of that quota: u64 bytes, u64 files
@@ -49,12 +51,14 @@
 
 #include "common/wire/prim.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/fs/history.h"
 #include "metaserver/fs/job.h"
 #include "metaserver/fs/mode.h"
 #include "metaserver/fs/quota.h"
+#include "metaserver/fs/rows.h"
 #include "metaserver/fs/sums.h"
 
-enum { FS_MAGIC = 0x46535354, ROW_KEY_MAX = 24, GARBAGE_SIZE = 17 };
+enum { FS_MAGIC = 0x46535354, GARBAGE_SIZE = 17 };
 
 struct fs_hash {
     uint64_t index, hash;
@@ -73,6 +77,7 @@ struct trash_state {
     uint64_t names;                     /* rows V */
     uint64_t files, directories, bytes; /* of the inodes that have no other name */
     int64_t early_ns;
+    uint64_t shared_bytes; /* of `bytes`: a purge may not free them (F15). From LEVEL_FROZEN on */
 };
 
 /* Row M, the global counters. It is read at open, and written with each batch. */
@@ -95,6 +100,7 @@ struct fs_state {
     uint32_t target_next; /* saved from struct shard_table */
     struct copies_state by_copies[COPIES_MAX + 1];
     struct trash_state trash;
+    struct history_state history;
     uint8_t copies_used; /* not in M: bit n for each row N */
 };
 
@@ -112,13 +118,6 @@ struct config_values {
     } values[CONFIG_COUNT];
 };
 
-/* Read access to the rows: a snapshot, or the open write transaction. */
-struct fs_view {
-    struct kv_view *kv;
-    struct kv_cursor *cursor; /* opened at first use */
-    int failure;              /* the first error of the store */
-};
-
 struct fs {
     uint32_t magic;
     struct kv *kv;
@@ -132,6 +131,8 @@ struct fs {
     struct bytes reply;                           /* of the last fs_apply or fs_check_request */
     struct sums_change pending[SUMS_PENDING_MAX]; /* of the entry that is being applied */
     unsigned pending_count;
+    uint64_t head_inode; /* history.c has computed `head` for it, in this entry; 0 = none */
+    struct saved head;
 };
 
 /* The context of one command. Reads go to `view`. With check_only, nothing may be written. */
@@ -165,38 +166,7 @@ struct query {
     struct bytes *out;
 };
 
-/* ---- rows (rows.c) ---- */
-
-struct row_key {
-    size_t size;
-    uint8_t bytes[ROW_KEY_MAX];
-};
-struct row_key key_of_table(char table);
-struct row_key key_of_u64(char table, uint64_t a);
-struct row_key key_of_pair(char table, uint64_t a, uint64_t b);
-struct row_key key_of_chunk(uint64_t inode, uint32_t index);
-struct row_key key_of_uuid(char table, const struct uuid *uuid);
-struct row_key key_of_shard(unsigned copies, uint32_t shard);
-struct row_key key_of_copies(unsigned copies);
-uint64_t key_u64(struct slice key, size_t at); /* 0 when the key is too short */
-
-/* Reads a row; the value points into the store (kv.h). Returns 0, -ERR_NO_ENTRY, or an error of the
- * store, which also becomes v->failure. */
-int row_get(struct fs_view *v, struct row_key key, struct slice *ret_value);
-/* The first row >= key whose key begins with the first prefix_size bytes of `key`. */
-int row_seek(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
-             struct slice *ret_value);
-/* Continues a row_seek. A view has one cursor, so no other seek may come in between. */
-int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct slice *ret_key,
-             struct slice *ret_value);
-/* Both mix the change into the state hash. An error of the store becomes fs->writer.failure, which
- * fails the batch. */
-void row_put(struct fs *fs, struct row_key key, struct slice value);
-void row_remove(struct fs *fs, struct row_key key);
-void state_mix(struct fs_state *s, const void *data, size_t size);
-/* Records the first error other than -ERR_NO_ENTRY in v->failure. Returns `status`. */
-int view_fail(struct fs_view *v, int status);
-void view_drop_cursor(struct fs_view *v);
+/* ---- row M (rows.c) ---- */
 
 int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in an empty store */
 int state_unpack(struct slice value, struct fs_state *ret); /* without copies_used */
@@ -212,6 +182,7 @@ struct inode_trash {
     uint64_t entries;  /* directories: rows V of names that were removed from it */
     uint64_t row;      /* directories: its own row V, or 0 */
     uint8_t setting;   /* directories: enum trash_setting */
+    bool is_shared;    /* its bytes count in trash_state.shared_bytes, too */
 };
 
 struct inode {
@@ -234,10 +205,12 @@ struct inode {
     uint8_t moving_copies;
     uint8_t extras; /* enum attr_extras: 0 = there is no row E */
     struct inode_trash trash;
+    struct inode_history history;
 };
 int inode_get(struct fs_view *v, uint64_t number, struct inode *ret);     /* -ERR_NO_ENTRY */
 int inode_unpack(uint64_t number, struct slice value, struct inode *ret); /* -ERR_CORRUPT */
 void inode_put(struct fs *fs, const struct inode *i);
+void inode_put_unsaved(struct fs *fs, const struct inode *i); /* see row_put_unsaved */
 struct wire_attr inode_attr(const struct inode *i);
 /* What an inode that is no directory adds to the sums. */
 static inline struct totals totals_of_file(const struct inode *i)
@@ -331,7 +304,8 @@ int op_run(struct op *o, uint16_t code, struct slice body);
 
 struct fs_found;
 struct fs_restored;
-void restore_sort_newer(struct fs_found *chunks, size_t count);
+/* Sorts them, and uses up those with `is_origin`. Returns how many are left. */
+size_t restore_sort_newer(struct fs_view *v, struct fs_found *chunks, size_t count);
 /* Updates the file of chunks[0] to match its newer chunks, and counts it in `restored`. `chunks` is
  * sorted and not empty. Returns how many of them belong to that file. */
 size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t count,
@@ -348,8 +322,15 @@ int slot_unpack(struct slice value, struct rec_chunk_slot *ret); /* without the 
 void slot_put(struct fs *fs, uint64_t inode, const struct rec_chunk_slot *slot);
 /* The first row K with index >= from, also behind a fence; -ERR_NO_ENTRY. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret);
-/* Removes a row K, and makes its chunk garbage. The counts of the inode are the caller's duty. */
+/* Removes a row K, and drops its reference. The counts of the inode are the caller's duty. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot);
+bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot);
+/* Fills a hole. After this and the next, the caller must call inode_put. */
+void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot);
+/* Drops the slot's reference, and gives it the file's own chunk of this generation. */
+void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation);
+/* True if a clone or a snapshot may have some of the file's chunks. Looks at the first ones. */
+bool chunks_may_be_shared(struct fs *fs, const struct inode *i);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
  * with `may_add`. Ignores a chunk of another generation. */
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,

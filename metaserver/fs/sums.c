@@ -268,6 +268,8 @@ static void move_name(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     if (from == to)
         return;
+    if (from != 0)
+        cover_stamp(o, i);
     if (S_ISDIR(i->mode)) {
         set_parent(o, i->number, to);
     } else if (from == 0 ? i->counted_in != 0 : has_spare(o->view, i, from)) {

@@ -193,6 +193,8 @@ void trash_count(struct fs *fs, struct inode *i)
         return;
     i->trash.bytes = i->blocks * BLOCK_SIZE * i->copies;
     fs->state.trash.bytes += i->trash.bytes;
+    i->trash.is_shared = chunks_may_be_shared(fs, i);
+    fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
     ++*counter_of(fs, i);
 }
 
@@ -201,6 +203,8 @@ void trash_uncount(struct fs *fs, struct inode *i)
     if (!trash_is_only_name(i))
         return;
     fs->state.trash.bytes -= i->trash.bytes;
+    fs->state.trash.shared_bytes -= i->trash.is_shared ? i->trash.bytes : 0;
+    i->trash.is_shared = false;
     i->trash.bytes = 0;
     --*counter_of(fs, i);
 }

@@ -80,6 +80,7 @@ void meta_apply_init(struct metaserver *m)
 static void after_apply(struct metaserver *m, uint64_t index, const struct fs_result *result)
 {
     m->identity.level = fs_level(m->fs);
+    m->identity.client_level = fs_client_level(m->fs);
     if (result->session_lost)
         m->allowlist_loss_ms = loop_now_ms();
     if (!m->is_leader)

@@ -114,7 +114,8 @@ struct metaserver {
     bool is_data_ample;             /* leader: the chunkservers have ample space */
     /* sums.c: a step is proposed; the sums were incomplete at the last check. */
     bool is_counting, was_counting;
-    bool is_sweeping;          /* sweep.c: a step is proposed */
+    bool is_sweeping; /* sweep.c: a step is proposed */
+    struct schedules *schedules;
     struct map target_reports; /* leader: target -> struct target_report */
     struct planner *planner;
     struct plan *plan;

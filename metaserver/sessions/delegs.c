@@ -196,6 +196,11 @@ void delegs_began(struct metaserver *m)
     wait_for(m, HOLDER_FORMER, until_ms);
 }
 
+bool delegs_are_fenced(const struct metaserver *m)
+{
+    return list_empty(&m->sessions->expired);
+}
+
 void delegs_tick(struct metaserver *m)
 {
     LIST_EACH_OF(struct expired, e, &m->sessions->expired, node) {

@@ -32,6 +32,8 @@ void delegs_dropped(struct metaserver *m, uint64_t session);
 void delegs_expired(struct metaserver *m, uint64_t session, uint64_t heard_ms);
 /* A new leader has loaded the sessions. Grants wait for any that may have ended just before. */
 void delegs_began(struct metaserver *m);
+/* True if no write of a lost session can be in flight. */
+bool delegs_are_fenced(const struct metaserver *m);
 void delegs_tick(struct metaserver *m);
 
 /* Sends the replies and recalls that are due. See sessions_go_on. */

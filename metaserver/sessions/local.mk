@@ -7,6 +7,8 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/changes.h \
     %D%/delegs.c \
     %D%/delegs.h \
+    %D%/freezing.c \
+    %D%/freezing.h \
     %D%/leasing.c \
     %D%/leasing.h \
     %D%/locks.c \

@@ -2,10 +2,8 @@
  * clients that are in the way. */
 #include "metaserver/sessions/pausing.h"
 
-#include <stdio.h>
-#include <string.h>
+#include <sys/stat.h>
 
-#include "common/base/escape.h"
 #include "common/base/log.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
@@ -14,8 +12,6 @@
 #include "common/base/banned.h"
 
 enum {
-    NAMED_MAX = 3, /* clients in one error text */
-    NAME_SIZE = 120,
     STAKE_READS_MAX = 1000000, /* rows for one pause: a third of a second. Then it is aborted */
 };
 
@@ -42,57 +38,44 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
-static void append_name(struct metaserver *m, uint64_t session, struct bytes *names)
-{
-    struct fs_session row = {.name = ""};
-    char name[NAME_SIZE], safe[NAME_SIZE];
-    (void)fs_next_session(meta_view(m), session - 1, &row);
-    (void)snprintf(name, sizeof name, "%s%.40s%s%.40s", names->size ? ", " : "", row.name,
-                   row.mount[0] ? ":" : "", row.mount);
-    (void)escape_text(slice_str(name), safe, sizeof safe); /* any client chooses its name */
-    bytes_append(names, safe, strlen(safe));
-}
-
 /* Names the participants that are too old to vote, or else those that have not voted. Returns 0 if
  * there is none. */
 static int name_obstacles(struct metaserver *m, bool of_old, struct err_text *why)
 {
     const struct pause *p = &m->sessions->pausing.pause;
-    struct bytes names = {0};
-    char more[32] = "";
-    unsigned count = 0;
+    struct session_names names = {0};
     size_t cursor = 0;
-    int status = 0;
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;)
-        if ((of_old ? is_too_old(m, s) : !pause_has_voted(p, s)) && count++ < NAMED_MAX)
-            append_name(m, s, &names);
-    if (count > NAMED_MAX)
-        (void)snprintf(more, sizeof more, " and %u more", count - NAMED_MAX);
-    if (count > 0)
-        status = err_set(of_old ? ERR_REFUSED : ERR_LOCKED, why, "%s%s: %.*s%s",
-                         of_old ? "upgrade or unmount the clients that are too old for "
-                         : p->phase == PAUSE_PREPARE ? "not written out in time"
-                                                     : "no answer from",
-                         of_old ? m->sessions->pausing.command->subject : "", (int)names.size,
-                         (const char *)names.data, more);
-    bytes_release(&names);
-    return status;
+        if (of_old ? is_too_old(m, s) : !pause_has_voted(p, s))
+            session_names_add(m, s, &names);
+    if (names.count == 0)
+        return 0;
+    if (of_old)
+        return err_set(ERR_REFUSED, why,
+                       "upgrade or unmount the clients that are too old for %s: %s",
+                       m->sessions->pausing.command->subject, names.text);
+    return err_set(ERR_LOCKED, why, "%s: %s",
+                   p->phase == PAUSE_PREPARE ? "not written out in time" : "no answer from",
+                   names.text);
 }
 
-static void reply(struct rpc_request *take_request, int status, const char *why)
+void pausing_reply(struct metaserver *m, void *take_request, const struct paused_result *result)
 {
-    if (status == 0)
+    if (result->status == 0)
         rpc_answer(take_request, MESSAGE(done_r));
+    else if (result->status == -ERR_NOT_LEADER)
+        meta_refuse(m, take_request);
     else
-        rpc_reply_error(take_request, status, why, NULL);
+        rpc_reply_error(take_request, result->status, result->why, NULL);
 }
 
 static void end(struct metaserver *m, int status, const char *why)
 {
     struct pausing *p = &m->sessions->pausing;
     bool was_paused = p->pause.phase != PAUSE_NONE;
-    reply(p->request, status, why);
-    p->request = NULL;
+    uint64_t waited_ms = p->pause.phase == PAUSE_PREPARE ? loop_now_ms() - p->prepared_ms : 0;
+    p->done(m, p->arg, &(struct paused_result){status, why, (uint32_t)waited_ms});
+    p->done = NULL;
     pause_end(&p->pause);
     if (!was_paused)
         return;
@@ -120,11 +103,17 @@ void pausing_commit(struct metaserver *m, struct wire_message entry)
 struct stake_search {
     struct metaserver *m;
     uint64_t dir, reads;
+    bool is_snapshot;
 };
 
 static bool is_at_stake(void *arg, uint64_t inode)
 {
     struct stake_search *s = arg;
+    struct wire_attr attr;
+    if (s->is_snapshot && fs_get_attr(meta_view(s->m), inode, &attr) == 0 && !S_ISDIR(attr.mode) &&
+        attr.nlink > 1)
+        return true; /* F11: it counts in one directory, but any of its names may be below this one
+                      */
     return s->reads >= STAKE_READS_MAX ||
            fs_counts_below(meta_view(s->m), inode, s->dir, &s->reads);
 }
@@ -148,10 +137,11 @@ static bool has_private_stake(struct stake_search *s, uint64_t session)
 }
 
 /* Whether the mount may have acknowledged growth that the pause must count: below the directory, or
- * from credit, which the pause makes void. */
+ * from credit, which the pause of a quota makes void. */
 static bool has_stake(struct stake_search *s, uint64_t session)
 {
-    return fs_has_credit(meta_view(s->m), session) || has_private_stake(s, session) ||
+    return (!s->is_snapshot && fs_has_credit(meta_view(s->m), session)) ||
+           has_private_stake(s, session) ||
            deleg_table_any_written(s->m->sessions->deleg_table, session, is_at_stake, s);
 }
 
@@ -161,7 +151,9 @@ static bool excuse_sleepers(struct metaserver *m)
 {
     struct pause *p = &m->sessions->pausing.pause;
     size_t cursor = 0;
-    struct stake_search search = {.m = m, .dir = m->sessions->pausing.dir};
+    struct stake_search search = {.m = m,
+                                  .dir = m->sessions->pausing.dir,
+                                  .is_snapshot = m->sessions->pausing.command->holds_writes};
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
         if (pause_has_voted(p, s) || is_too_old(m, s) || !sessions_is_asleep(m, s) ||
             has_stake(&search, s))
@@ -180,9 +172,10 @@ void pausing_go_on(struct metaserver *m)
     struct pausing *p = &m->sessions->pausing;
     for (enum pause_duty duty; (duty = pause_next(&p->pause, loop_now_ms())) != PAUSE_WAIT;) {
         if (duty == PAUSE_ANNOUNCE) {
+            p->prepared_ms = loop_now_ms();
             announce(m);
         } else if (duty == PAUSE_COMMIT) {
-            p->command->propose(m, p->request, true);
+            p->command->propose(m, bytes_slice(&p->body), true);
         } else if (!excuse_sleepers(m)) {
             int status = name_obstacles(m, true, &why);
             end(m, status ? status : name_obstacles(m, false, &why), why.text);
@@ -190,25 +183,28 @@ void pausing_go_on(struct metaserver *m)
     }
 }
 
-void pausing_run(struct metaserver *m, struct rpc_request *take_request,
-                 const struct paused_command *command)
+void pausing_run(struct metaserver *m, const struct paused_command *command, struct slice body,
+                 paused_fn *done, void *arg)
 {
     struct pausing *p = &m->sessions->pausing;
     struct err_text why = {""};
-    if (p->request) {
+    if (p->done) {
         int busy =
             err_set(ERR_BUSY, &why, "another change of %s is under way", p->command->subject);
-        reply(take_request, busy, why.text);
+        done(m, arg, &(struct paused_result){.status = busy, .why = why.text});
         return;
     }
-    p->request = take_request;
     p->command = command;
-    int status = command->check(m, take_request, &p->dir, &why);
-    int refusal = status == -ERR_BUSY ? name_obstacles(m, true, &why) : status;
+    p->done = done;
+    p->arg = arg;
+    bytes_clear(&p->body);
+    bytes_append(&p->body, body.data, body.size);
+    int status = command->check(m, body, &p->dir, &why);
+    int refusal = status == PAUSE_NEEDED ? name_obstacles(m, true, &why) : status;
     if (refusal != 0) {
         end(m, refusal, why.text);
     } else if (status == 0) {
-        command->propose(m, take_request, false);
+        command->propose(m, body, false);
     } else {
         pause_begin(&p->pause, loop_now_ms());
         announce(m);
@@ -218,7 +214,9 @@ void pausing_run(struct metaserver *m, struct rpc_request *take_request,
 
 void pausing_stop(struct metaserver *m, struct sessions *ended)
 {
-    if (ended->pausing.request)
-        meta_refuse(m, ended->pausing.request);
+    if (ended->pausing.done)
+        ended->pausing.done(m, ended->pausing.arg,
+                            &(struct paused_result){.status = -ERR_NOT_LEADER, .why = ""});
+    bytes_release(&ended->pausing.body);
     pause_release(&ended->pausing.pause);
 }

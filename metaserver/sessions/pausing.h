@@ -1,5 +1,6 @@
 /* The driver of a pause (metaserver/leases/pause.h): logs one command of any kind while no client
- * grows a file. Phases and votes travel with keep-alives. Only on a ready leader; runs on the loop.
+ * grows a file, or writes at all. Phases and votes travel with keep-alives. Only on a ready leader;
+ * runs on the loop.
  */
 #ifndef CAIRN_METASERVER_SESSIONS_PAUSING_H
 #define CAIRN_METASERVER_SESSIONS_PAUSING_H
@@ -11,26 +12,40 @@
 struct paused_command {
     const char *subject; /* for error texts, in the plural */
     unsigned level;      /* a client below it cannot take part, and the request is refused */
-    /* 0: it needs no pause. -ERR_BUSY: it needs one of all clients that may write below *ret_dir.
-     * Any other error refuses the request. */
-    int (*check)(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_dir,
-                 struct err_text *why);
+    bool holds_writes;   /* all changes of contents, not only growth */
+    /* 0: it needs no pause. PAUSE_NEEDED: it needs one of all clients that may write below
+     * *ret_dir. An error refuses the request. */
+    int (*check)(struct metaserver *m, struct slice body, uint64_t *ret_dir, struct err_text *why);
     /* Must call pausing_commit. */
-    void (*propose)(struct metaserver *m, const struct rpc_request *request, bool is_paused);
+    void (*propose)(struct metaserver *m, struct slice body, bool is_paused);
 };
+enum { PAUSE_NEEDED = 1 };
+
+/* -ERR_BUSY: another request is under way. -ERR_LOCKED: `why` names the clients that have not voted
+ * in time. -ERR_NOT_LEADER: the term has ended, and the outcome is open. */
+struct paused_result {
+    int status;
+    const char *why;
+    uint32_t waited_ms; /* how long writers were held */
+};
+typedef void paused_fn(struct metaserver *m, void *arg, const struct paused_result *result);
 
 /* Part of struct sessions. Each session that may write is a participant of `pause`. */
 struct pausing {
     struct pause pause;
-    struct rpc_request *request; /* that is under way; NULL = none, and no pause runs */
+    paused_fn *done; /* of the request that is under way; NULL = none, and no pause runs */
+    void *arg;
     const struct paused_command *command;
-    uint64_t dir;
+    struct bytes body;
+    uint64_t dir, prepared_ms;
 };
 
-/* Replies done_r when the command is applied. -ERR_BUSY: another request is under way. -ERR_LOCKED
- * names the clients that have not voted in time. `command` must stay valid. */
-void pausing_run(struct metaserver *m, struct rpc_request *take_request,
-                 const struct paused_command *command);
+/* Calls `done` when the command is applied or refused, perhaps at once. `command` must stay valid,
+ * and `body` is copied. */
+void pausing_run(struct metaserver *m, const struct paused_command *command, struct slice body,
+                 paused_fn *done, void *arg);
+/* A `done` that takes a struct rpc_request, and replies done_r. */
+paused_fn pausing_reply;
 /* Proposes the request's log entry. The pause ends with its result. */
 void pausing_commit(struct metaserver *m, struct wire_message entry);
 /* Takes the vote of a keep-alive. True if its reply should leave at once. */

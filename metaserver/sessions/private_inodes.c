@@ -26,7 +26,9 @@ struct waiter {
 
 uint64_t private_session(const struct metaserver *m, uint64_t inode)
 {
-    return (uintptr_t)map_get(&m->sessions->privates, block_of_inode(inode));
+    return inode_is_snapped(inode)
+               ? 0
+               : (uintptr_t)map_get(&m->sessions->privates, block_of_inode(inode));
 }
 
 bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)

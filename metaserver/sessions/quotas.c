@@ -39,11 +39,11 @@ void quotas_go_on(struct metaserver *m)
 
 /* ---- quota set ---- */
 
-static struct msg_quota_change change_of(const struct metaserver *m,
-                                         const struct rpc_request *request, bool is_paused)
+static struct msg_quota_change change_of(const struct metaserver *m, struct slice request,
+                                         bool is_paused)
 {
     struct msg_quota_set ask = {.dir = 0};
-    (void)decode_quota_set(request->body, &ask);
+    (void)decode_quota_set(request, &ask);
     return (struct msg_quota_change){.dir = ask.dir,
                                      .bytes = ask.bytes,
                                      .files = ask.files,
@@ -52,20 +52,19 @@ static struct msg_quota_change change_of(const struct metaserver *m,
                                      .session_last = m->sessions->newest};
 }
 
-static void propose(struct metaserver *m, const struct rpc_request *request, bool is_paused)
+static void propose(struct metaserver *m, struct slice request, bool is_paused)
 {
     struct msg_quota_change change = change_of(m, request, is_paused);
     pausing_commit(m, MESSAGE_OF(quota_change, &change));
 }
 
-/* -ERR_BUSY: the change needs a pause. */
-static int check(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_dir,
+static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
                  struct err_text *why)
 {
     struct msg_quota_set ask;
     struct fs_result result;
     struct bytes body = {0};
-    int status = decode_quota_set(request->body, &ask);
+    int status = decode_quota_set(request, &ask);
     if (status != 0)
         return status;
     if (!fs_has_sums(meta_view(m)))
@@ -79,13 +78,14 @@ static int check(struct metaserver *m, const struct rpc_request *request, uint64
     if (result.status == -ERR_RANGE)
         return err_set(ERR_REFUSED, why, "a cluster has at most %d quotas", FS_QUOTAS_MAX);
     *ret_dir = ask.dir;
-    return result.status;
+    return result.status == -ERR_BUSY ? PAUSE_NEEDED : result.status;
 }
 
 void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
 {
-    static const struct paused_command command = {"quotas", LEVEL_SUMS, check, propose};
-    pausing_run(m, take_request, &command);
+    static const struct paused_command command = {
+        .subject = "quotas", .level = LEVEL_SUMS, .check = check, .propose = propose};
+    pausing_run(m, &command, take_request->body, pausing_reply, take_request);
 }
 
 /* ---- restores ---- */

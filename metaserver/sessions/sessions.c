@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/escape.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
@@ -20,7 +21,8 @@ enum {
     COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
 };
 
-void session_add(struct metaserver *m, const struct fs_session *row, bool reclaimed)
+struct session_state *session_add(struct metaserver *m, const struct fs_session *row,
+                                  bool reclaimed)
 {
     struct session_state *s = xcalloc(1, sizeof *s);
     s->id = row->id;
@@ -42,6 +44,7 @@ void session_add(struct metaserver *m, const struct fs_session *row, bool reclai
     m->sessions->newest = s->id > m->sessions->newest ? s->id : m->sessions->newest;
     if (!(s->rights & CLIENT_READ_ONLY))
         pause_join(&m->sessions->pausing.pause, s->id);
+    return s;
 }
 
 void sessions_describe(const struct metaserver *m, struct rec_session_info *info)
@@ -53,6 +56,34 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
     info->level_max = s->program.level_max;
     info->address = slice_str(s->address);
     session_figures_fill(&s->figures, info);
+}
+
+void session_names_add(struct metaserver *m, uint64_t session, struct session_names *names)
+{
+    struct fs_session row = {.name = ""};
+    char name[SESSION_NAME_SIZE], *end = names->text + names->size;
+    if (++names->count > SESSIONS_NAMED) {
+        (void)snprintf(end, SESSION_NAME_SIZE, " and %u more", names->count - SESSIONS_NAMED);
+        return;
+    }
+    (void)fs_next_session(meta_view(m), session - 1, &row);
+    (void)snprintf(name, sizeof name, "%s%.40s%s%.40s", names->size ? ", " : "", row.name,
+                   row.mount[0] ? ":" : "", row.mount);
+    (void)escape_text(slice_str(name), end, SESSION_NAME_SIZE); /* any client chooses its name */
+    names->size += strlen(end);
+}
+
+int sessions_name_older(struct metaserver *m, unsigned level, struct err_text *why)
+{
+    struct session_names names = {0};
+    MAP_EACH(e, &m->sessions->by_id) {
+        const struct session_state *s = e->value;
+        if (s->program.level_max < level)
+            session_names_add(m, s->id, &names);
+    }
+    return names.count == 0
+               ? 0
+               : err_set(ERR_REFUSED, why, "these clients are too old, or silent: %s", names.text);
 }
 
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status)
@@ -92,10 +123,10 @@ static void on_opened(struct metaserver *m, struct rpc_request *request, struct 
 {
     struct msg_session_open_r begun;
     struct fs_session row;
-    (void)request;
-    if (decode_session_open_r(reply, &begun) == 0 && !session_find(m, begun.session) &&
-        fs_next_session(meta_view(m), begun.session - 1, &row) == 0 && row.id == begun.session)
-        session_add(m, &row, true);
+    if (decode_session_open_r(reply, &begun) != 0 || session_find(m, begun.session) ||
+        fs_next_session(meta_view(m), begun.session - 1, &row) != 0 || row.id != begun.session)
+        return;
+    session_add(m, &row, true)->program = request->remote->program;
 }
 
 /* S9: the owner decides the session's rights, so it must be the sender. */
@@ -278,6 +309,8 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
     r.pause = word.id;
     r.phase = word.phase;
     r.quota_epoch = m->sessions->quota_epoch;
+    r.snapshot_epoch = m->sessions->snapshot_epoch;
+    r.holds_writes = word.id != 0 && m->sessions->pausing.command->holds_writes;
     r.recalls_credit = s->is_credit_wanted;
     s->is_credit_wanted = false;
     rpc_answer(request, MESSAGE_OF(session_alive_r, &r));

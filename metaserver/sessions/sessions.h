@@ -55,4 +55,8 @@ bool sessions_rights(const struct metaserver *m, const struct rpc_request *reque
  * growing. */
 bool sessions_may_open_more(struct metaserver *m, uint64_t session);
 
+/* -ERR_REFUSED, with their names, if clients have a session that are not known to reach this level.
+ */
+int sessions_name_older(struct metaserver *m, unsigned level, struct err_text *why);
+
 #endif

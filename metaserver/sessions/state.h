@@ -68,6 +68,7 @@ struct sessions {
     struct list lock_waits;  /* locks.c */
     struct map lock_recalls; /* locks.c: inode -> struct lock_recall */
     struct pausing pausing;
+    uint64_t snapshot_epoch; /* freezing.c; like quota_epoch */
 
     /* quotas.c */
     uint64_t quota_epoch;   /* of the last applied entry, also if its batch is taken back */
@@ -100,7 +101,8 @@ static inline void *session_as_arg(uint64_t session)
 /* ---- sessions.c, session_files.c ---- */
 
 /* Adds a session. `reclaimed`: it has begun in this term, and so holds nothing. */
-void session_add(struct metaserver *m, const struct fs_session *row, bool reclaimed);
+struct session_state *session_add(struct metaserver *m, const struct fs_session *row,
+                                  bool reclaimed);
 /* Removes a session. `is_lost`: its client has not closed it, and may have writes in flight. */
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost);
 /* Replies now to the session's held keep-alive, if there is one. */
@@ -142,6 +144,15 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 /* Proposes its end. */
 void session_expire(struct metaserver *m, struct session_state *s);
+
+/* Some clients, for an error text. All zero is empty. */
+enum { SESSIONS_NAMED = 3, SESSION_NAME_SIZE = 120 };
+struct session_names {
+    unsigned count;
+    size_t size; /* of the names in `text`, which ends with the number of the others */
+    char text[(SESSIONS_NAMED + 1) * SESSION_NAME_SIZE];
+};
+void session_names_add(struct metaserver *m, uint64_t session, struct session_names *names);
 
 /* Takes the open files that a keep-alive lists. `lease_number`: its lease number. */
 void session_take_set(struct metaserver *m, struct session_state *s,

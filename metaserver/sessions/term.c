@@ -5,6 +5,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/freezing.h"
 #include "metaserver/sessions/leasing.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/pausing.h"
@@ -27,6 +28,7 @@ static void on_applied(struct metaserver *m, const struct fs_result *result)
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);
     quotas_applied(m, result);
+    freezing_applied(m, result);
     if (result->unlocked_inode)
         locks_freed(m, result->unlocked_inode);
     if (result->freed_inode)
@@ -77,6 +79,9 @@ void sessions_start(struct metaserver *m)
     all->leases = leases_create(first_number, LEASES_MAX);
     all->deleg_table = deleg_table_create(m->leader_term);
     all->quota_epoch = fs_quota_epoch(meta_view(m));
+    struct fs_status status;
+    fs_get_status(m->fs, &status);
+    all->snapshot_epoch = status.snapshot_epoch;
     pause_init(&all->pausing.pause, first_number);
     m->sessions = all;
     m->on_applied = on_applied;
@@ -132,6 +137,6 @@ void sessions_check(const struct metaserver *m)
     }
     CHECK(all->privates.count == blocks);
     CHECK(pause->participants.count == writers && pause->missing <= writers);
-    CHECK(pause->phase == PAUSE_NONE || all->pausing.request);
+    CHECK(pause->phase == PAUSE_NONE || all->pausing.done);
     deleg_table_check(all->deleg_table);
 }

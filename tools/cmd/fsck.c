@@ -20,6 +20,7 @@ static void print_json_report(const struct msg_fsck_r *r)
     NUMBER(node), NUMBER(index), NUMBER(directories), NUMBER(files), NUMBER(links);
     NUMBER(others), NUMBER(names), NUMBER(chunks), NUMBER(file_bytes), NUMBER(garbage);
     NUMBER(orphans), NUMBER(sessions), NUMBER(targets), NUMBER(shards), NUMBER(ms);
+    NUMBER(shared_chunks), NUMBER(saved_rows);
     NUMBER(trash_names);
 #undef NUMBER
     json_object_set_new(report, "complete", json_boolean(!r->is_broken_off));

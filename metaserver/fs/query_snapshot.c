@@ -1,0 +1,163 @@
+/* Snapshots as clients see them: their inode numbers, the directory SNAP_DIR, and their list. */
+#include "metaserver/fs/snapshots.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+/* ---- into a snapshot ---- */
+
+static bool may_reach(struct fs_view *v, uint64_t session, uint64_t dir)
+{
+    struct fs_session s;
+    return session == 0 || (fs_next_session(v, session - 1, &s) == 0 && s.id == session &&
+                            (s.root == 0 || export_of(s.root) == export_of(dir)));
+}
+
+static int enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t number, struct inode *ret)
+{
+    v->as_of = s->number;
+    v->prefix = s->prefix;
+    int status = inode_get(v, inode_with_prefix(number, export_of(s->dir)), ret);
+    return status == 0 && (ret->history.born >= s->number || ret->nlink == 0) ? -ERR_NO_ENTRY
+                                                                              : status;
+}
+
+void view_leave(struct fs_view *v)
+{
+    v->as_of = 0;
+}
+
+static unsigned lane_of_snap_dir(uint64_t number)
+{
+    return (unsigned)(export_of(number) - PREFIX_SNAP_DIRS);
+}
+
+/* A link count of 1 tells programs that it does not count subdirectories. */
+static int snap_dir_get(struct fs_view *v, unsigned lane, struct inode *ret)
+{
+    struct fs_lane l;
+    struct fs_snapshot newest;
+    struct fs_state s;
+    view_leave(v);
+    int status = fs_get_lane(v, lane, &l);
+    if (status == 0)
+        status = state_read(v, &s);
+    if (status != 0)
+        return status;
+    int64_t time_ns = fs_lane_older(v, lane, UINT64_MAX, &newest) == 0 ? newest.time_ns : 0;
+    *ret = (struct inode){.number = inode_with_prefix(l.dir, (uint16_t)(PREFIX_SNAP_DIRS + lane)),
+                          .mode = S_IFDIR | 0555,
+                          .copies = s.copies,
+                          .nlink = 1,
+                          .atime_ns = time_ns,
+                          .mtime_ns = time_ns,
+                          .ctime_ns = time_ns,
+                          .version = s.applied_index,
+                          .data_version = s.applied_index,
+                          .parent = l.dir};
+    return 0;
+}
+
+int view_enter(struct fs_view *v, uint64_t session, uint64_t number, struct inode *ret)
+{
+    struct fs_snapshot s;
+    if (!inode_is_snapped(number))
+        return inode_get(v, number, ret);
+    if (inode_is_snap_dir(number)) {
+        int status = snap_dir_get(v, lane_of_snap_dir(number), ret);
+        bool is_other =
+            status == 0 && (ret->number != number || !may_reach(v, session, ret->parent));
+        return is_other ? -ERR_NO_ENTRY : status;
+    }
+    int status = snapshot_by_prefix(v, export_of(number), &s);
+    if (status == 0 && !may_reach(v, session, s.dir))
+        status = -ERR_NO_ENTRY;
+    return status ? status : enter(v, &s, number, ret);
+}
+
+/* F18: version and generation tell the snapshots of one prefix apart. The history has no atime. */
+struct wire_attr view_attr(const struct fs_view *v, const struct inode *i)
+{
+    struct wire_attr attr = inode_attr(i);
+    if (v->as_of == 0)
+        return attr;
+    attr.inode = inode_with_prefix(i->number, v->prefix);
+    attr.version = attr.data_version = v->as_of;
+    attr.restores = (uint32_t)v->as_of;
+    attr.atime_ns = attr.mtime_ns;
+    return attr;
+}
+
+/* ---- SNAP_DIR ---- */
+
+int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
+                    struct inode *ret)
+{
+    struct fs_snapshot s;
+    if (slice_equal(name, slice_str(".."))) {
+        bool is_top = v->as_of != 0 && snapshot_get(v, v->as_of, &s) == 0 && s.dir == dir->number;
+        return is_top ? snap_dir_get(v, s.lane, ret) : 1;
+    }
+    if (inode_is_snap_dir(dir->number)) {
+        int status = snapshot_by_name(v, lane_of_snap_dir(dir->number), name, &s);
+        return status ? status : enter(v, &s, s.dir, ret);
+    }
+    int lane =
+        v->as_of == 0 && slice_equal(name, slice_str(SNAP_DIR)) ? lane_of(v, dir->number) : -1;
+    return lane < 0 ? 1 : snap_dir_get(v, (unsigned)lane, ret);
+}
+
+/* Cookies rise, and the newest snapshot comes first. */
+int snap_dir_next(struct fs_view *v, uint64_t dir, uint64_t cookie,
+                  struct fs_snapshot *ret_snapshot, struct rec_dirent *ret)
+{
+    const uint64_t top = UINT64_C(1) << 62;
+    struct inode i;
+    int status = cookie < top ? fs_lane_older(v, lane_of_snap_dir(dir), top - cookie, ret_snapshot)
+                              : -ERR_NO_ENTRY;
+    if (status == 0)
+        status = enter(v, ret_snapshot, ret_snapshot->dir, &i);
+    if (status == 0)
+        *ret = (struct rec_dirent){.cookie = top - ret_snapshot->number,
+                                   .name = slice_str(ret_snapshot->name),
+                                   .attr = view_attr(v, &i)};
+    view_leave(v);
+    return status;
+}
+
+/* ---- cairn snapshot ls ---- */
+
+int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
+{
+    struct msg_snapshot_list_r r = {.is_sweeping = history_is_sweeping(q->view)};
+    struct bytes dirs = {0}, snapshots = {0};
+    struct fs_lane l;
+    (void)m;
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++) {
+        if (fs_get_lane(q->view, lane, &l) != 0)
+            continue;
+        fs_lane_find_path(q->view, &l);
+        put_rec_snapshot_dir(&dirs, &(struct rec_snapshot_dir){.dir = l.dir,
+                                                               .path = slice_str(l.path),
+                                                               .hourly = l.hourly,
+                                                               .daily = l.daily,
+                                                               .weekly = l.weekly});
+        r.dirs.count++;
+    }
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;
+         r.snapshots.count++)
+        put_rec_snapshot_info(&snapshots, &(struct rec_snapshot_info){.number = s.number,
+                                                                      .dir = s.dir,
+                                                                      .name = slice_str(s.name),
+                                                                      .time_ns = s.time_ns,
+                                                                      .prefix = s.prefix,
+                                                                      .lane = s.lane,
+                                                                      .is_scheduled = s.token == 0,
+                                                                      .held_bytes = s.held_bytes});
+    r.dirs.raw = bytes_slice(&dirs);
+    r.snapshots.raw = bytes_slice(&snapshots);
+    encode_snapshot_list_r(q->out, &r);
+    bytes_release(&dirs);
+    bytes_release(&snapshots);
+    return q->view->failure;
+}

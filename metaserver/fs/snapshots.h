@@ -1,0 +1,70 @@
+/* The snapshots that exist, and their directories (docs/internals/snapshots.md). The functions
+ * that begin with fs_ are for the leader, the others for the state machine. Any of them may move
+ * the view's cursor. Errors are -ERR_NO_ENTRY and those of the store. */
+#ifndef CAIRN_METASERVER_FS_SNAPSHOTS_H
+#define CAIRN_METASERVER_FS_SNAPSHOTS_H
+
+#include "metaserver/fs/fs.h"
+
+struct inode;
+
+struct fs_snapshot {
+    uint64_t number, dir;
+    uint64_t token; /* of its request; 0 = the schedule has taken it */
+    uint64_t held_bytes;
+    int64_t time_ns;
+    uint16_t prefix;
+    uint8_t lane;
+    char name[SNAPSHOT_NAME_MAX + 1];
+};
+
+struct fs_lane {
+    uint64_t dir;
+    uint16_t hourly, daily, weekly;
+    char path[QUOTA_PATH_MAX + 1]; /* as the operator last gave it */
+};
+
+static inline bool lane_has_schedule(const struct fs_lane *l)
+{
+    return l->hourly != 0 || l->daily != 0 || l->weekly != 0;
+}
+
+/* ---- snapshots.c ---- */
+
+int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret);
+/* Brings l->path up to date, as fs_quota_find_path does. */
+void fs_lane_find_path(struct fs_view *v, struct fs_lane *l);
+/* The number of the lane's newest snapshot up to `number`; 0 = none. */
+uint64_t fs_lane_newest(struct fs_view *v, unsigned lane, uint64_t number);
+/* The lane's newest snapshot below that number. */
+int fs_lane_older(struct fs_view *v, unsigned lane, uint64_t number, struct fs_snapshot *ret);
+/* The first snapshot with number > after. */
+int fs_next_snapshot(struct fs_view *v, uint64_t after, struct fs_snapshot *ret);
+
+int snapshot_get(struct fs_view *v, uint64_t number, struct fs_snapshot *ret);
+int snapshot_by_name(struct fs_view *v, unsigned lane, struct slice name, struct fs_snapshot *ret);
+int snapshot_by_prefix(struct fs_view *v, uint16_t prefix, struct fs_snapshot *ret);
+void snapshot_put(struct fs *fs, const struct fs_snapshot *s);
+/* Adds to the held bytes of the cluster, and to those of the snapshot if it exists. */
+void snapshot_count_held(struct fs *fs, uint64_t number, int64_t bytes);
+/* The directory's lane, or -1. Leaves the cursor alone. */
+int lane_of(struct fs_view *v, uint64_t dir);
+void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l);
+
+/* ---- query_snapshot.c ---- */
+
+/* inode_get for a number that a client has named. For one in a snapshot, *ret has the live number,
+ * and the view stays in that snapshot until view_leave. For a SNAP_DIR it is made up. A session
+ * that is bound to an export finds only its snapshots (F18); 0 finds all. */
+int view_enter(struct fs_view *v, uint64_t session, uint64_t number, struct inode *ret);
+void view_leave(struct fs_view *v);
+/* The attributes as a client sees them in the view's snapshot, or else as they are. */
+struct wire_attr view_attr(const struct fs_view *v, const struct inode *i);
+/* Looks up the names that lead into or out of a SNAP_DIR. Returns 1 for all others. */
+int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
+                    struct inode *ret);
+/* The entry of a SNAP_DIR behind this cookie. Its name lies in *ret_snapshot. */
+int snap_dir_next(struct fs_view *v, uint64_t dir, uint64_t cookie,
+                  struct fs_snapshot *ret_snapshot, struct rec_dirent *ret);
+
+#endif

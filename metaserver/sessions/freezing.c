@@ -1,0 +1,153 @@
+/* Pins the source of a clone, and runs the pause of a snapshot. */
+#include "metaserver/sessions/freezing.h"
+
+#include "metaserver/sessions/changes.h"
+#include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/state.h"
+
+#include "common/base/banned.h"
+
+/* ---- clones ---- */
+
+/* F16: not -ERR_BUSY. The mount would repeat that with the target's gate closed, and the source's
+ * writer may be waiting for the target. */
+static int pin_source(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
+                      struct err_text *why)
+{
+    struct msg_meta_clone ask;
+    (void)why;
+    if (decode_meta_clone(request->body, &ask) != 0 || inode_is_snapped(ask.source))
+        return 0;
+    if (delegs_pin(m, ask.source) != 0)
+        return -ERR_FILE_OPEN;
+    *ret_pinned = ask.source;
+    return 0;
+}
+
+void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request)
+{
+    static const struct change_steps steps = {.check = pin_source};
+    struct msg_meta_clone ask;
+    if (fs_client_level(m->fs) < LEVEL_FROZEN || decode_meta_clone(take_request->body, &ask) != 0 ||
+        ask.source == 0)
+        rpc_reply_error(take_request, -ERR_NOT_SUPPORTED, NULL, NULL);
+    else
+        changes_submit(m, take_request, &steps);
+}
+
+/* ---- snapshots ---- */
+
+/* What the state machine would reply now, in words. */
+static int try_command(struct metaserver *m, uint16_t code, struct slice body, struct err_text *why)
+{
+    struct fs_result result;
+    (void)fs_check_request(m->fs, meta_view(m), code, body, &result);
+    switch (-result.status) {
+    case ERR_NOT_SUPPORTED:
+        return err_set(
+            ERR_REFUSED, why, "%s",
+            fs_client_level(m->fs) < LEVEL_FROZEN
+                ? "older mounts would write into snapshots; upgrade all hosts, and run: cairn "
+                  "upgrade finish"
+            : fs_has_sums(meta_view(m))
+                ? "the cluster has had too many exports for snapshots"
+                : "the cluster still counts its files after an upgrade; try again later");
+    case ERR_NOT_EMPTY:
+        return err_set(ERR_REFUSED, why,
+                       "the directory has an entry named " SNAP_DIR "; rename it");
+    case ERR_RANGE:
+        return err_set(
+            ERR_REFUSED, why,
+            "a cluster has at most %d snapshots, of %d directories; see: cairn snapshot ls",
+            SNAPSHOTS_MAX, SNAPSHOT_LANES);
+    default:
+        return result.status;
+    }
+}
+
+static struct msg_snapshot_take entry_of(const struct metaserver *m, struct slice body,
+                                         bool is_paused)
+{
+    struct msg_snapshot_create ask = {.dir = 0};
+    (void)decode_snapshot_create(body, &ask);
+    return (struct msg_snapshot_take){.dir = ask.dir,
+                                      .name = ask.name,
+                                      .path = ask.path,
+                                      .token = ask.token,
+                                      .is_paused = is_paused,
+                                      .session_last = m->sessions->newest};
+}
+
+/* L16: a session that was lost during the pause has not voted, and its writes may be in flight. */
+static void propose(struct metaserver *m, struct slice body, bool is_paused)
+{
+    struct msg_snapshot_take entry = entry_of(m, body, is_paused && delegs_are_fenced(m));
+    pausing_commit(m, MESSAGE_OF(snapshot_take, &entry));
+}
+
+static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, struct err_text *why)
+{
+    struct msg_snapshot_take entry = entry_of(m, body, false);
+    struct bytes encoded = {0};
+    if (entry.dir == 0)
+        return -ERR_INVALID;
+    encode_snapshot_take(&encoded, &entry);
+    int status = try_command(m, MSG_snapshot_take, bytes_slice(&encoded), why);
+    bytes_release(&encoded);
+    *ret_dir = entry.dir;
+    if (status != -ERR_BUSY)
+        return status;
+    if (space_refusal(m, false, MSG_snapshot_take) != 0)
+        return err_set(ERR_NO_SPACE, why, "the disks of the metaservers are nearly full");
+    return delegs_are_fenced(m) ? PAUSE_NEEDED
+                                : err_set(ERR_BUSY, why, "a client has just lost its session");
+}
+
+static const struct paused_command snapshots = {.subject = "snapshots",
+                                                .level = LEVEL_FROZEN,
+                                                .holds_writes = true,
+                                                .check = check,
+                                                .propose = propose};
+
+static void reply(struct metaserver *m, void *take_request, const struct paused_result *result)
+{
+    if (result->status == 0)
+        rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms));
+    else
+        pausing_reply(m, take_request, result);
+}
+
+void freezing_on_snapshot(struct metaserver *m, struct rpc_request *take_request)
+{
+    pausing_run(m, &snapshots, take_request->body, reply, take_request);
+}
+
+void freezing_snapshot(struct metaserver *m, const struct msg_snapshot_create *ask, paused_fn *done,
+                       void *arg)
+{
+    struct bytes body = {0};
+    encode_snapshot_create(&body, ask);
+    pausing_run(m, &snapshots, bytes_slice(&body), done, arg);
+    bytes_release(&body);
+}
+
+void freezing_on_schedule(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct err_text why = {""};
+    int status = try_command(m, take_request->code, take_request->body, &why);
+    if (status != 0)
+        rpc_reply_error(take_request, status, why.text, NULL);
+    else
+        changes_on_request(m, take_request);
+}
+
+void freezing_applied(struct metaserver *m, const struct fs_result *result)
+{
+    if (result->snapshot_epoch != 0)
+        m->sessions->snapshot_epoch = result->snapshot_epoch;
+    if (!result->reuses_prefixes)
+        return;
+    MAP_EACH(e, &m->sessions->by_id)
+        leases_renumber(m->sessions->leases, e->key);
+    sessions_go_on(m);
+}

@@ -1,0 +1,50 @@
+/* Which scheduled snapshots are taken and kept. */
+#include <string.h>
+
+#include "metaserver/cluster/retention.h"
+#include "tests/unit/metaserver/cluster/cluster_fixture.h"
+
+#define HOUR   (INT64_C(3600) * 1000000000)
+#define MONDAY (HOUR * 24 * 4)
+
+static int64_t times[64];
+static unsigned count;
+
+static void look_at(const struct fs_lane *l, int64_t now_ns)
+{
+    if (retention_is_due(l, times, count, now_ns)) {
+        memmove(times + 1, times, count++ * sizeof *times);
+        times[0] = now_ns;
+    }
+    for (unsigned at; (at = retention_surplus(l, times, count)) < count;)
+        memmove(times + at, times + at + 1, (--count - at) * sizeof *times);
+}
+
+static void keeps_the_first_of_each_period(void)
+{
+    const struct fs_lane l = {.hourly = 2, .daily = 2, .weekly = 2};
+    const int hours[] = {24 * 24 + 5, 24 * 24 + 4, 24 * 24, 23 * 24, 21 * 24, 14 * 24};
+    count = 0;
+    for (int64_t at = 0; at <= hours[0] * HOUR + HOUR / 2; at += HOUR / 2)
+        look_at(&l, MONDAY + at);
+    CU_ASSERT_EQUAL_FATAL(count, 6);
+    for (unsigned i = 0; i < count; i++)
+        CU_ASSERT_EQUAL(times[i], MONDAY + hours[i] * HOUR);
+}
+
+static void outlasts_a_wrong_clock(void)
+{
+    const struct fs_lane l = {.hourly = 5}, off = {.hourly = 0};
+    count = 0;
+    for (int hour = 0; hour < 5; hour++)
+        look_at(&l, hour * HOUR);
+    look_at(&l, 10000 * HOUR);
+    look_at(&l, 5 * HOUR);
+    look_at(&off, 6 * HOUR);
+    CU_ASSERT(count == 5 && times[0] == 5 * HOUR && times[4] == 2 * HOUR);
+}
+
+static CU_TestInfo tests[] = {{"keeps_the_first_of_each_period", keeps_the_first_of_each_period},
+                              {"outlasts_a_wrong_clock", outlasts_a_wrong_clock},
+                              CU_TEST_INFO_NULL};
+CU_SuiteInfo suite_retention = {"cluster/retention", NULL, NULL, NULL, NULL, tests};
