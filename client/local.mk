@@ -44,6 +44,9 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/read.c \
     %D%/file/read_ahead.c \
     %D%/file/resize.c \
+    %D%/file/resize.h \
+    %D%/file/clone.c \
+    %D%/file/thaw.c \
     %D%/file/seek.c \
     %D%/file/unsynced.c \
     %D%/file/write.c \

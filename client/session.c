@@ -114,6 +114,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     c->shard_count = r.shard_count;
     credits_reset(c);
     pause_driver_reset(c, r.quota_epoch);
+    c->pause.snapshot_epoch = r.snapshot_epoch;
     keep_session(c);
     s->reclaim_wanted = c->inodes.file_count != 0 || s->term_seen != 0;
     loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
@@ -274,6 +275,23 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
     return s->leased != 0 || expects_news ? REOPEN_MS : alive_ms(c);
 }
 
+/* F11: a mount that falls asleep with write delegations or private inodes stops snapshots. */
+static void return_idle(struct client *c)
+{
+    enum { IDLE_MS = 60000, LOOK_MS = 5000 };
+    struct client_session *s = &c->session;
+    uint64_t now_ms = loop_now_ms(), changes = c->queue.added + c->behind.next;
+    if (c->pause.snapshot_epoch == 0 || now_ms < s->idle_look_ms || s->is_leaving)
+        return;
+    s->idle_look_ms = now_ms + LOOK_MS;
+    if (changes != s->changes_seen)
+        s->changed_ms = now_ms;
+    s->changes_seen = changes;
+    if (c->behind.from != c->behind.next && now_ms >= s->changed_ms + IDLE_MS)
+        write_behind_recalled(c);
+    delegs_return_idle(c, IDLE_MS);
+}
+
 static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -300,7 +318,8 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         write_behind_heard(c, r.is_ample != 0);
         if (r.recalls_credit && !s->is_leaving)
             credits_recalled(c);
-        pause_driver_hear(c, (struct pause_word){r.pause, r.phase}, r.quota_epoch);
+        pause_driver_hear(c, &r);
+        return_idle(c);
         unsynced_heard(c);
         if (r.keys.size > 0) /* what cannot be taken now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);

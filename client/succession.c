@@ -121,6 +121,7 @@ static void restore_session(struct client *c)
     s->is_returning = true;
     c->identity.client = kept.owner;
     c->pause.epoch = kept.quota_epoch;
+    c->pause.snapshot_epoch = kept.snapshot_epoch;
     c->queue.losses = kept.losses;
     c->queue.losses_told = kept.losses_told;
     c->clock_ns = kept.clock_ns;

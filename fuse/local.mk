@@ -17,6 +17,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/kept.h \
     %D%/ops/ops.h \
     %D%/ops/ops_dir.c \
+    %D%/ops/ops_clone.c \
     %D%/ops/ops_file.c \
     %D%/ops/ops_lock.c \
     %D%/ops/ops_meta.c \

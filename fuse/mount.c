@@ -88,6 +88,7 @@ static const struct fuse_lowlevel_ops mount_ops = {
     .release = ops_release,
     .fsync = ops_fsync,
     .fallocate = ops_fallocate,
+    .copy_file_range = ops_copy_range,
     .lseek = ops_lseek,
     .getlk = ops_getlk,
     .setlk = ops_setlk,

@@ -35,6 +35,11 @@ static uint32_t shard_of(const struct chunk_io *io)
     return ring_shard_of_chunk(io->id.inode, io->id.index, client_shard_table(io->c)->shard_count);
 }
 
+static bool goes_to_reader(const struct chunk_io *io)
+{
+    return io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_THAW;
+}
+
 static uint64_t load_bytes(const struct chunk_io *io)
 {
     bool has_data =
@@ -53,7 +58,7 @@ static int final_status(int status)
 
 static void end(struct chunk_io *io, int status)
 {
-    struct client_call call = {.inode = io->id.inode};
+    struct client_call call = {.inode = io->inode};
     if (status == 0 && io->kind == CHUNK_IO_WRITE)
         call.write_bytes = io->length;
     else if (status == 0 && load_bytes(io) > 0)
@@ -228,7 +233,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (reply->table_version != 0)
         client_heard_table(c, reply->table_version);
     bool answered = status == 0;
-    if (answered)
+    if (answered && io->kind != CHUNK_IO_THAW)
         status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
     if (reply->is_remote && status == -ERR_NO_SESSION) {
         /* The leader says whether the session has ended, and session_lost then fails the write. If
@@ -244,8 +249,9 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         end(io, is_forgotten(io) ? -ERR_FORGOTTEN : 0);
     } else if (io->kind == CHUNK_IO_READ) {
         failed_read(io, status, reply->is_remote && !answered);
-    } else if (reply->is_remote &&
-               (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK)) {
+    } else if (io->kind == CHUNK_IO_THAW ||
+               (reply->is_remote &&
+                (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK))) {
         end(io, status);
     } else {
         pause_io(io, status);
@@ -293,6 +299,17 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                              .if_epoch = io->version.epoch,
                                                              .if_seq = io->version.seq});
         return;
+    case CHUNK_IO_THAW:
+        options->code = MSG_chunk_thaw;
+        encode_chunk_thaw(body, &(struct msg_chunk_thaw){.id = io->id,
+                                                         .shard = shard,
+                                                         .session = io->session,
+                                                         .new_inode = io->inode,
+                                                         .new_generation = io->new_generation,
+                                                         .length = io->length,
+                                                         .known_length = io->known_length,
+                                                         .keeps_damage = io->keeps_damage});
+        return;
     }
     UNREACHABLE("chunk io %d", io->kind);
 }
@@ -301,7 +318,7 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
 {
     struct bytes body = {0};
     struct rpc_call_options options = {.deadline_ms = io->deadline_ms};
-    const struct client_file *f = file_find(io->c, io->id.inode);
+    const struct client_file *f = file_find(io->c, io->inode);
     /* Read again for each try: more may have been acknowledged, and lost, since the last one. */
     io->known_length = f ? chunk_map_length(file_map(f), io->id.index, io->id.generation) : 0;
     encode(io, shard, &body, &options);
@@ -348,6 +365,10 @@ static void attempt(struct chunk_io *io)
 {
     struct client *c = io->c;
     io->table_version = c->table.version;
+    if (io->kind == CHUNK_IO_THAW && io->tries > 0) {
+        end(io, -ERR_UNAVAILABLE);
+        return;
+    }
     /* A read goes by whatever session there is; a write that began in one must not outlive it. */
     if (io->kind == CHUNK_IO_READ || io->session == 0)
         io->session = c->session.id;
@@ -386,6 +407,8 @@ static void attempt(struct chunk_io *io)
     uint32_t target = chain.member[0];
     if (io->kind == CHUNK_IO_READ)
         target = chunk_peer_choose(c, chain.reader, chain.reader_count, io);
+    if (io->kind == CHUNK_IO_THAW && chain.reader_count > 0)
+        target = chain.reader[io->turn % chain.reader_count];
     struct chunk_peer *peer = chunk_peer_get(c, target);
     bool is_avoided = peer && peer->avoid_until_ms > loop_now_ms();
     if (!peer || (is_avoided && io->kind == CHUNK_IO_READ && io->state == CHUNK_IO_CALLING))
@@ -435,7 +458,7 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
     const struct target *target = shard_table_target(table, io->target);
     if (!target || target->state != TARGET_UP)
         return false;
-    if (io->kind != CHUNK_IO_READ)
+    if (!goes_to_reader(io))
         return chain.insync_count > 0 && chain.member[0] == io->target;
     for (unsigned i = 0; i < chain.reader_count; i++)
         if (chain.reader[i] == io->target)
@@ -476,7 +499,7 @@ static bool is_in_time(const struct chunk_io *io, uint64_t since_ms)
 
 static bool is_elsewhere(const struct chunk_io *io, uint64_t target)
 {
-    return io->kind != CHUNK_IO_READ || io->target != target;
+    return !goes_to_reader(io) || io->target != target;
 }
 
 void chunk_io_silent(struct client *c, uint32_t target)

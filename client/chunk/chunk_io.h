@@ -8,8 +8,8 @@
  *                   head
  *   NEVER           final
  * A try has no time limit (B7). A write ends with its reply, the end of its connection, a newer
- * table or its deadline. A read goes to another member if its server is silent or late. On the
- * client's loop. */
+ * table or its deadline. A read goes to another member if its server is silent or late. A thaw goes
+ * to one reader, once (F1). On the client's loop. */
 #ifndef CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 #define CAIRN_CLIENT_CHUNK_CHUNK_IO_H
 
@@ -19,7 +19,7 @@
 
 enum { CHUNK_IO_BYTES_MAX = 1 << 20 /* of one write or read */ };
 
-enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE };
+enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE, CHUNK_IO_THAW };
 enum chunk_io_state { CHUNK_IO_IDLE, CHUNK_IO_CALLING, CHUNK_IO_WAITING, CHUNK_IO_ENDED };
 
 struct chunk_io;
@@ -32,6 +32,7 @@ struct chunk_io {
     struct client *c;
     enum chunk_io_kind kind;
     enum chunk_change_kind change; /* of CHANGE */
+    uint64_t inode; /* of the file; the chunk of a clone or a snapshot has another one */
     struct chunk_id id;
     uint8_t copies;
     uint32_t offset, length; /* READ: whole blocks */
@@ -39,7 +40,10 @@ struct chunk_io {
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
     struct net_slice slices[NET_SLICES_MAX];
     uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
-    unsigned slice_count; /* WRITE: the bytes; references are the caller's until the end */
+    unsigned slice_count;    /* WRITE: the bytes; references are the caller's until the end */
+    uint32_t new_generation; /* THAW: with the next, as in chunk_thaw */
+    bool keeps_damage;
+    unsigned turn; /* THAW: chooses the reader */
     chunk_io_fn *done;
     uint64_t deadline_ms; /* of the enclosing call; 0 = the operation has its own */
     uint64_t since_epoch; /* of a sync: of the oldest write it is for. -ERR_FORGOTTEN when that may

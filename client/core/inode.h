@@ -38,7 +38,8 @@ struct client_inode {
     struct inode_writes *writes; /* file/unsynced.c; or NULL */
     struct tail *tail;           /* core/tail.c; or NULL */
     struct chunk_map map;
-    int error; /* a loss that no sync has reported; or 0 */
+    uint64_t writable_epoch; /* see file_note_writable */
+    int error;               /* a loss that no sync has reported; or 0 */
 };
 
 void client_inodes_init(struct client *c);

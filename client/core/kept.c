@@ -25,7 +25,8 @@ void keep_session(const struct client *c)
                                       .shard_count = c->shard_count,
                                       .level = s->level,
                                       .rights = s->rights,
-                                      .copies = c->copies};
+                                      .copies = c->copies,
+                                      .snapshot_epoch = c->pause.snapshot_epoch};
     if (c->ledger)
         LEDGER_PUT(c->ledger, KEPT_SESSION, 0, &kept);
 }

@@ -17,6 +17,7 @@ struct kept_session {
     uint32_t timeout_ms, shard_count;
     uint32_t level;
     uint16_t rights, copies;
+    uint64_t snapshot_epoch;
 };
 
 /* Key: the inode. Tail: struct kept_chunk for each unsynced chunk. */
@@ -66,7 +67,7 @@ struct kept_deleg {
     uint8_t hold, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 96 && sizeof(struct kept_inode) == 32 &&
+_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 32 &&
                    sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
                    sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
                "only append, and leave no padding: see SUCCESSION_FORMAT");

@@ -26,7 +26,9 @@ struct meta_op {
     } fn;
     void *arg;
     uint64_t inode, parent, new_parent;
-    uint64_t cookie; /* of a listing */
+    uint64_t cookie;         /* of a listing */
+    uint64_t snapshot_epoch; /* of a setattr: when it was asked */
+    uint32_t bytes_max;      /* of a listing */
     uint32_t flags;
     uint32_t uid, gid;
     uint64_t asked_at;                   /* the cache's `moment` at the request */

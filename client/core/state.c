@@ -50,7 +50,7 @@ void session_want_reclaim(struct client *c)
 bool inode_is_private(const struct client *c, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);
-    return number >= c->behind.from && number < c->behind.next;
+    return !inode_is_snapped(inode) && number >= c->behind.from && number < c->behind.next;
 }
 
 struct client_file *file_find(const struct client *c, uint64_t inode)

@@ -65,6 +65,9 @@ struct client_session {
     /* Removals that began below LEVEL_REMOVALS, hashed by id. They stay without one: an upgrade in
      * their middle would make two of each, and a restore would bring back half. */
     uint64_t unnamed[UNNAMED_REMOVALS];
+    uint64_t idle_look_ms; /* the next search for idle delegations */
+    uint64_t changes_seen,
+        changed_ms;    /* a count of write-behind then, and when it has last risen */
     uint64_t root;     /* the metaservers' number for this client's ROOT_INODE; 0 = the same */
     bool is_leaving;   /* we are closing it: its end is no loss */
     uint64_t reclaims; /* complete sets of open files sent so far */
@@ -289,6 +292,7 @@ struct client_file {
     struct wire_attr attr;   /* the newest attributes from the leader */
     bool is_opened;          /* by a reply of the leader */
     bool is_gone;            /* a successor has not found it at the leader: its handles fail */
+    bool may_lack_slots;     /* a clone has had no reply, and may take effect */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;

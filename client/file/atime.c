@@ -103,7 +103,8 @@ void client_note_read(struct client *c, uint64_t inode)
     /* Uncommitted writes may get an mtime after this read, so relatime cannot decide yet. But a
      * close that has returned before its commit (`is_promised`) has fixed the mtime. */
     bool is_changing = f && f->dirty && !f->is_promised;
-    if (!last || !S_ISREG(last->mode) || is_changing || c->reads.times.count >= FILES_MAX)
+    if (!last || !S_ISREG(last->mode) || is_changing || inode_is_snapped(inode) ||
+        c->reads.times.count >= FILES_MAX)
         return;
     struct wire_attr attr = *last;
     file_overlay(c, &attr);

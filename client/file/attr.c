@@ -27,6 +27,8 @@ static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *rep
     }
     if (op->file && (op->flags & SETATTR_SIZE) != 0)
         chunk_map_cut(file_map(op->file), entry.attr.size);
+    if (op->file && (op->flags & (SETATTR_SIZE | SETATTR_GENERATION)))
+        file_note_writable(op->file, op->snapshot_epoch);
     meta_answer_attr(op, &entry.attr);
 }
 
@@ -38,6 +40,7 @@ void file_send_setattr(struct client *c, const struct client_caller *who, uint64
     op->fn.attr = done;
     op->inode = inode;
     op->flags = set->valid;
+    op->snapshot_epoch = c->pause.snapshot_epoch;
     op->file = file ? file_hold(file) : NULL;
     encode_meta_setattr(&op->call.body, &(struct msg_meta_setattr){.caller = meta_caller(who),
                                                                    .inode = inode,

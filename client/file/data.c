@@ -112,7 +112,7 @@ struct file_data *file_data_get(struct client_file *f)
     struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
                             &fd->dirty_node,     &fd->flushes,      &fd->waiting,
                             &fd->resizes,        &fd->reads,        &fd->fetches,
-                            &fd->seeks,          &fd->retry_node};
+                            &fd->seeks,          &fd->retry_node,   &fd->clones};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         list_init(lists[i]);
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
@@ -169,8 +169,9 @@ void file_data_clean(struct file_data *fd)
 bool file_data_is_busy(const struct client_file *f)
 {
     const struct file_data *fd = f->data;
-    return fd && (fd->piece_count > 0 || fd->request_count > 0 || !list_empty(&fd->flushes) ||
-                  !list_empty(&fd->waiting) || !list_empty(&fd->resizes));
+    return fd &&
+           (fd->piece_count > 0 || fd->request_count > 0 || !list_empty(&fd->flushes) ||
+            !list_empty(&fd->waiting) || !list_empty(&fd->resizes) || !list_empty(&fd->clones));
 }
 
 void file_data_forget_read(struct client_file *f)
@@ -207,6 +208,7 @@ void file_data_abandon(struct client_file *f, int status)
     resize_abandon(fd, status);
     read_abandon(fd, status);
     seek_abandon(fd, status);
+    clone_abandon(fd, status);
     read_ahead_abandon(fd);
     fd->gate_closed = false;
     list_remove(&fd->retry_node);
@@ -381,7 +383,7 @@ void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadl
 
 /* ---- truncate: see resize.c ---- */
 
-static void submit_resize(struct resize *resize, uint64_t deadline_ms)
+void resize_submit(struct resize *resize, uint64_t deadline_ms)
 {
     gate_submit(&(struct data_call){
         .kind = CALL_RESIZE, .f = resize->fd->f, .deadline_ms = deadline_ms, .resize = resize});
@@ -395,7 +397,7 @@ void file_data_truncate(struct client_file *f, const struct client_caller *who, 
     resize->by_handle = by_handle;
     resize->done = done;
     resize->arg = arg;
-    submit_resize(resize, deadline_ms);
+    resize_submit(resize, deadline_ms);
 }
 
 void client_truncate(struct client_handle *h, const struct client_caller *who, uint64_t size,
@@ -442,5 +444,5 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
     resize->commits = true;
     resize->done_plain = done;
     resize->arg = arg;
-    submit_resize(resize, client_deadline(h->file->c));
+    resize_submit(resize, client_deadline(h->file->c));
 }

@@ -11,6 +11,8 @@
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
  *   resize.c      truncate, fallocate
+ *   thaw.c        a copy of a frozen chunk, before its first change
+ *   clone.c       copies that move no data
  *   read.c        a read from buffered pieces, holes and fetches
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
  *   seek.c        where data and holes are
@@ -130,7 +132,8 @@ struct file_data {
     struct list resizes;    /* of resize.c */
     struct list retry_node; /* in data->retrying; the gate is closed meanwhile */
 
-    struct list seeks; /* of seek.c */
+    struct list seeks;  /* of seek.c */
+    struct list clones; /* of clone.c */
 
     /* read.c, read_ahead.c */
     struct list reads;
@@ -241,6 +244,8 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
 uint64_t flush_owed_bytes(const struct client_file *f);
 /* Starts their commit, unless a flush or resize is under way. */
 void flush_growth(struct client_file *f);
+/* The same for any uncommitted write. */
+void flush_dirty(struct client_file *f);
 
 /* ---- gate.c ---- */
 
@@ -260,7 +265,7 @@ enum { GATE_WAIT = 1 };
 struct gate_progress {
     const struct gate_step *step; /* that the call has waited for last; NULL = none */
     int status;                   /* with which that wait has ended */
-    unsigned steps_done;          /* the gate does not check these again */
+    unsigned steps_done;          /* it has waited for the last of these */
     uint64_t give_up_ms;          /* the end of its retries; 0 before the first one */
 };
 
@@ -322,6 +327,8 @@ enum resize_kind {
     RESIZE_ZERO,
     RESIZE_GAP,   /* a write is about to move the end to `size` */
     RESIZE_RENEW, /* an unclean file is about to change: it gets a new chunk generation */
+    RESIZE_THAW,  /* a frozen chunk is about to change */
+    RESIZE_CLONE,
 };
 
 /* A change of size, or of a range to zeros: flush, zero, tell the leader. */
@@ -332,14 +339,18 @@ struct resize {
     enum resize_kind kind;
     struct client_caller who;
     bool by_handle;
-    bool commits;                          /* ZERO: tells the leader that contents changed */
-    struct loop_timer room_timer;          /* a reservation waits for newer figures of free space */
+    bool commits;            /* ZERO: tells the leader that contents changed */
+    struct loop_timer timer; /* a thaw rests, or a reservation waits for newer figures */
     uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
     uint64_t size;                         /* TRUNCATE: the new size; GROW: its lower bound */
     uint64_t growth;                       /* GROW: the bytes that were paid for */
     uint64_t zero_from, zero_end;          /* asked for: reads as zeros afterwards */
     uint64_t reserve_from, reserve_end;    /* gets disk space; both 0 = nothing */
-    uint64_t gap_from;    /* the end moves from here to `size`; UINT64_MAX = it does not */
+    uint64_t gap_from; /* the end moves from here to `size`; UINT64_MAX = it does not */
+    struct {
+        uint32_t index, generation; /* of the last copy; generation 0 = there was none */
+        unsigned tries, damaged;    /* copies; and the last ones that have met damage */
+    } thaw;
     client_attr_fn *done; /* or done_plain */
     client_done_fn *done_plain;
     void *arg;
@@ -355,6 +366,8 @@ struct resize {
     int status;
     struct wire_attr attr; /* TRUNCATE: from before the request, then from the leader's reply */
 };
+/* Brings it to the gate. */
+void resize_submit(struct resize *take_resize, uint64_t deadline_ms);
 /* The gate is closed for it. Takes the memory. */
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
@@ -365,9 +378,10 @@ bool resize_meets_old_bytes(const struct client_file *f, uint64_t size);
 void resize_refuse(struct resize *take_resize, int status);
 void resize_abandon(struct file_data *fd, int status);
 
-/* ---- seek.c ---- */
+/* ---- seek.c, clone.c ---- */
 
 void seek_abandon(struct file_data *fd, int status);
+void clone_abandon(struct file_data *fd, int status);
 
 /* ---- read.c, read_ahead.c ---- */
 

@@ -19,6 +19,7 @@
 enum {
     FILES_MAX = 65536, /* the least recently used one is returned */
     AGAIN_MS = 50,     /* something could not be written out yet */
+    IDLE_RETURNS_MAX = 4096,
 };
 
 /* The delegation of one file. It outlives the open file. */
@@ -298,6 +299,8 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_open_r(reply->body, &r);
+    if (status == 0 && f && file_is_superseded(f, &r.attr))
+        status = -ERR_STALE_HANDLE;
     if (status != 0) {
         refused(t, status);
         return;
@@ -314,6 +317,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         return;
     }
     t->hold_loading = hold;
+    file_note_writable(f, r.writable_epoch);
     if (r.chunk_total <= r.chunks.count)
         on_map_loaded(t, file_map_install(f, &r.chunks, &r.attr));
     else
@@ -498,6 +502,21 @@ void delegs_recall_all(struct client *c, bool was_silent)
         ask_back(t);
         t->hold_loading = DELEG_MODE_NONE; /* void */
         loop_timer_start_ms(&t->timer, 0);
+    }
+}
+
+void delegs_return_idle(struct client *c, uint64_t idle_ms)
+{
+    unsigned count = 0;
+    uint64_t now_ms = loop_now_ms();
+    LIST_EACH_OF(struct file_deleg, t, &c->delegs.used, node) {
+        if (t->deleg.hold != DELEG_MODE_WRITE || now_ms < t->deleg.served_ms + idle_ms ||
+            file_find(c, t->inode))
+            continue;
+        ask_back(t);
+        loop_timer_start_ms(&t->timer, ++count); /* one request in a millisecond */
+        if (count == IDLE_RETURNS_MAX)
+            return;
     }
 }
 

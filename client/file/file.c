@@ -118,10 +118,16 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
     struct client_file *f = file_find(c, attr->inode);
     client_heard_change(c, attr->ctime_ns);
     attr_cache_put(&c->cache, attr, leased_at);
-    if (!f || attr->version < f->attr.version)
+    if (!f || attr->version < f->attr.version || file_is_superseded(f, attr))
         return;
     bool has_other_rights = attr->mode != f->attr.mode || attr->extras != f->attr.extras;
+    struct wire_attr old = f->attr;
     f->attr = *attr;
+    /* A clone freezes its source without a recall, so write-behind may have built on older ones. */
+    if (attr->frozen_below < old.frozen_below) {
+        f->attr.frozen_below = old.frozen_below;
+        f->attr.chunk_generation = old.chunk_generation;
+    }
     if (has_other_rights)
         keep_inode(c, f->inode);
 }

@@ -29,10 +29,26 @@ static inline struct chunk_place file_locate(const struct client_file *f, uint64
 {
     return chunk_map_locate(file_map(f), f->inode, offset);
 }
+static inline bool file_is_frozen_at(const struct client_file *f, struct chunk_place place)
+{
+    return place.exists && (place.has_origin || place.id.generation < f->attr.frozen_below);
+}
+/* The leader has said that the file need not be frozen in this snapshot epoch. */
+static inline void file_note_writable(const struct client_file *f, uint64_t epoch)
+{
+    if (epoch > f->owner->writable_epoch)
+        f->owner->writable_epoch = epoch;
+}
+/* F18: true if the file's snapshot is gone, and a later one has got its inode numbers. */
+static inline bool file_is_superseded(const struct client_file *f, const struct wire_attr *attr)
+{
+    return inode_is_snapped(f->inode) && f->attr.inode != 0 && f->attr.version != attr->version;
+}
 /* A client without delegations can hear of a change before it knows the new chunks. */
 static inline bool file_map_is_old(const struct client_file *f)
 {
-    return !client_is_mount(f->c) && file_map(f)->data_version != f->attr.data_version;
+    return (!client_is_mount(f->c) || f->may_lack_slots) &&
+           file_map(f)->data_version != f->attr.data_version;
 }
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,
                                          uint32_t flags);

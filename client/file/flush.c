@@ -345,6 +345,7 @@ static void sync_chunk(struct flush *flush, uint32_t index)
         .c = f->c,
         .kind = CHUNK_IO_CHANGE,
         .change = CHANGE_SYNC,
+        .inode = f->inode,
         .id = place.id,
         .copies = place.copies,
         /* What was copied into another table since was synced there. */
@@ -568,9 +569,15 @@ uint64_t flush_owed_bytes(const struct client_file *f)
 }
 
 /* Bypasses the gate: a call there may wait for the pause that waits for this commit (Q2). */
-void flush_growth(struct client_file *f)
+void flush_dirty(struct client_file *f)
 {
     struct file_data *fd = f->data;
-    if (f->growth != f->growth_told && list_empty(&fd->flushes) && list_empty(&fd->resizes))
+    if (f->dirty && list_empty(&fd->flushes) && list_empty(&fd->resizes))
         flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
+}
+
+void flush_growth(struct client_file *f)
+{
+    if (f->growth != f->growth_told)
+        flush_dirty(f);
 }

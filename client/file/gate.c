@@ -87,6 +87,70 @@ static void renew_generation(const struct data_call *call)
     start_resize_for(call, renewal);
 }
 
+/* F12: the snapshot waits for calls that have begun their steps, or none might ever end them. */
+static int check_snapshot(const struct data_call *call)
+{
+    const struct participant *p = &call->f->c->pause;
+    bool has_begun = call->progress.steps_done > 0 && p->voted != PAUSE_PREPARE;
+    return participant_holds_writes(p) && !has_begun ? GATE_WAIT : 0;
+}
+
+/* The leader freezes a file that is due when it renews, truncates or clones it. But a truncate that
+ * grows the file zeroes its gap first. */
+static int check_epoch(const struct data_call *call)
+{
+    const struct client_file *f = call->f;
+    if (is_truncate(call) && call->resize->size == 0)
+        return 0;
+    return f->owner->writable_epoch < f->c->pause.snapshot_epoch && !delegs_was_lost(f->c, f->inode)
+               ? GATE_WAIT
+               : 0;
+}
+
+/* A truncate by name has no map yet, and any other call has one. */
+static int check_map(const struct data_call *call)
+{
+    return chunk_map_is_loaded(file_map(call->f)) ? 0 : GATE_WAIT;
+}
+
+static void load_map(const struct data_call *call)
+{
+    start_resize_for(call, resize_new(call->f->data, RESIZE_GAP, &(struct client_caller){0}));
+}
+
+static bool has_frozen(const struct client_file *f, uint64_t from, uint64_t end,
+                       uint32_t *ret_index)
+{
+    return chunk_map_find_frozen(file_map(f), f->attr.frozen_below, from, end, ret_index);
+}
+
+/* Finds a frozen chunk that the call would change, also by zeroing a gap. */
+static bool meets_frozen(const struct data_call *call, uint32_t *ret_index)
+{
+    const struct client_file *f = call->f;
+    const struct resize *r = call->resize;
+    uint64_t size = file_size(f), offset = call->append ? size : call->offset;
+    if (call->kind == CALL_WRITE)
+        return has_frozen(f, offset < size ? offset : size, offset + call->size, ret_index);
+    return has_frozen(f, r->zero_from, r->zero_end, ret_index) ||
+           has_frozen(f, r->reserve_from, r->reserve_end, ret_index) ||
+           has_frozen(f, size, r->size, ret_index);
+}
+
+static int check_frozen(const struct data_call *call)
+{
+    uint32_t index;
+    return meets_frozen(call, &index) && !delegs_was_lost(call->f->c, call->f->inode) ? GATE_WAIT
+                                                                                      : 0;
+}
+
+static void thaw(const struct data_call *call)
+{
+    struct resize *r = resize_new(call->f->data, RESIZE_THAW, &(struct client_caller){0});
+    (void)meets_frozen(call, &r->thaw.index);
+    start_resize_for(call, r);
+}
+
 /* A write beyond the end would expose what an old chunk has in the gap. A resize zeroes its gap by
  * itself. */
 static int check_gap(const struct data_call *call)
@@ -145,7 +209,7 @@ static bool reserves_beyond_end(const struct data_call *call)
 /* The leader counts on sizes that stand still while the client is prepared (Q1). */
 static int check_pause(const struct data_call *call)
 {
-    if (!participant_is_blocked(&call->f->c->pause))
+    if (!participant_is_blocked(&call->f->c->pause) || call->f->c->pause.holds_writes)
         return 0;
     return growth_by(call) != 0 || reserves_beyond_end(call) ? GATE_WAIT : 0;
 }
@@ -158,18 +222,23 @@ static int check_credit(const struct data_call *call)
 
 struct gate_step {
     int (*check)(const struct data_call *call); /* 0, GATE_WAIT or an error */
-    /* Makes the precondition true, calls on_step_ended and opens the gate. The call continues with
-     * the next step. NULL: the gate retries, also the earlier steps that are not done. A flush may
-     * fail during the wait, and leave the file unclean. */
+    /* Makes the precondition true, calls on_step_ended and opens the gate. NULL: the gate retries.
+     * Either way it checks the earlier steps again: a flush may fail meanwhile, or a snapshot come.
+     */
     void (*start)(const struct data_call *call);
+    bool is_once;      /* not checked again after it, or a later step, has run */
     bool prefers_loss; /* if the wait fails after a loss, the call reports that loss */
 };
 
-/* The generation decides which chunks are old, so it comes before the gap. Credit is last, because
- * its check spends it. */
+/* The generation decides which chunks are frozen or old, so it comes before thaw and gap. Credit is
+ * last, because its check spends it. */
 static const struct gate_step steps[] = {
-    {.check = check_generation, .start = renew_generation},
-    {.check = check_gap, .start = zero_gap, .prefers_loss = true},
+    {.check = check_snapshot, .prefers_loss = true},
+    {.check = check_generation, .start = renew_generation, .is_once = true},
+    {.check = check_epoch, .start = renew_generation},
+    {.check = check_map, .start = load_map},
+    {.check = check_frozen, .start = thaw},
+    {.check = check_gap, .start = zero_gap, .is_once = true, .prefers_loss = true},
     {.check = check_loss},
     {.check = check_pause, .prefers_loss = true},
     {.check = check_credit, .prefers_loss = true},
@@ -210,8 +279,8 @@ static int pass_steps(const struct data_call *call)
         int loss = progress->step->prefers_loss ? check_loss(call) : 0;
         return loss != 0 ? loss : progress->status;
     }
-    for (size_t i = progress->steps_done; i < sizeof steps / sizeof steps[0]; i++) {
-        int status = steps[i].check(call);
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        int status = steps[i].is_once && i < progress->steps_done ? 0 : steps[i].check(call);
         if (status != 0)
             return status == GATE_WAIT ? wait_for(call, &steps[i]) : status;
     }

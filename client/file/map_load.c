@@ -27,6 +27,8 @@ int file_map_install(struct client_file *f, const struct wire_list *slots,
                      const struct wire_attr *attr)
 {
     struct chunk_map whole = {0};
+    if (chunk_map_is_newer(file_map(f), attr->chunk_generation))
+        return 0;
     int status = chunk_map_add(&whole, slots);
     if (status == 0)
         install(f, &whole, attr);
@@ -76,7 +78,10 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.copies = r.copies;
         load->as_of.chunk_generation = r.generation;
-    } else if (status == 0 && load->as_of.copies != r.copies) { /* it moved in between */
+    }
+    /* It has moved in between, or this client has thawed or cloned chunks since the first piece. */
+    if (status == 0 && (load->as_of.copies != r.copies ||
+                        chunk_map_is_newer(file_map(load->file), load->as_of.chunk_generation))) {
         chunk_map_release(&load->map);
         load->next = 0;
         load_piece(load);
@@ -130,6 +135,8 @@ static void finish_refresh(struct meta_op *op, int status, struct rpc_reply *rep
     struct refresh *refresh = op->arg;
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
+    if (status == 0 && file_is_superseded(refresh->file, &entry.attr))
+        status = -ERR_STALE_HANDLE;
     if (status == 0) {
         file_absorb(op->c, &entry.attr, op->leased_at);
         file_map_load(refresh->file, refresh->deadline_ms, refresh->done, refresh->arg);

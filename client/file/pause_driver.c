@@ -11,18 +11,21 @@ void pause_driver_reset(struct client *c, uint64_t epoch)
     participant_hear(&c->pause, (struct pause_word){0}, epoch);
 }
 
-static void commit_growth(struct client_file *f, void *arg)
+static void commit_file(struct client_file *f, void *arg)
 {
     (void)arg;
-    flush_growth(f);
+    (f->c->pause.holds_writes ? flush_dirty : flush_growth)(f);
 }
 
-void pause_driver_hear(struct client *c, struct pause_word word, uint64_t epoch)
+void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
 {
     bool was_in_pause = participant_is_in_pause(&c->pause);
-    participant_hear(&c->pause, word, epoch);
+    participant_hear(&c->pause, (struct pause_word){r->pause, r->phase}, r->quota_epoch);
+    c->pause.holds_writes = r->holds_writes != 0;
+    if (r->snapshot_epoch > c->pause.snapshot_epoch)
+        c->pause.snapshot_epoch = r->snapshot_epoch;
     if (participant_is_blocked(&c->pause)) {
-        files_each(c, commit_growth, NULL);
+        files_each(c, commit_file, NULL);
         queue_hurry(c);
     } else if (was_in_pause) {
         write_send_others(c->data); /* the buffer may be large again */
@@ -30,12 +33,17 @@ void pause_driver_hear(struct client *c, struct pause_word word, uint64_t epoch)
     }
 }
 
+static bool is_changing(const struct client_file *f)
+{
+    return f->dirty || (f->data && !list_empty(&f->data->resizes));
+}
+
 static enum backlog backlog_of(const struct client *c)
 {
     if (!write_buffer_is_small(c->data))
         return BACKLOG_LARGE;
     LIST_EACH_OF(const struct client_file, f, &c->inodes.files, node)
-        if (flush_owed_bytes(f) != 0)
+        if (c->pause.holds_writes ? is_changing(f) : flush_owed_bytes(f) != 0)
             return BACKLOG_SMALL;
     return c->queue.added == c->queue.answered ? BACKLOG_NONE : BACKLOG_SMALL;
 }

@@ -1,7 +1,7 @@
 /* The client's part in a pause (docs/internals/quotas.md). This driver connects
- * client/pure/participant.h, the keep-alives and the data path. It does not know what the leader
- * pauses for. The gate, the write buffer and the write-behind queue read c->pause, and hold back
- * new work by themselves. On the client's loop. No function fails. */
+ * client/pure/participant.h, the keep-alives and the data path.  The gate, the write buffer and the
+ * write-behind queue read c->pause, and hold back new work by themselves. On the client's loop. No
+ * function fails. */
 #ifndef CAIRN_CLIENT_FILE_PAUSE_DRIVER_H
 #define CAIRN_CLIENT_FILE_PAUSE_DRIVER_H
 
@@ -10,7 +10,7 @@
 /* A session has begun in this epoch; or with 0, it is lost. The client is in no pause. */
 void pause_driver_reset(struct client *c, uint64_t epoch);
 /* Handles the reply to a keep-alive. May start commits, and run calls that have waited. */
-void pause_driver_hear(struct client *c, struct pause_word word, uint64_t epoch);
+void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r);
 /* Returns what the next keep-alive says. */
 struct pause_word pause_driver_vote(struct client *c);
 

@@ -139,6 +139,7 @@ static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, 
     fetch->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_READ,
+        .inode = f->inode,
         .id = place.id,
         .copies = place.copies,
         .offset = place.offset,

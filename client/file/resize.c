@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "client/core/kept.h"
-#include "client/file/data.h"
+#include "client/file/resize.h"
 #include "client/file/deleg_driver.h"
 #include "common/base/xalloc.h"
 
@@ -22,13 +22,6 @@ enum {
 };
 #define ROOM_MARGIN ((uint64_t)4 << 30)
 
-struct chunk_change {
-    struct list node; /* resize->changes */
-    struct resize *resize;
-    bool is_again;
-    struct chunk_io io;
-};
-
 static void ask_room(void *arg);
 
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
@@ -40,13 +33,13 @@ struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
     r->who = caller_keep(who);
     list_init(&r->node);
     list_init(&r->changes);
-    loop_timer_init(&r->room_timer, fd->f->c->loop, ask_room, r);
+    loop_timer_init(&r->timer, fd->f->c->loop, ask_room, r);
     return r;
 }
 
 static void resize_free(struct resize *r)
 {
-    loop_timer_stop(&r->room_timer);
+    loop_timer_stop(&r->timer);
     caller_release(&r->who);
     free(r);
 }
@@ -65,7 +58,7 @@ void resize_refuse(struct resize *r, int status)
     resize_free(r);
 }
 
-static void finish(struct resize *r, int status, const struct wire_attr *attr)
+void resize_finish(struct resize *r, int status, const struct wire_attr *attr)
 {
     struct file_data *fd = r->fd;
     struct client_file *f = r->f;
@@ -80,15 +73,14 @@ static void finish(struct resize *r, int status, const struct wire_attr *attr)
     file_drop(f);
 }
 
-/* L40: the delegation has ended with its session, and other mounts may have written since. */
-static bool has_lost_deleg(const struct resize *r)
+bool resize_has_lost_deleg(const struct resize *r)
 {
     return client_is_mount(r->f->c) && r->sessions_lost != r->f->c->counters.sessions_lost;
 }
 
 /* ---- the leader's part ---- */
 
-static bool is_abandoned(struct resize *r)
+bool resize_is_abandoned(struct resize *r)
 {
     r->at_leader = false;
     if (!r->abandoned)
@@ -103,7 +95,7 @@ static bool trim_begin(struct resize *r, const struct wire_attr *attr);
 static void on_size_set(void *arg, int status, const struct wire_attr *attr)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     if (status == 0) {
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
@@ -116,36 +108,36 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     if (status == 0 && attr->size == 0) /* a program that rewrites the file misses nothing */
         (void)client_inode_take_error(r->f);
     if (status != 0 || !trim_begin(r, attr))
-        finish(r, status, attr);
+        resize_finish(r, status, attr);
 }
 
 static void on_renewed(void *arg, int status, const struct wire_attr *attr)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     if (status == 0)
         delegs_set_unclean(r->f->c, r->f->inode, false);
-    finish(r, status, attr);
+    resize_finish(r, status, attr);
 }
 
 static void on_committed(void *arg, int status)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
         CHUNK_STATES_EACH(state, r->fd->chunks)
             state->made = false;
-    finish(r, status, NULL);
+    resize_finish(r, status, NULL);
 }
 
 static void tell_leader(struct resize *r)
 {
     struct client_file *f = r->f;
-    if (r->status != 0 || has_lost_deleg(r)) {
-        finish(r, r->status != 0 ? r->status : -ERR_ASK_AGAIN, NULL);
+    if (r->status != 0 || resize_has_lost_deleg(r)) {
+        resize_finish(r, r->status != 0 ? r->status : -ERR_ASK_AGAIN, NULL);
     } else if (r->kind == RESIZE_TRUNCATE) {
         r->at_leader = true;
         r->attr = f->attr;
@@ -162,19 +154,19 @@ static void tell_leader(struct resize *r)
         file_commit(f, r->size, client_time_ns(f->c), &slots, r->deadline_ms, on_committed, r);
         free(slots.items);
     } else {
-        finish(r, 0, NULL);
+        resize_finish(r, 0, NULL);
     }
 }
 
 /* ---- reservations ---- */
 
-static struct chunk_change *change_new(struct resize *r, struct chunk_place place,
-                                       chunk_io_fn *done)
+struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place, chunk_io_fn *done)
 {
     struct chunk_change *change = xcalloc(1, sizeof *change);
     change->resize = r;
     change->io = (struct chunk_io){
         .c = r->f->c,
+        .inode = r->f->inode,
         .id = place.id,
         .copies = place.copies,
         .deadline_ms = r->deadline_ms,
@@ -185,7 +177,7 @@ static struct chunk_change *change_new(struct resize *r, struct chunk_place plac
     return change;
 }
 
-static void change_free(struct chunk_change *change)
+void chunk_change_free(struct chunk_change *change)
 {
     list_remove(&change->node);
     change->resize->change_count--;
@@ -197,7 +189,7 @@ static void on_released(struct chunk_io *io, int status)
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
     (void)status; /* the servers find it, as a chunk that no file has */
-    change_free(change);
+    chunk_change_free(change);
     if (r->change_count == 0)
         tell_leader(r);
 }
@@ -213,7 +205,7 @@ static void release(struct resize *r)
         chunk_map_unmake(file_map(r->f), state->index);
         struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
         place.id.generation = state->generation;
-        struct chunk_change *change = change_new(r, place, on_released);
+        struct chunk_change *change = chunk_change_new(r, place, on_released);
         change->io.kind = CHUNK_IO_WRITE;
         change->io.flags = CHUNK_WRITE_RESERVE;
         chunk_io_start(&change->io);
@@ -231,7 +223,7 @@ static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
     struct chunk_place place = file_locate(r->f, start);
     if (!place.exists)
         place.id.generation = r->f->attr.chunk_generation;
-    struct chunk_change *change = change_new(r, place, on_reserved);
+    struct chunk_change *change = chunk_change_new(r, place, on_reserved);
     change->is_again = is_again;
     change->io.kind = CHUNK_IO_WRITE;
     change->io.flags = CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE);
@@ -259,7 +251,7 @@ static void on_reserved(struct chunk_io *io, int status)
         chunk_map_make(file_map(r->f), state->index, state->generation);
     }
     bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
-    change_free(change);
+    chunk_change_free(change);
     if (ask_again && r->status == 0)
         reserve_chunk(r, state->index, true);
     else if (r->status == 0)
@@ -292,10 +284,10 @@ static bool is_room_sure(const struct resize *r, const struct client_statfs *sta
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     if (status != 0) {
-        finish(r, status, NULL);
+        resize_finish(r, status, NULL);
         return;
     }
     uint64_t wanted = r->reserve_end - r->reserve_from;
@@ -304,10 +296,10 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
     bool fits = wanted <= room;
     if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
         r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {
-        loop_timer_start_ms(&r->room_timer, ROOM_AGAIN_MS);
+        loop_timer_start_ms(&r->timer, ROOM_AGAIN_MS);
         return;
     }
-    if (!fits || has_lost_deleg(r))
+    if (!fits || resize_has_lost_deleg(r))
         r->status = fits ? -ERR_ASK_AGAIN : -ERR_NO_SPACE;
     reserve_more(r);
 }
@@ -346,8 +338,8 @@ static void on_trimmed(struct chunk_io *io, int status)
         state->blocks = io->blocks;
         state->blocks_new = true;
     }
-    change_free(change);
-    finish(r, 0, &r->attr);
+    chunk_change_free(change);
+    resize_finish(r, 0, &r->attr);
 }
 
 /* D9: trims only the version that was read, because the request may arrive after later writes. It
@@ -360,18 +352,18 @@ static void on_version_known(struct chunk_io *io, int status)
     uint32_t end = (uint32_t)(r->size % CHUNK_SIZE + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     bool has_bytes = io->chunk_length > end;
     buf_unref(io->data);
-    if (status != 0 || io->version.epoch == 0 || has_lost_deleg(r)) {
+    if (status != 0 || io->version.epoch == 0 || resize_has_lost_deleg(r)) {
         on_trimmed(io, status);
         return;
     }
-    struct chunk_change *trim = change_new(r, file_locate(r->f, r->size), on_trimmed);
+    struct chunk_change *trim = chunk_change_new(r, file_locate(r->f, r->size), on_trimmed);
     trim->io.id = io->id; /* the version is of this chunk, even if the map has changed */
     trim->io.kind = CHUNK_IO_CHANGE;
     trim->io.change = has_bytes ? CHANGE_TRUNCATE : CHANGE_ZERO; /* else there are reservations */
     trim->io.offset = has_bytes ? 0 : end;
     trim->io.length = has_bytes ? end : CHUNK_SIZE - end;
     trim->io.version = io->version;
-    change_free(asked);
+    chunk_change_free(asked);
     chunk_io_start(&trim->io);
 }
 
@@ -383,11 +375,12 @@ static bool trim_begin(struct resize *r, const struct wire_attr *attr)
     uint64_t end = (r->size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     bool has_shrunk =
         r->attr.size > end || (r->attr.size >= r->size && r->attr.blocks > attr->blocks);
-    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 || !place.exists)
+    if (!client_is_mount(r->f->c) || !has_shrunk || end % CHUNK_SIZE == 0 || !place.exists ||
+        file_is_frozen_at(r->f, place))
         return false;
     r->attr = *attr;
     r->deadline_ms = loop_now_ms() + TRIM_MS;
-    struct chunk_change *ask = change_new(r, place, on_version_known);
+    struct chunk_change *ask = chunk_change_new(r, place, on_version_known);
     ask->io.kind = CHUNK_IO_READ;
     ask->io.flags = CHUNK_READ_CRCS;
     ask->io.length = BLOCK_SIZE;
@@ -414,7 +407,7 @@ static void on_zeroed(struct chunk_io *io, int status)
         state->blocks = io->blocks;
         state->blocks_new = true;
     }
-    change_free(zero);
+    chunk_change_free(zero);
     zero_more(r);
 }
 
@@ -422,7 +415,7 @@ static void on_zeroed(struct chunk_io *io, int status)
  * chunk of the file's present generation has only what was written since. */
 static bool was_cut(const struct client_file *f, struct chunk_place place)
 {
-    return place.exists && place.id.generation != f->attr.chunk_generation;
+    return place.exists && (place.has_origin || place.id.generation != f->attr.chunk_generation);
 }
 
 /* Zeroes the chunk's part of the requested range. In a truncated chunk it also zeroes the gap up to
@@ -439,7 +432,11 @@ static void zero_chunk(struct resize *r, uint64_t start)
     }
     if (!place.exists || end <= from)
         return;
-    struct chunk_change *zero = change_new(r, place, on_zeroed);
+    if (file_is_frozen_at(r->f, place)) { /* F2: the gate has seen another size, or another map */
+        r->status = -ERR_ASK_AGAIN;
+        return;
+    }
+    struct chunk_change *zero = chunk_change_new(r, place, on_zeroed);
     zero->io.kind = CHUNK_IO_CHANGE;
     zero->io.change = CHANGE_ZERO;
     zero->io.offset = (uint32_t)(from - start);
@@ -451,7 +448,7 @@ static void zero_chunk(struct resize *r, uint64_t start)
 static void on_map_again(void *arg, int status)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     if (r->status == 0)
         r->status = status;
@@ -461,7 +458,7 @@ static void on_map_again(void *arg, int status)
 
 static void zero_more(struct resize *r)
 {
-    if (r->status == 0 && has_lost_deleg(r))
+    if (r->status == 0 && resize_has_lost_deleg(r))
         r->status = -ERR_ASK_AGAIN;
     while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
         zero_chunk(r, (uint64_t)r->next_chunk++ * CHUNK_SIZE);
@@ -516,7 +513,7 @@ static void zero_begin(struct resize *r)
 static void on_map_loaded(void *arg, int status)
 {
     struct resize *r = arg;
-    if (is_abandoned(r))
+    if (resize_is_abandoned(r))
         return;
     r->status = status;
     if (status == 0)
@@ -537,9 +534,22 @@ static void on_flushed(void *arg, int status)
     if (r->fd->piece_count != 0 || shows_failed) {
         r->status = status;
         tell_leader(r);
+    } else if (r->kind == RESIZE_THAW || r->kind == RESIZE_CLONE) {
+        if (r->f->dirty) /* the new generation would void its commit */
+            resize_finish(r, status != 0 ? status : -ERR_IO, NULL);
+        else
+            (r->kind == RESIZE_THAW ? thaw_begin : clone_begin)(r);
     } else {
         zero_begin(r); /* an error is kept with the file */
     }
+}
+
+/* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
+static enum flush_kind flush_before(const struct resize *r)
+{
+    if (r->kind != RESIZE_THAW)
+        return FLUSH_CLOSE;
+    return chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced ? FLUSH_FSYNC : FLUSH_ORDERED;
 }
 
 void resize_start(struct resize *r, uint64_t deadline_ms)
@@ -550,7 +560,7 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     r->sessions_lost = r->f->c->counters.sessions_lost;
     list_append(&r->fd->resizes, &r->node);
     read_ahead_drop(r->fd, 0, UINT64_MAX);
-    flush_start(r->fd, FLUSH_CLOSE, deadline_ms, on_flushed, r);
+    flush_start(r->fd, flush_before(r), deadline_ms, on_flushed, r);
 }
 
 void resize_abandon(struct file_data *fd, int status)

@@ -111,6 +111,7 @@ static void ask_chunk(struct seek *seek)
         .c = f->c,
         .kind = CHUNK_IO_READ,
         .flags = CHUNK_READ_CRCS,
+        .inode = f->inode,
         .id = place.id,
         .copies = place.copies,
         .offset = place.offset,

@@ -221,6 +221,7 @@ static void start_request(struct write_request *r)
     r->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_WRITE,
+        .inode = f->inode,
         .id = place.id,
         .copies = place.copies,
         .offset = place.offset,

@@ -46,7 +46,7 @@ static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
 {
     struct attr_cache *cache = &op->c->cache;
     uint64_t name_leased_at = meta_leased_at(op, entry->leased & LEASED_PARENT);
-    if (op->parent == 0) /* "." or ".." */
+    if (op->parent == 0) /* the cache has no entry for it */
         return;
     if (name_leased_at != 0)
         attr_cache_lease(cache, op->parent);
@@ -83,10 +83,11 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     }
     if (parent == ROOT_INODE && slice_equal(name, slice_str("..")))
         name = slice_str("."); /* S23: also where the metaservers know something above it */
-    bool is_dots = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str(".."));
+    bool is_uncached = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str("..")) ||
+                       slice_equal(name, slice_str(SNAP_DIR)) || inode_is_snap_dir(parent);
     enum name_found found =
-        is_dots ? NAME_UNKNOWN
-                : attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
+        is_uncached ? NAME_UNKNOWN
+                    : attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
     if (found == NAME_ABSENT) {
         c->counters.name_hits++;
         done(arg, -ERR_NO_ENTRY, NULL);
@@ -99,11 +100,11 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     }
     struct meta_op *op = meta_op_new_named(c, finish_lookup, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
-    op->parent = is_dots ? 0 : parent; /* the cache has no entries for "." and ".." */
+    op->parent = is_uncached ? 0 : parent;
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
-    if (!is_dots) /* the listing then arrives before the program's next lookup */
+    if (!is_uncached) /* the listing then arrives before the program's next lookup */
         meta_guess_list(c, parent);
     meta_op_start(op, META_READ, MSG_meta_lookup);
 }

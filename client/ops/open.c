@@ -113,6 +113,7 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     o->file->is_opened = true;
     o->opened.created = r->created != 0;
     file_absorb(o->c, &r->attr, leased_at);
+    file_note_writable(o->file, r->writable_epoch);
     bool is_whole = r->chunk_total <= r->chunks.count;
     int status = is_whole ? file_map_install(o->file, &r->chunks, &r->attr) : 0;
     if (r->is_unclean)
@@ -145,6 +146,8 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     status = decode_open(reply, status, &r);
     if (status == 0 && r.attr.inode != o->file->inode)
         status = -ERR_PROTOCOL;
+    if (status == 0 && file_is_superseded(o->file, &r.attr))
+        status = -ERR_STALE_HANDLE;
     if (status == 0) {
         opened(o, &r, op->leased_at, reply->hold);
         return;

@@ -75,9 +75,9 @@ static void begin(struct put *p)
     };
     p->is_writing = true;
     if (file->data)
-        chunk_io_start(&p->io);
-    else
-        on_written(&p->io, 0);
+        p->io.inode = p->io.id.inode;
+    chunk_io_start(&p->io);
+    else on_written(&p->io, 0);
 }
 
 /* ---- numbers ---- */

@@ -56,6 +56,7 @@ static struct meta_op *listing_new(struct client *c, const struct msg_meta_readd
     struct meta_op *op = meta_op_new(c, finish_readdir, arg);
     op->parent = m->inode;
     op->cookie = m->cookie;
+    op->bytes_max = m->bytes_max;
     encode_meta_readdir(&op->call.body, m);
     return op;
 }
@@ -168,6 +169,14 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_readdir_r(reply->body, &r);
+    if (status == 0 && r.resume != 0) {
+        if (op->fn.readdir)
+            client_readdir(c, &(struct client_caller){0}, op->parent, r.resume, op->bytes_max,
+                           op->fn.readdir, op->arg);
+        else
+            end_guess(op, NULL, 0, true);
+        return;
+    }
     if (status == 0 && r.entries.count != 0) {
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;

@@ -240,6 +240,7 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     struct wire_attr attr =
         make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
     struct client_file *f = file_get(c, attr.inode);
+    file_note_writable(f, c->pause.snapshot_epoch);
     f->attr = attr;
     CHECK(file_map_install(f, &(struct wire_list){.count = 0}, &attr) == 0);
     delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);

@@ -79,7 +79,10 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
     const struct chunk_slot *slot = find(map, index);
     return (struct chunk_place){
         .exists = slot != NULL,
-        .id = {.inode = inode, .index = index, .generation = slot ? slot->generation : 0},
+        .has_origin = slot && slot->origin != 0,
+        .id = {.inode = slot && slot->origin != 0 ? slot->origin : inode,
+               .index = index,
+               .generation = slot ? slot->generation : 0},
         .copies = map->copies,
         .offset = within,
         .length = CHUNK_SIZE - within,
@@ -90,6 +93,18 @@ uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t 
 {
     const struct chunk_slot *slot = find(map, index);
     return slot && slot->generation == generation ? slot->length : 0;
+}
+
+bool chunk_map_find_frozen(const struct chunk_map *map, uint32_t frozen_below, uint64_t from,
+                           uint64_t end, uint32_t *ret_index)
+{
+    for (uint32_t at = position_of(map, (uint32_t)(from / CHUNK_SIZE));
+         from < end && at < map->count && (uint64_t)map->slots[at].index * CHUNK_SIZE < end; at++) {
+        *ret_index = map->slots[at].index;
+        if (map->slots[at].origin != 0 || map->slots[at].generation < frozen_below)
+            return true;
+    }
+    return false;
 }
 
 /* ---- what this client does ---- */
@@ -140,19 +155,34 @@ void chunk_map_cut(struct chunk_map *map, uint64_t size)
 
 /* ---- what the leader says ---- */
 
-int chunk_map_add(struct chunk_map *map, const struct wire_list *slots)
+static int put_all(struct chunk_map *map, const struct wire_list *slots)
 {
     struct slice cursor = slots->raw;
     struct rec_chunk_slot r;
-    CHECK(map->state == CHUNK_MAP_UNKNOWN);
+
     for (unsigned i = 0; i < slots->count; i++) {
         if (!rec_chunk_slot_next(&cursor, &r) || r.index >= FILE_CHUNKS_MAX ||
             r.length > CHUNK_SIZE)
             return -ERR_PROTOCOL;
-        put(map,
-            (struct chunk_slot){.index = r.index, .generation = r.generation, .length = r.length});
+        put(map, (struct chunk_slot){.index = r.index,
+                                     .generation = r.generation,
+                                     .length = r.length,
+                                     .origin = r.origin});
     }
     return 0;
+}
+
+int chunk_map_add(struct chunk_map *map, const struct wire_list *slots)
+{
+    CHECK(map->state == CHUNK_MAP_UNKNOWN);
+    return put_all(map, slots);
+}
+
+int chunk_map_update(struct chunk_map *map, const struct wire_list *slots, uint32_t generation)
+{
+    CHECK(chunk_map_is_loaded(map));
+    map->updated_generation = generation;
+    return put_all(map, slots);
 }
 
 void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
@@ -168,6 +198,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
             chunk_map_extend(take_whole, old->index, old->generation, old->length);
     }
     take_whole->may_be_unsynced = map->may_be_unsynced;
+    take_whole->updated_generation = map->updated_generation;
     chunk_map_release(map);
     *map = *take_whole;
     map->data_version = as_of->data_version;

@@ -12,12 +12,13 @@
 #include "common/base/chunk.h"
 #include "common/wire/codec.h"
 
-enum { CHUNK_MAP_PARKED_MAX = 64 }; /* slots, 1 KiB; a longer map is dropped at close */
+enum { CHUNK_MAP_PARKED_MAX = 64 }; /* slots, 1.5 KiB; a longer map is dropped at close */
 
 struct chunk_slot {
     uint32_t index, generation;
     uint32_t length; /* the end of the last acknowledged write; a shorter copy has lost bytes */
     bool is_made;    /* by this client, and the leader does not know it yet */
+    uint64_t origin; /* as in rec_chunk_slot */
 };
 
 enum chunk_map_state {
@@ -35,9 +36,10 @@ enum chunk_map_state {
 struct chunk_map {
     struct chunk_slot *slots;
     uint32_t count, capacity;
-    uint64_t data_version;      /* of the file, when the map was loaded or parked */
-    uint32_t generation;        /* the file's chunk_generation when the map was loaded, */
-    uint32_t parked_generation; /* and when it was parked */
+    uint64_t data_version;       /* of the file, when the map was loaded or parked */
+    uint32_t generation;         /* the file's chunk_generation when the map was loaded, */
+    uint32_t parked_generation;  /* and when it was parked */
+    uint32_t updated_generation; /* and at the last chunk_map_update */
     /* Names the shard table of these chunks. The file's attributes may know of a later move. */
     uint8_t copies;
     uint8_t state;        /* enum chunk_map_state */
@@ -60,6 +62,7 @@ static inline bool chunk_map_is_loaded(const struct chunk_map *map)
 /* Where a range of a file is stored. */
 struct chunk_place {
     bool exists; /* false: a hole. A writer that creates the chunk sets id.generation */
+    bool has_origin;
     struct chunk_id id;
     uint8_t copies;
     uint32_t offset, length; /* in the chunk: where the range begins, and how long it can be */
@@ -68,6 +71,10 @@ struct chunk_place {
 struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode, uint64_t offset);
 /* How long each copy of the chunk must be. 0 for a chunk that the map does not have. */
 uint32_t chunk_map_length(const struct chunk_map *map, uint32_t index, uint32_t generation);
+
+/* Finds the first frozen chunk with a byte of [from, end). */
+bool chunk_map_find_frozen(const struct chunk_map *map, uint32_t frozen_below, uint64_t from,
+                           uint64_t end, uint32_t *ret_index);
 
 /* ---- what this client does ---- */
 
@@ -89,6 +96,14 @@ void chunk_map_cut(struct chunk_map *map, uint64_t size);
 /* Adds the slots of a reply to an unknown map. -ERR_PROTOCOL if one is malformed or out of range;
  * the caller then releases the map. */
 int chunk_map_add(struct chunk_map *map, const struct wire_list *slots);
+/* Takes the slots that a thaw or a clone has set, and the file's generation after it.
+ * -ERR_PROTOCOL. */
+int chunk_map_update(struct chunk_map *map, const struct wire_list *slots, uint32_t generation);
+/* F2: true if slots that the leader has read at this generation may lack such an update. */
+static inline bool chunk_map_is_newer(const struct chunk_map *map, uint32_t generation)
+{
+    return chunk_map_is_loaded(map) && map->updated_generation > generation;
+}
 /* Loads `map` with `take_whole`, all slots of the file at the attributes `as_of`. Uncommitted slots
  * stay. So do larger lengths if the file `is_dirty`: the leader has not heard of all writes. */
 void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,

@@ -13,6 +13,8 @@ struct participant {
     struct pause_word heard; /* in the last reply */
     uint8_t voted;           /* the last phase of that pause in which it has voted */
     uint64_t epoch;          /* the log index of the last pause that was committed */
+    uint64_t snapshot_epoch; /* the same for snapshots; the driver sets it, and the next */
+    bool holds_writes;       /* the pause is for a snapshot */
 };
 
 /* What the client has acknowledged and the leader does not have. */
@@ -33,6 +35,12 @@ static inline bool participant_is_in_pause(const struct participant *p)
 static inline bool participant_is_blocked(const struct participant *p)
 {
     return p->heard.phase == PAUSE_PREPARE;
+}
+
+/* True while it must not begin any change of contents. */
+static inline bool participant_holds_writes(const struct participant *p)
+{
+    return participant_is_blocked(p) && p->holds_writes;
 }
 
 /* True if a quota or credit that the leader has told in this epoch still holds. */

@@ -123,6 +123,7 @@ static enum harm harm_of(const uint8_t *request, size_t size)
     case FUSE_SETXATTR:
     case FUSE_REMOVEXATTR:
     case FUSE_FALLOCATE:
+    case FUSE_COPY_FILE_RANGE:
         return HARM_CHANGE;
     default:
         return HARM_NONE;

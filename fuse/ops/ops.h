@@ -64,6 +64,9 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
 void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
+void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
+                    struct fuse_file_info *from, fuse_ino_t to_inode, off_t to_offset,
+                    struct fuse_file_info *to, size_t size, int flags);
 void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,
                    struct fuse_file_info *fi);
 void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,

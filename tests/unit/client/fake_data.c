@@ -211,6 +211,14 @@ void client_truncate(struct client_handle *h, const struct client_caller *who, u
     file_data_truncate(h->file, who, size, true, client_deadline(h->file->c), done, arg);
 }
 
+void client_clone(struct client_handle *from, struct client_handle *to,
+                  const struct client_caller *who, uint64_t offset, uint64_t size,
+                  client_clone_fn *done, void *arg)
+{
+    (void)from, (void)to, (void)who, (void)offset, (void)size;
+    done(arg, -ERR_NOT_SUPPORTED, 0);
+}
+
 void client_fallocate(struct client_handle *h, const struct client_caller *who,
                       enum client_fallocate_mode mode, uint64_t offset, uint64_t size,
                       client_done_fn *done, void *arg)
@@ -325,6 +333,11 @@ void delegs_recall_all(struct client *c, bool was_silent)
     (void)c, (void)was_silent;
 }
 
+void delegs_return_idle(struct client *c, uint64_t idle_ms)
+{
+    (void)c, (void)idle_ms;
+}
+
 bool delegs_hold_nothing(const struct client *c)
 {
     (void)c;
@@ -396,6 +409,11 @@ void gate_retry_all(struct client *c, uint64_t inode, int status)
 uint64_t flush_owed_bytes(const struct client_file *f)
 {
     UNREACHABLE("file %p", (const void *)f);
+}
+
+void flush_dirty(struct client_file *f)
+{
+    UNREACHABLE("file %p", (void *)f);
 }
 
 void flush_growth(struct client_file *f)

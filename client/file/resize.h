@@ -1,0 +1,36 @@
+/* What the kinds of a struct resize share: resize.c starts each one, and thaw.c and clone.c go on
+ * with theirs when the file is flushed. On the client's loop. */
+#ifndef CAIRN_CLIENT_FILE_RESIZE_H
+#define CAIRN_CLIENT_FILE_RESIZE_H
+
+#include "client/core/meta_op.h"
+#include "client/file/data.h"
+
+/* An operation on a chunk. It is cancelled if the resize is abandoned. */
+struct chunk_change {
+    struct list node; /* resize->changes */
+    struct resize *resize;
+    bool is_again;
+    struct chunk_io io;
+};
+struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place,
+                                      chunk_io_fn *done);
+void chunk_change_free(struct chunk_change *take_change);
+
+/* Tells the caller, and opens the gate. `attr` may be NULL for a `done_plain`. */
+void resize_finish(struct resize *take_resize, int status, const struct wire_attr *attr);
+/* Call it first when a request with `at_leader` has ended. True: `r` is freed. */
+bool resize_is_abandoned(struct resize *r);
+/* L40: the delegation has ended with its session, and other mounts may have written since. */
+bool resize_has_lost_deleg(const struct resize *r);
+
+/* ---- thaw.c, clone.c ---- */
+
+void thaw_begin(struct resize *r);
+void clone_begin(struct resize *r);
+/* Sends meta_thaw or meta_clone. op->arg of `finish` is `r`. */
+void slots_request(struct resize *r, struct wire_message message, meta_finish_fn *finish);
+/* Puts the attributes and slots of its reply into the file. Returns the request's status. */
+int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *reply);
+
+#endif

@@ -1,0 +1,132 @@
+/* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Thaw"). The gate is
+ * closed, and the file is flushed. Requests to the leader and copies alternate, until the slot is
+ * not frozen. */
+#include "client/core/clock.h"
+#include "client/file/deleg_driver.h"
+#include "client/file/resize.h"
+
+#include "common/base/banned.h"
+
+enum { AGAIN_MS = 250 }; /* after each reader has had a try */
+
+/* ---- the leader changes slots ---- */
+
+void slots_request(struct resize *r, struct wire_message message, meta_finish_fn *finish)
+{
+    struct meta_op *op = meta_op_new(r->f->c, finish, r);
+    op->inode = r->f->inode;
+    op->file = file_hold(r->f);
+    op->call.ends_with_session = true;
+    r->at_leader = true;
+    message_encode(&op->call.body, message);
+    meta_op_start(op, META_CHANGE, message.code);
+}
+
+int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *reply)
+{
+    struct client_file *f = op->file;
+    struct msg_meta_open_r r;
+    if (status == 0)
+        status =
+            reply->code == MSG_meta_open_r ? decode_meta_open_r(reply->body, &r) : -ERR_PROTOCOL;
+    if (status == 0)
+        status = chunk_map_update(file_map(f), &r.chunks, r.attr.chunk_generation);
+    if (status == 0) {
+        file_absorb(f->c, &r.attr, op->leased_at);
+        file_note_writable(f, r.writable_epoch);
+    } else if (!reply || !reply->is_remote || err_retry(status) != RETRY_NEVER) {
+        /* It may still take effect, and raise the generation. */
+        f->may_lack_slots = file_map(f)->is_doubtful = true;
+        delegs_set_unclean(f->c, f->inode, true);
+    }
+    return status;
+}
+
+/* ---- the thaw ---- */
+
+static meta_finish_fn on_reply;
+
+static void ask_leader(struct resize *r, bool is_copied)
+{
+    if (resize_has_lost_deleg(r))
+        resize_finish(r, -ERR_ASK_AGAIN, NULL);
+    else
+        slots_request(r,
+                      MESSAGE(meta_thaw, .inode = r->f->inode, .index = r->thaw.index,
+                              .generation = r->thaw.generation, .is_copied = is_copied),
+                      on_reply);
+}
+
+static void on_rested(void *arg)
+{
+    ask_leader(arg, false);
+}
+
+/* F13: a thaw counts as progress, for the leader's patience and for the calls behind it. */
+static void note_progress(struct resize *r, uint32_t bytes)
+{
+    struct client *c = r->f->c;
+    c->counters.bytes_written += bytes;
+    r->fd->moved_ms = loop_now_ms();
+    LIST_EACH_OF(struct data_call, call, &r->fd->waiting, node)
+        call->deadline_ms = client_deadline(c);
+}
+
+/* Also a final error goes to the leader first, which frees the half copy (F14). */
+static void on_copied(struct chunk_io *io, int status)
+{
+    struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
+    struct resize *r = change->resize;
+    bool is_damaged = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
+    bool is_final = err_retry(status) == RETRY_NEVER && status != -ERR_IO;
+    bool must_rest = ++r->thaw.tries > io->copies;
+    if (status == 0)
+        note_progress(r, io->length);
+    else if (is_final || loop_now_ms() >= r->deadline_ms)
+        r->status = is_final || is_damaged ? status : -ERR_UNAVAILABLE;
+    r->thaw.damaged = is_damaged ? r->thaw.damaged + 1 : 0;
+    chunk_change_free(change);
+    if (status != 0 && r->status == 0 && must_rest)
+        loop_timer_start_ms(&r->timer, AGAIN_MS);
+    else
+        ask_leader(r, status == 0);
+}
+
+/* F6: the copy keeps damage only after each reader has reported some. */
+static void copy(struct resize *r, struct chunk_place place)
+{
+    uint64_t start = (uint64_t)r->thaw.index * CHUNK_SIZE;
+    struct chunk_io *io = &chunk_change_new(r, place, on_copied)->io;
+    io->kind = CHUNK_IO_THAW;
+    io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
+    io->new_generation = r->thaw.generation = file_map(r->f)->updated_generation;
+    io->turn = r->thaw.index + r->thaw.tries;
+    io->keeps_damage = r->thaw.damaged >= place.copies;
+    chunk_io_start(io);
+}
+
+static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
+{
+    struct resize *r = op->arg;
+    struct msg_meta_open_r told = {0};
+    status = slots_receive(op, status, reply);
+    if (resize_is_abandoned(r))
+        return;
+    if (status == 0 && (decode_meta_open_r(reply->body, &told) != 0 || told.chunks.count == 0))
+        status = -ERR_STALE_HANDLE; /* a tool has truncated the file */
+    struct chunk_place place = file_locate(r->f, (uint64_t)r->thaw.index * CHUNK_SIZE);
+    if (status == 0 && r->status == 0 && file_is_frozen_at(r->f, place))
+        copy(r, place);
+    else
+        resize_finish(r, r->status != 0 ? r->status : status, NULL);
+}
+
+void thaw_begin(struct resize *r)
+{
+    r->deadline_ms = client_deadline(r->f->c);
+    loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);
+    if (chunk_state_get(r->fd->chunks, r->thaw.index)->unsynced) /* F3: its sync has failed */
+        resize_finish(r, -ERR_UNAVAILABLE, NULL);
+    else
+        ask_leader(r, false);
+}

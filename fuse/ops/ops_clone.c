@@ -1,0 +1,31 @@
+/* copy_file_range: a clone, or EOPNOTSUPP, upon which the kernel copies the bytes. */
+#include <errno.h>
+
+#include "fuse/ops/ops.h"
+#include "fuse/ops/request.h"
+
+static void on_cloned(void *arg, int status, uint64_t size)
+{
+    if (status != 0) {
+        request_end_status(arg, status);
+        return;
+    }
+    fuse_req_t req = request_end(arg);
+    if (req)
+        fuse_reply_write(req, size);
+}
+
+/* The reply counts in 32 bits. */
+void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
+                    struct fuse_file_info *from, fuse_ino_t to_inode, off_t to_offset,
+                    struct fuse_file_info *to, size_t size, int flags)
+{
+    (void)from_inode, (void)to_inode;
+    struct client_caller who = request_anybody(req);
+    if (flags != 0 || from_offset != to_offset || to_offset < 0)
+        fuse_reply_err(req, EOPNOTSUPP);
+    else
+        client_clone(open_file_of(req, from)->handle, open_file_of(req, to)->handle, &who,
+                     (uint64_t)to_offset, size < UINT32_MAX ? size : UINT32_MAX, on_cloned,
+                     request_new(req));
+}
