@@ -35,7 +35,8 @@ void entry_client(struct chain *c, const struct chain_event *event)
     static const uint8_t kinds[] = {[CHANGE_TRUNCATE] = CHAIN_TRUNCATE,
                                     [CHANGE_ZERO] = CHAIN_ZERO,
                                     [CHANGE_SYNC] = CHAIN_SYNC,
-                                    [CHANGE_DELETE] = CHAIN_DELETE};
+                                    [CHANGE_DELETE] = CHAIN_DELETE,
+                                    [CHANGE_LOSE] = CHAIN_ZERO};
     struct chain_op *op = op_create(c, CHAIN_WRITE, event);
     op->from_client = true;
     bool sane;
@@ -52,10 +53,11 @@ void entry_client(struct chain *c, const struct chain_event *event)
         sane = write_is_whole(c, op);
     } else {
         const struct msg_chunk_change *m = event->u.change;
-        sane = m->kind >= CHANGE_TRUNCATE && m->kind <= CHANGE_DELETE &&
+        sane = m->kind >= CHANGE_TRUNCATE && m->kind <= CHANGE_LOSE &&
                range_is_sane(m->offset, m->length);
         op_set_shard(op, &m->shard);
         op->kind = sane ? kinds[m->kind] : CHAIN_SYNC;
+        op->flags = m->kind == CHANGE_LOSE ? CHAIN_ZERO_LOSES : 0;
         op->id = m->id;
         op->session = m->session;
         op->op = m->op;

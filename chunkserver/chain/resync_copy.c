@@ -61,6 +61,8 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
         mark(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
         break;
     case CHAIN_ZERO:
+        if ((op->flags & CHAIN_ZERO_LOSES) && end > copy->grown_count)
+            copy->grown_count = end; /* these blocks are no holes any more */
         mark(copy, op->offset / BLOCK_SIZE, op->length ? end : 0);
         break;
     case CHAIN_TRUNCATE:

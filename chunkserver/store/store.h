@@ -425,6 +425,11 @@ void store_import_abort(struct store_import *take_import);
 int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                       uint32_t count, const uint32_t *crcs, uint32_t *ret_new_count);
 
+/* Makes all blocks that [offset, offset + size) touches lost, whatever they hold. No older copy can
+ * restore them. Does not change the length, and ignores blocks beyond it. Errors as store_zero. */
+int store_lose_range(struct store *s, const struct chunk_id *id, struct chunk_version version,
+                     uint32_t offset, uint32_t size);
+
 /* Durably replaces a damaged chunk with one of the same version and length, in which all blocks are
  * lost. An unknown length becomes CHUNK_SIZE. The old file is kept as by store_put_away.
  * `ret_given_up` is false if the chunk was not damaged; it is then unchanged. */

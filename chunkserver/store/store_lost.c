@@ -132,6 +132,30 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
     return edit_end(s, c, status);
 }
 
+int store_lose_range(struct store *s, const struct chunk_id *id, struct chunk_version version,
+                     uint32_t offset, uint32_t size)
+{
+    struct chunk *c;
+    if (offset > CHUNK_SIZE || size > CHUNK_SIZE - offset)
+        return -ERR_INVALID;
+    int status = edit_begin(s, id, &c, NULL);
+    if (status != 0)
+        return status;
+    uint32_t end = offset + size < c->header.length ? offset + size : c->header.length;
+    struct block_range range = {0, 0};
+    if (offset < end)
+        range = (struct block_range){offset / BLOCK_SIZE, (end - 1) / BLOCK_SIZE};
+    status = chunk_want_tail(s, c, range);
+    if (status != 0)
+        return edit_end(s, c, status);
+    for (uint32_t block = range.first; offset < end && block <= range.last; block++) {
+        header_set_lost(&c->header, block, true);
+        (void)lost_leave(c, block);
+    }
+    c->header.version = version;
+    return edit_end(s, c, chunk_write_header(s, c, range));
+}
+
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost)
 {
     struct chunk *c;

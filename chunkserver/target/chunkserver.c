@@ -225,7 +225,7 @@ static void on_tick(void *arg)
     losses_tick(cs);
     dead_chunks_tick(cs);
     scrub_tick(cs);
-    copier_tick(cs);
+    copy_tasks_tick(cs);
     if (cs->life == LIFE_DRAINING)
         drain_tick(cs);
     loop_timer_start_ms(&cs->tick, TICK_MS);
@@ -275,6 +275,8 @@ static struct chunkserver *allocate(struct loop *loop, const struct chunkserver_
     list_init(&cs->pendings);
     list_init(&cs->driver.done);
     list_init(&cs->copy_tasks.tasks);
+    list_init(&cs->thaws.running);
+    list_init(&cs->thaws.waiting);
     map_init(&cs->driver.kept, random_u64());
     map_init(&cs->driver.checked, random_u64());
     map_init(&cs->peers.by_target, random_u64());
@@ -362,7 +364,8 @@ static int release(struct chunkserver *cs, bool abandon)
     losses_release(cs);
     dead_chunks_release(cs);
     free(cs->scrub);
-    copier_release(cs);
+    copy_tasks_release(cs);
+    thaws_release(cs);
     driver_release(cs);
     strangers_drop(cs);
     allowlist_release(&cs->allowlist);

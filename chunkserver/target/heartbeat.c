@@ -249,6 +249,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     h->term_told = m->index_term;
     h->index_told = m->index;
     allowlist_take(&cs->allowlist, m); /* before the lease, or ended sessions could write */
+    thaws_look_again(cs);
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         h->registered = false;
@@ -271,7 +272,7 @@ static void answered(struct chunkserver *cs, const struct beat *b, const struct 
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
         stray_heard(cs, m);
         deletes_take(cs, m);
-        copier_take(cs, m);
+        copy_tasks_take(cs, m);
     }
     if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && cs->life == LIFE_SERVING)
         loop_timer_start_ms(&h->timer, m->beat_ms);
@@ -344,7 +345,7 @@ static void beat_send(struct chunkserver *cs, bool failed)
                                           .blocks_repaired = store.blocks_repaired},
                               .deleted_batch = cs->deletes.batch_done,
                               .failed = failed,
-                              .copied = {.count = copier_report(cs, copied), .items = copied},
+                              .copied = {.count = copy_tasks_report(cs, copied), .items = copied},
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
                               .wall_ns = wall_now_ns(),
@@ -493,4 +494,10 @@ void heartbeat_start(struct chunkserver *cs)
 void heartbeat_stop(struct chunkserver *cs)
 {
     loop_timer_stop(&cs->heartbeat.timer);
+}
+
+void store_status_note(struct chunkserver *cs, int status)
+{
+    if (status == -ERR_TARGET_FAILED)
+        heartbeat_fail(cs);
 }

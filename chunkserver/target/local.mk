@@ -5,7 +5,8 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/chain_driver.c \
     %D%/chunkserver.c \
     %D%/chunkserver.h \
-    %D%/copy_tasks.c \
+    %D%/copier.c %D%/copier.h \
+    %D%/copy_tasks.c %D%/copy_tasks.h \
     %D%/dead_chunks.c \
     %D%/deletes.c \
     %D%/device.c %D%/device.h \
@@ -26,4 +27,5 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/stray_offer.c \
     %D%/survey.c \
     %D%/table.c \
+    %D%/thaws.c \
     %D%/write_crcs.c

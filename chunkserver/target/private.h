@@ -9,6 +9,7 @@
 #include "chunkserver/chain/allowlist.h"
 #include "chunkserver/target/chunkserver.h"
 #include "chunkserver/chain/lease.h"
+#include "chunkserver/target/copy_tasks.h"
 #include "chunkserver/target/device.h"
 #include "common/base/bucket.h"
 #include "common/base/bytes.h"
@@ -154,15 +155,9 @@ struct deletes {
     uint32_t outstanding, failed_count;
 };
 
-/* The chunks that this target copies for a change of replicas (copy_tasks.c). */
-struct target_copy_tasks {
-    struct list tasks; /* struct taken_task, in the order of their numbers */
-    uint64_t last;     /* highest task number taken; no task up to it is started again */
-    uint64_t next_op;
-    unsigned running;
-    bool has_news; /* a task has ended, so an early heartbeat is due */
-    uint64_t reported_ms;
-    struct bucket bucket;
+/* The clients' requests to copy a frozen chunk (thaws.c). */
+struct thaws {
+    struct list running, waiting; /* struct thaw, the oldest first */
 };
 
 /* What waits for the next message (reports.c). Beyond SHARD_REPORTS_MAX reports are dropped: the
@@ -351,6 +346,8 @@ struct chunkserver {
     struct heartbeat heartbeat;
     struct deletes deletes;
     struct target_copy_tasks copy_tasks;
+    struct thaws thaws;
+    uint64_t copier_op; /* the last operation id of any copier */
     struct table_fetch table_fetch;
     struct kept_table kept_table;
     struct reports reports;
@@ -423,8 +420,6 @@ void late_flush_arrange(struct store_action *a);
 /* Compares the bytes of a write with its CRCs as they travel. -ERR_CORRUPT, -ERR_INVALID. */
 int write_crcs_check(const struct chunk_id *id, uint32_t offset, struct slice data,
                      const uint32_t *crcs, uint32_t crc_count);
-/* Call it with the status of a store call. -ERR_TARGET_FAILED ends this target. */
-void store_status_note(struct chunkserver *cs, int status);
 uint64_t chunk_strand(const struct chunk_id *id);
 
 /* ---- peers.c ---- */
@@ -458,6 +453,8 @@ void heartbeat_soon(struct chunkserver *cs); /* now, but not twice within some m
 void heartbeat_tick(struct chunkserver *cs);
 void heartbeat_table_taken(struct chunkserver *cs); /* a lease may have waited for it */
 void heartbeat_fail(struct chunkserver *cs); /* reports a failed store, then ends the target */
+/* Call it with the status of a store call. -ERR_TARGET_FAILED ends this target. */
+void store_status_note(struct chunkserver *cs, int status);
 void heartbeat_goodbye(struct chunkserver *cs);
 void heartbeat_stop(struct chunkserver *cs);
 
@@ -465,15 +462,13 @@ void heartbeat_stop(struct chunkserver *cs);
 
 void deletes_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
 
-/* ---- copy_tasks.c ---- */
+/* ---- thaws.c ---- */
 
-enum { COPY_TASKS_LISTED_MAX = 256 }; /* tasks that are taken from one answer */
-/* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
-void copier_take(struct chunkserver *cs, const struct msg_heartbeat_r *m);
-/* Lists the results of ended tasks for a heartbeat. Returns their number. */
-uint32_t copier_report(struct chunkserver *cs, struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
-void copier_tick(struct chunkserver *cs);
-void copier_release(struct chunkserver *cs);
+/* Serves an admitted chunk_thaw. Replies when the copy has ended. */
+void thaws_on_request(struct chunkserver *cs, struct rpc_request *take_request);
+/* Stops the thaws of sessions that have left the allowlist. */
+void thaws_look_again(struct chunkserver *cs);
+void thaws_release(struct chunkserver *cs); /* without replies; after the workers have ended */
 
 /* ---- stray.c ---- */
 

@@ -446,6 +446,10 @@ void server_dispatch(void *arg, struct rpc_request *take_request)
         repair_suspect(cs, q);
         return;
     }
+    if (q->code == MSG_chunk_thaw) {
+        thaws_on_request(cs, q);
+        return;
+    }
     if (q->code == MSG_stray_offer) {
         losses_on_offer(cs, q);
         return;

@@ -16,12 +16,6 @@ uint64_t chunk_strand(const struct chunk_id *id)
     return (h ^ h >> 29) * 0xbf58476d1ce4e5b9ull + id->generation;
 }
 
-void store_status_note(struct chunkserver *cs, int status)
-{
-    if (status == -ERR_TARGET_FAILED)
-        heartbeat_fail(cs);
-}
-
 /* ---- on a worker ---- */
 
 /* An action without bytes has a map of blocks in the place of their CRCs, or none. */
@@ -385,6 +379,8 @@ static int run(struct store_action *a)
     case CHAIN_WORK_STORE_TRUNCATE:
         return store_truncate(a->cs->store, &w->chunk, w->version, w->length, &a->fault);
     case CHAIN_WORK_STORE_ZERO:
+        if (w->flags & CHAIN_ZERO_LOSES)
+            return store_lose_range(a->cs->store, &w->chunk, w->version, w->offset, w->length);
         return store_zero(a->cs->store, &w->chunk, w->version, w->offset, w->length, &a->fault);
     case CHAIN_WORK_STORE_SYNC:
         return store_sync(a->cs->store, &w->chunk);

@@ -26,6 +26,7 @@ static int read_named(const struct rpc_request *q, struct named *ret)
     switch (q->code) {
         CASE(chunk_write, true)
         CASE(chunk_change, true)
+        CASE(chunk_thaw, true)
         CASE(chunk_read, false)
         CASE(chunk_suspect, false)
     default:
@@ -41,10 +42,19 @@ bool strangers_is_misplaced(const struct chunkserver *cs, uint32_t shard_count,
            shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
 }
 
+/* Only a copier may mark blocks as lost. A client's partial write could race with its own mark, and
+ * no member could store that write. */
+static bool marks_loss(const struct rpc_request *q)
+{
+    struct msg_chunk_change m;
+    return q->code == MSG_chunk_change && decode_chunk_change(q->body, &m) == 0 &&
+           m.kind == CHANGE_LOSE;
+}
+
 static int check(const struct chunkserver *cs, const struct rpc_request *q)
 {
     struct named n;
-    int status = read_named(q, &n);
+    int status = marks_loss(q) ? -ERR_INVALID : read_named(q, &n);
     if (status == 0)
         status = allowlist_check(&cs->allowlist, n.session, &q->remote->identity.client, n.id.inode,
                                  n.writes);

@@ -390,7 +390,16 @@ enum chunk_write_flags {
 /* CRCS: the reply has only CRCs, so a read may cover a whole chunk. They show where the holes
  * are. */
 enum chunk_read_flags { CHUNK_READ_CRCS = 1u << 0 };
-enum chunk_change_kind { CHANGE_TRUNCATE = 1, CHANGE_ZERO, CHANGE_SYNC, CHANGE_DELETE };
+/* LOSE marks the blocks of a range as lost. Only a chunkserver sends it, from LEVEL_FROZEN on. It
+ * goes down the chain as a CHAIN_ZERO with the flag CHAIN_ZERO_LOSES. */
+enum chunk_change_kind {
+    CHANGE_TRUNCATE = 1,
+    CHANGE_ZERO,
+    CHANGE_SYNC,
+    CHANGE_DELETE,
+    CHANGE_LOSE
+};
+enum { CHAIN_ZERO_LOSES = 1u << 3 }; /* shares chain_op.flags with enum chunk_write_flags */
 enum chain_kind { CHAIN_WRITE = 1, CHAIN_TRUNCATE, CHAIN_ZERO, CHAIN_SYNC, CHAIN_DELETE };
 
 enum {

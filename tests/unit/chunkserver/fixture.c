@@ -225,7 +225,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         memcpy(a->bytes, reply->payload->data, a->size);
 }
 
-static void call_begin(unsigned server, uint16_t code, const struct bytes *body,
+void client_call_begin(unsigned server, uint16_t code, const struct bytes *body,
                        const void *payload, uint32_t payload_size, struct answer *a)
 {
     struct buf *buf = payload_size ? buf_create(payload_size) : NULL;
@@ -242,7 +242,7 @@ static void call_begin(unsigned server, uint16_t code, const struct bytes *body,
     buf_unref(buf);
 }
 
-static void call_await(struct answer *a)
+void client_await(struct answer *a)
 {
     current = a;
     CU_ASSERT_TRUE_FATAL(run_until(is_answered, 12000));
@@ -251,8 +251,8 @@ static void call_await(struct answer *a)
 void client_call(unsigned server, uint16_t code, const struct bytes *body, const void *payload,
                  uint32_t payload_size, struct answer *a)
 {
-    call_begin(server, code, body, payload, payload_size, a);
-    call_await(a);
+    client_call_begin(server, code, body, payload, payload_size, a);
+    client_await(a);
 }
 
 struct wire_shardref shardref(uint32_t shard)
@@ -298,7 +298,7 @@ void client_write_begin(unsigned server, const struct chunk_id *id, uint32_t sha
                                 .crcs = slice_of(crcs, size ? (last - first) * 4ul : 0)};
     struct bytes body = {0};
     encode_chunk_write(&body, &m);
-    call_begin(server, MSG_chunk_write, &body, data, size, a);
+    client_call_begin(server, MSG_chunk_write, &body, data, size, a);
     bytes_release(&body);
     free(crcs);
 }
@@ -308,7 +308,7 @@ int client_write(unsigned server, const struct chunk_id *id, uint32_t shard, uin
 {
     struct answer a;
     client_write_begin(server, id, shard, offset, data, size, flags, &a);
-    call_await(&a);
+    client_await(&a);
     return a.status;
 }
 

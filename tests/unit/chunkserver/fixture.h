@@ -22,6 +22,7 @@ struct leader {
     uint64_t past_incarnation; /* these and older ones know a newer state; 0 = nobody */
     bool mute;                 /* heartbeats are not answered */
     bool holds_deletes;
+    uint16_t level;
     struct rpc_request *muted[256];
     unsigned muted_count;
     uint64_t heard_ms[SERVERS_MAX + 1], registered_ms[SERVERS_MAX + 1];
@@ -101,6 +102,10 @@ struct answer {
 /* Calls and waits for the end; `a->bytes` is to be freed. */
 void client_call(unsigned server, uint16_t code, const struct bytes *body, const void *payload,
                  uint32_t payload_size, struct answer *a);
+/* Its two halves. */
+void client_call_begin(unsigned server, uint16_t code, const struct bytes *body,
+                       const void *payload, uint32_t payload_size, struct answer *a);
+void client_await(struct answer *a);
 int client_write(unsigned server, const struct chunk_id *id, uint32_t shard, uint32_t offset,
                  const void *data, uint32_t size, uint32_t flags);
 /* The same without waiting: `a->done` tells. */

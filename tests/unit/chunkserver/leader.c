@@ -70,6 +70,7 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .index = l->table.version + l->index_ahead,
                                 .table_version = l->table.version,
                                 .index_term = l->term,
+                                .level = l->level,
                                 .holds_deletes = l->holds_deletes};
     CHECK(decode_heartbeat(q->body, &m) == 0);
     l->heartbeats++;

@@ -20,5 +20,6 @@ check_PROGRAMS += %D%/test-chunkserver
     %D%/test_losses.c \
     %D%/test_options.c \
     %D%/test_returns.c \
+    %D%/test_thaws.c \
     %D%/test_views.c
 %C%_test_chunkserver_LDADD = $(TEST_LIBS) $(CHUNKSERVER_LIBS)

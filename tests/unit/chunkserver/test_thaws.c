@@ -1,0 +1,375 @@
+/* A thaw gives each member of the new chain an exact copy of a frozen chunk. It copies a loss only
+ * if no server can undo it (F6), leaves no write behind (F1), and obeys the client's limits. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "chunkserver/target/private.h"
+#include "common/base/prng.h"
+#include "common/ring/ring.h"
+#include "tests/unit/chunkserver/hold.h"
+#include "tests/unit/chunkserver/suites.h"
+#include "common/base/banned.h"
+
+enum {
+    COPIES = 2,
+    LAST = 257, /* a partial block, in the second piece */
+    SIZE = LAST * BLOCK_SIZE + 1000,
+    HONEST = ALLOWLIST_MAX, /* sessions; this one is the last of the list */
+    READER = 1,
+    TENANT = 2,
+    OTHER = 3,
+};
+
+static const struct chunk_id old_id = {700, 0, 1};
+static uint8_t data[(LAST + 1) * BLOCK_SIZE];
+static uint32_t old_shard, new_shard;
+static unsigned source;
+static struct msg_chunk_thaw ask;
+static struct uuid other_client;
+
+static struct chunk_id new_id(void)
+{
+    return (struct chunk_id){ask.new_inode, 0, ask.new_generation};
+}
+
+static struct store *store_at(uint32_t shard, unsigned at)
+{
+    return chunkserver_store(f.servers[member_at(shard, at)]);
+}
+
+static bool level_is_known(void)
+{
+    for (unsigned i = 0; i < SERVERS_MAX; i++)
+        if (f.servers[i] && f.servers[i]->heartbeat.level != f.leader.level)
+            return false;
+    return true;
+}
+
+/* Three servers, a chunk whose first block is a hole, and a request for another shard. */
+static void begin(uint16_t level)
+{
+    struct prng p;
+    other_client = uuid_make();
+    f.leader.level = level;
+    f.leader.allowlist[READER - 1].rights = CLIENT_READ_ONLY;
+    f.leader.allowlist[TENANT - 1].export_id = 1;
+    f.leader.allowlist[OTHER - 1].owner = other_client;
+    cluster_start(3, COPIES);
+    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
+    old_shard = new_shard = ring_shard_of_chunk(old_id.inode, 0, SHARDS);
+    source = member_at(old_shard, 1);
+    prng_init(&p, 1);
+    for (uint32_t i = BLOCK_SIZE; i < SIZE; i++)
+        data[i] = (uint8_t)prng_next(&p);
+    CU_ASSERT_EQUAL_FATAL(client_write(member_at(old_shard, 0), &old_id, old_shard, BLOCK_SIZE,
+                                       data + BLOCK_SIZE, SIZE - BLOCK_SIZE, CHUNK_WRITE_CREATE),
+                          0);
+    ask = (struct msg_chunk_thaw){.id = old_id,
+                                  .shard = shardref(old_shard),
+                                  .session = HONEST,
+                                  .new_inode = old_id.inode,
+                                  .new_generation = 2,
+                                  .length = SIZE,
+                                  .known_length = SIZE};
+    while (new_shard == old_shard)
+        new_shard = ring_shard_of_chunk(++ask.new_inode, 0, SHARDS);
+}
+
+static void send_thaw(struct answer *a)
+{
+    struct bytes body = {0};
+    encode_chunk_thaw(&body, &ask);
+    client_call_begin(source, MSG_chunk_thaw, &body, NULL, 0, a);
+    bytes_release(&body);
+}
+
+/* With a new generation, as a client does it. */
+static int thaw(void)
+{
+    static struct answer a;
+    ask.new_generation++;
+    send_thaw(&a);
+    client_await(&a);
+    return a.status;
+}
+
+/* Each replica has this length and so many lost blocks. All other blocks have the old bytes. */
+static void expect_copies(uint32_t length, unsigned lost_count)
+{
+    const struct chunk_id id = new_id();
+    for (unsigned at = 0; at < COPIES; at++) {
+        struct store *store = store_at(new_shard, at);
+        struct store_entry e;
+        unsigned bad_count = 0;
+        CU_ASSERT_EQUAL_FATAL(store_stat(store, &id, &e), 0);
+        CU_ASSERT_EQUAL(e.length, length);
+        CU_ASSERT_EQUAL(e.shard, new_shard);
+        for (uint32_t offset = 0; offset < length; offset += BLOCK_SIZE) {
+            uint8_t got[BLOCK_SIZE];
+            uint32_t crc = 0;
+            struct store_read read;
+            int status = store_read(store, &id, offset, BLOCK_SIZE, STORE_READ_VERIFY, got, &crc,
+                                    &read, NULL);
+            bad_count += status == -ERR_CORRUPT;
+            CU_ASSERT(status == -ERR_CORRUPT ||
+                      (status == 0 && memcmp(got, data + offset, BLOCK_SIZE) == 0));
+            CU_ASSERT_EQUAL(crc == 0, offset == 0);
+        }
+        CU_ASSERT_EQUAL(bad_count, lost_count);
+        CU_ASSERT_EQUAL(store_shard_size(store, COPIES, new_shard).lost, lost_count > 0);
+    }
+}
+
+/* The rate of copy tasks does not count. */
+static void thaw_copies_to_another_shard(void)
+{
+    begin(LEVEL_FROZEN);
+    f.leader.copier = chunkserver_target(f.servers[source]);
+    f.leader.copy_rate = 1;
+    bucket_set(&f.servers[source]->copy_tasks.bucket, 1, (int64_t)loop_now_ms());
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 0);
+}
+
+/* ---- damage ---- */
+
+static void rot(unsigned server, uint32_t block)
+{
+    CU_ASSERT_EQUAL_FATAL(
+        chunk_file_flip(server, &old_id, (long)(LAST + 1 - block) * BLOCK_SIZE - 1), 0);
+}
+
+static void lose(uint32_t block)
+{
+    for (unsigned at = 0; at < COPIES; at++)
+        rot(member_at(old_shard, at), block);
+    CU_ASSERT_EQUAL(client_suspect(source, &old_id, old_shard, block), -ERR_CORRUPT);
+}
+
+static int rewrite(uint32_t block, uint32_t size)
+{
+    const struct chunk_id id = new_id();
+    uint32_t offset = block * BLOCK_SIZE;
+    return client_write(member_at(new_shard, 0), &id, new_shard, offset, data + offset, size, 0);
+}
+
+/* F6. Block 10 shares the mark of block 9, but the other member still has it. */
+static void thaw_keeps_lost_blocks(void)
+{
+    begin(LEVEL_FROZEN);
+    lose(9);
+    lose(LAST);
+    rot(source, 10);
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 2);
+    CU_ASSERT_EQUAL(rewrite(8, 100), 0);
+    CU_ASSERT_EQUAL(rewrite(9, 100), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(rewrite(9, BLOCK_SIZE), 0);
+    CU_ASSERT_EQUAL(rewrite(LAST, SIZE % BLOCK_SIZE), 0);
+    expect_copies(SIZE, 0);
+}
+
+static bool is_repaired(void)
+{
+    return copies_equal(member_at(old_shard, 0), source, &old_id);
+}
+
+static void thaw_copies_no_rot(void)
+{
+    begin(LEVEL_FROZEN);
+    rot(source, 9);
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), -ERR_CORRUPT);
+    CU_ASSERT_TRUE(run_until(is_repaired, 10000));
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 0);
+}
+
+/* D8 */
+static void thaw_keeps_a_lost_end(void)
+{
+    begin(LEVEL_FROZEN);
+    ask.length = ask.known_length = SIZE + 1;
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(SIZE, 0);
+}
+
+static void thaw_prefers_a_longer_copy(void)
+{
+    begin(LEVEL_FROZEN);
+    CU_ASSERT_EQUAL(store_delete(store_at(old_shard, 1), &old_id, false), 0);
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(store_delete(store_at(old_shard, 0), &old_id, false), 0);
+    CU_ASSERT_EQUAL(thaw(), 0);
+    expect_copies(0, 0);
+    ask.keeps_damage = 0;
+    CU_ASSERT_EQUAL(thaw(), -ERR_LOST_CHUNK);
+}
+
+static bool source_knows_the_table(void)
+{
+    return f.servers[source]->table.version == f.leader.table.version;
+}
+
+/* D31: the absent server is no member, but it may hold a stray. */
+static void thaw_waits_for_absent_servers(void)
+{
+    begin(LEVEL_FROZEN);
+    lose(9);
+    server_stop(3 - source - member_at(old_shard, 0));
+    CU_ASSERT_TRUE_FATAL(run_until(source_knows_the_table, 10000));
+    ask.new_inode = old_id.inode;
+    ask.keeps_damage = 1;
+    CU_ASSERT_EQUAL(thaw(), -ERR_UNAVAILABLE);
+    ask.length = 9 * BLOCK_SIZE;
+    CU_ASSERT_EQUAL(thaw(), 0);
+    ask.id.generation = 99; /* no member has it */
+    CU_ASSERT_EQUAL(thaw(), -ERR_UNAVAILABLE);
+}
+
+/* ---- thaws that the new head holds up ---- */
+
+static uint64_t copier_connection;
+
+static bool head_has_a_write(void)
+{
+    const struct chunkserver *head = f.servers[member_at(new_shard, 0)];
+    LIST_EACH_OF(const struct pending, p, &head->pendings, node) {
+        if (p->rpc && p->rpc->code == MSG_chunk_write) {
+            copier_connection = p->rpc->remote->connection;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void *hold_new_chunk(void)
+{
+    const struct chunk_id id = new_id();
+    return chunk_hold(store_at(new_shard, 0), &id);
+}
+
+/* F1: the copier cannot know that the first write has arrived. */
+static void thaw_repeats_no_unanswered_write(void)
+{
+    static struct answer a;
+    begin(LEVEL_FROZEN);
+    void *held = hold_new_chunk();
+    send_thaw(&a);
+    CU_ASSERT_TRUE(run_until(head_has_a_write, 10000));
+    rpc_server_disconnect(f.servers[member_at(new_shard, 0)]->server, copier_connection);
+    chunk_release(store_at(new_shard, 0), held);
+    client_await(&a);
+    CU_ASSERT_EQUAL(a.status, -ERR_UNAVAILABLE);
+}
+
+static int thaw_as_another_client(void)
+{
+    struct rpc_identity other = f.client;
+    struct rpc_peer *own = f.peers[source];
+    other.client = other_client;
+    f.peers[source] = rpc_peer_create(
+        f.loop, &(struct rpc_peer_options){.address = chunkserver_address(f.servers[source]),
+                                           .identity = &other});
+    ask.session = OTHER;
+    int status = thaw();
+    rpc_peer_destroy(f.peers[source]);
+    f.peers[source] = own;
+    return status;
+}
+
+static bool source_knows_the_list(void)
+{
+    return f.servers[source]->allowlist.index >= f.leader.allowlist_index;
+}
+
+/* One client fills its share, and another is served. Then the first one's session ends (S12). */
+static void thaws_are_limited(void)
+{
+    enum { SHARE = 8 + 64 };
+    static struct answer answers[SHARE + 1];
+    struct leader *l = &f.leader;
+    begin(LEVEL_FROZEN);
+    ask.length = 2 * BLOCK_SIZE;
+    void *held = hold_new_chunk();
+    for (unsigned i = 0; i <= SHARE; i++)
+        send_thaw(&answers[i]);
+    client_await(&answers[SHARE]);
+    CU_ASSERT_EQUAL(answers[SHARE].status, -ERR_BUSY);
+    CU_ASSERT_EQUAL(thaw_as_another_client(), 0);
+    l->allowed_count--;
+    l->index_ahead += 10;
+    l->allowlist_index = l->table.version + l->index_ahead;
+    CU_ASSERT_TRUE(run_until(source_knows_the_list, 10000));
+    chunk_release(store_at(new_shard, 0), held);
+    for (unsigned i = 0; i < SHARE; i++) {
+        client_await(&answers[i]);
+        CU_ASSERT_EQUAL(answers[i].status, -ERR_NO_SESSION);
+    }
+}
+
+/* ---- hostile requests ---- */
+
+/* The honest request, after these assignments. */
+#define EXPECT_REFUSED(error, ...)                \
+    do {                                          \
+        const struct msg_chunk_thaw honest = ask; \
+        __VA_ARGS__;                              \
+        CU_ASSERT_EQUAL(thaw(), -(error));        \
+        ask = honest;                             \
+    } while (0)
+
+static void odd_thaws_are_refused(void)
+{
+    const uint64_t exported = inode_with_prefix(old_id.inode, 1);
+    begin(LEVEL_FROZEN - 1);
+    CU_ASSERT_EQUAL(thaw(), -ERR_BUSY);
+    f.leader.level = LEVEL_FROZEN;
+    CU_ASSERT_TRUE_FATAL(run_until(level_is_known, 10000));
+    EXPECT_REFUSED(ERR_READ_ONLY, ask.session = READER);
+    EXPECT_REFUSED(ERR_NO_SESSION, ask.session = OTHER);
+    EXPECT_REFUSED(ERR_NO_SESSION, ask.session = ALLOWLIST_SERVERS);
+    EXPECT_REFUSED(ERR_REFUSED, ask.session = TENANT, ask.new_inode = exported);
+    EXPECT_REFUSED(ERR_REFUSED, ask.session = TENANT, ask.id.inode = exported);
+    EXPECT_REFUSED(ERR_INVALID, ask.new_inode = old_id.inode, ask.new_generation = 0);
+    EXPECT_REFUSED(ERR_INVALID, ask.new_inode = inode_with_prefix(5, PREFIX_SNAPSHOTS));
+    EXPECT_REFUSED(ERR_INVALID, ask.length = CHUNK_SIZE + 1);
+    EXPECT_REFUSED(ERR_STALE, ask.shard.copies = 3);
+    EXPECT_REFUSED(ERR_STALE, ask.shard.copies = 200);
+    f.servers[source]->config.takes_any_shard = false;
+    EXPECT_REFUSED(ERR_INVALID, ask.shard.shard = new_shard);
+    CU_ASSERT_EQUAL(thaw(), 0);
+}
+
+static void clients_mark_no_loss(void)
+{
+    struct bytes body = {0};
+    struct answer a;
+    begin(LEVEL_FROZEN);
+    encode_chunk_change(&body, &(struct msg_chunk_change){.id = old_id,
+                                                          .shard = ask.shard,
+                                                          .session = HONEST,
+                                                          .op = 1,
+                                                          .kind = CHANGE_LOSE,
+                                                          .length = SIZE});
+    client_call(member_at(old_shard, 0), MSG_chunk_change, &body, NULL, 0, &a);
+    CU_ASSERT_EQUAL(a.status, -ERR_INVALID);
+    bytes_release(&body);
+}
+
+CU_TestInfo thaw_tests[] = {{"thaw_copies_to_another_shard", thaw_copies_to_another_shard},
+                            {"thaw_keeps_lost_blocks", thaw_keeps_lost_blocks},
+                            {"thaw_copies_no_rot", thaw_copies_no_rot},
+                            {"thaw_keeps_a_lost_end", thaw_keeps_a_lost_end},
+                            {"thaw_prefers_a_longer_copy", thaw_prefers_a_longer_copy},
+                            {"thaw_waits_for_absent_servers", thaw_waits_for_absent_servers},
+                            {"thaw_repeats_no_unanswered_write", thaw_repeats_no_unanswered_write},
+                            {"thaws_are_limited", thaws_are_limited},
+                            {"odd_thaws_are_refused", odd_thaws_are_refused},
+                            {"clients_mark_no_loss", clients_mark_no_loss},
+                            CU_TEST_INFO_NULL};
