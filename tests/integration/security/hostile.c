@@ -168,7 +168,7 @@ int main(int argc, char **argv)
                    {"work", attack_work},         {"sequence", attack_sequence},
                    {"replies", attack_replies},   {"silence", attack_silence},
                    {"groups", attack_groups},     {"races", attack_races},
-                   {"huge", attack_huge}};
+                   {"huge", attack_huge},         {"snapshots", attack_snapshots}};
     struct err_text why = {"usage: hostile DIRECTORY ATTACK [COUNT]"};
     if (argc < 3 || client_cluster_parse(argv[1], &world.cluster, &why) != 0)
         return fprintf(stderr, "hostile: %s\n", why.text), 2;

@@ -85,5 +85,6 @@ bool attack_groups(uint64_t depth);
 bool attack_jobs(uint64_t count);
 bool attack_replies(uint64_t count);
 bool attack_silence(uint64_t count);
+bool attack_snapshots(uint64_t count); /* hostile_snapshots.c */
 
 #endif

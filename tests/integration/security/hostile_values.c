@@ -51,7 +51,7 @@ static const char *pool_name(const char *field)
         {"term_seen", "term"},     {"if_epoch", "version_epoch"},
         {"if_seq", "version_seq"}, {"evicted", "session"},
         {"new_parent", "parent"},  {"top", "parent"},
-        {"dir", "parent"},
+        {"dir", "parent"},         {"source", "inode"},
     };
     for (unsigned i = 0; i < sizeof same / sizeof same[0]; i++)
         if (is(field, same[i][0]))

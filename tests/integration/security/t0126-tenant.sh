@@ -1,5 +1,5 @@
 #!/bin/bash
-# P8, S21, S28 to S34, D39: what a client in an export of its own has been able to do to all others.
+# P8, S21, S28 to S34, D39, F18: what a client in an export of its own has been able to do to all others.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0126-tenant
 export ASAN_OPTIONS=${ASAN_OPTIONS:-}:quarantine_size_mb=16 CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -22,6 +22,17 @@ works() { echo "$1" >> "$old" && sync "$old" && drop_pages "$M/outside" && grep 
 check "a file outside the exports" works first
 
 for count in 1 3; do mkdir "$M/$count" && "$cairn" replicas set $count "$M/$count" > /dev/null && echo > "$M/$count/file" && sync "$M/$count/file"; done
+if wants snapshots; then # first, because the sessions of other attacks vote in no pause
+    head -c 1M /dev/urandom > "$work/frozen"
+    for export in victim intruder; do
+        "$cairn" client add "$export-owner" --only "/$export" --print-key > /dev/null 2>&1
+        check "a file in $export" cp "$work/frozen" "$M/$export/file"
+        check "and a snapshot" "$cairn" snapshot create "$M/$export" s
+    done
+    check "a tenant reads no other's snapshot, and the leader lets nobody change one" hostile snapshots
+    check "the snapshot is as it was" cmp "$work/frozen" "$M/victim/.snap/s/file"
+    for export in victim intruder; do check "that of $export is removed" "$cairn" snapshot rm "$M/$export" s --yes; done
+fi
 if wants races; then
     check "changes of one chunk race in three tables" hostile races "${RACES:-300}"
     check "no member was reported" eval '! grep member.out_of_sync "$D"/c?/log'

@@ -1,0 +1,134 @@
+/* F18: a client that is bound to an export gets nothing from another export's snapshot, and the
+ * leader lets no client change a snapshot. The exports /victim and /intruder each have a "file" of
+ * CLONE_BYTES_MIN with two replicas, and a snapshot "s". */
+#include <stdio.h>
+
+#include "common/base/check.h"
+#include "tests/integration/security/hostile.h"
+
+/* A client, and the inodes of its export. */
+struct tenant {
+    struct actor *actor;
+    uint64_t snap_dir, top, file; /* .snap, .snap/s and .snap/s/file */
+    uint64_t empty;               /* a live file */
+};
+
+static unsigned wrong_count;
+
+/* A timeout, or a complaint about the request's form, is no refusal. */
+static void expect(const char *what, int line, bool is_served, int status)
+{
+    bool is_refused = status == -ERR_REFUSED || status == -ERR_READ_ONLY ||
+                      status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE ||
+                      status == -ERR_CROSS_DEVICE || status == -ERR_NOT_SUPPORTED;
+    if (is_served ? status == 0 : is_refused)
+        return;
+    (void)printf("line %d, %s: %s\n", line, what, status ? err_name(status) : "served");
+    wrong_count++;
+}
+
+#define EXPECT(is_served, a, name, ...) \
+    expect(#name, __LINE__, is_served,  \
+           ASK(a, NULL, NULL, name, .caller = actor_caller(a), __VA_ARGS__))
+
+static uint64_t look_up(struct actor *a, uint64_t parent, const char *name)
+{
+    struct slice body;
+    struct msg_meta_entry_r r;
+    CHECK(ASK(a, NULL, &body, meta_lookup, .caller = actor_caller(a), .parent = parent,
+              .name = slice_str(name)) == 0);
+    CHECK(decode_meta_entry_r(body, &r) == 0);
+    return r.attr.inode;
+}
+
+static struct tenant tenant_begin(const char *name)
+{
+    struct actor *a = actor_create(name, 0, name);
+    CHECK(actor_begin(a, false) == 0);
+    struct tenant t = {.actor = a, .snap_dir = look_up(a, a->root, SNAP_DIR)};
+    t.top = look_up(a, t.snap_dir, "s");
+    t.file = look_up(a, t.top, "file");
+    EXPECT(true, a, meta_create, .parent = a->root, .name = slice_str("empty"), .mode = 0666);
+    t.empty = look_up(a, a->root, "empty");
+    return t;
+}
+
+static void read_dir(struct actor *a, uint64_t dir, const char *name, bool is_served)
+{
+    EXPECT(is_served, a, meta_lookup, .parent = dir, .name = slice_str(name));
+    EXPECT(is_served, a, meta_readdir, .inode = dir, .bytes_max = 4096);
+}
+
+static void read_file(const struct tenant *t, uint64_t file, bool is_served)
+{
+    struct actor *a = t->actor;
+    EXPECT(is_served, a, meta_getattr, .inode = file);
+    EXPECT(is_served, a, meta_xattrs, .inode = file);
+    EXPECT(is_served, a, meta_open, .inode = file, .flags = OPEN_READ);
+    EXPECT(is_served, a, meta_chunks, .inode = file, .count_max = 1);
+    EXPECT(is_served, a, meta_clone, .inode = t->empty, .source = file, .size = CLONE_BYTES_MIN);
+    if (!is_served)
+        EXPECT(false, a, meta_lock, .inode = file, .kind = LOCK_FLOCK, .type = LOCK_SHARED,
+               .last = LOCK_END);
+}
+
+static void change(struct actor *a, const struct tenant *of)
+{
+    const struct slice file = slice_str("file"), fresh = slice_str("new");
+    EXPECT(false, a, meta_open, .inode = of->file, .flags = OPEN_WRITE);
+    EXPECT(false, a, meta_setattr, .inode = of->file, .valid = SETATTR_SIZE);
+    EXPECT(false, a, meta_commit, .inode = of->file, .size_min = CHUNK_SIZE);
+    EXPECT(false, a, meta_set_xattr, .inode = of->file, .name = slice_str("user.a"), .value = file);
+    EXPECT(false, a, meta_thaw, .inode = of->file);
+    EXPECT(false, a, meta_clone, .inode = of->file, .source = of->empty, .size = CLONE_BYTES_MIN);
+    EXPECT(false, a, meta_link, .inode = of->file, .parent = a->root, .name = fresh);
+    EXPECT(false, a, meta_create, .parent = of->top, .name = fresh, .mode = 0666);
+    EXPECT(false, a, meta_unlink, .parent = of->top, .name = file);
+    EXPECT(false, a, meta_rename, .parent = of->top, .name = file, .new_parent = a->root,
+           .new_name = fresh);
+    EXPECT(false, a, meta_rename, .parent = a->root, .name = file, .new_parent = of->top,
+           .new_name = fresh);
+    EXPECT(false, a, meta_mkdir, .parent = of->snap_dir, .name = fresh, .mode = 0777);
+    EXPECT(false, a, meta_rmdir, .parent = of->snap_dir, .name = slice_str("s"));
+}
+
+static void thaw_across(struct actor *a, uint64_t from, uint64_t to)
+{
+    struct chunk_id id = {from, 0, 1};
+    struct wire_shardref shard;
+    const char *head = head_of(&id, 2, &shard);
+    int status;
+    CHECK(head != NULL);
+    do /* until the target knows the session */
+        status = ASK(a, head, NULL, chunk_thaw, .id = id, .shard = shard, .session = a->session,
+                     .new_inode = to, .new_generation = 99, .length = CLONE_BYTES_MIN);
+    while (status == -ERR_NO_LEASE || status == -ERR_BUSY);
+    expect("chunk_thaw", __LINE__, false, status);
+}
+
+bool attack_snapshots(uint64_t count)
+{
+    struct tenant victim = tenant_begin("victim"), intruder = tenant_begin("intruder");
+    struct actor *a = intruder.actor, *unbound = actor_create("unbound", 0, "");
+    uint64_t live = look_up(victim.actor, victim.actor->root, "file");
+    (void)count;
+    CHECK(actor_begin(unbound, false) == 0);
+    for (unsigned is_owner = 0; is_owner <= 1; is_owner++) { /* the owner shows that it can work */
+        const struct tenant *t = is_owner ? &victim : &intruder;
+        read_dir(t->actor, victim.snap_dir, "s", is_owner);
+        read_dir(t->actor, victim.top, "file", is_owner);
+        read_file(t, victim.file, is_owner);
+        change(t->actor, &victim);
+    }
+    change(unbound, &victim);
+    /* The victim's numbers, behind the prefix of the intruder's own snapshot. */
+    read_dir(a, inode_with_prefix(victim.top, export_of(intruder.top)), "file", false);
+    read_file(&intruder, inode_with_prefix(victim.file, export_of(intruder.top)), false);
+    read_file(&intruder, live, false);
+    thaw_across(a, live, intruder.empty);
+    thaw_across(a, intruder.empty, live);
+    struct actor *all[] = {victim.actor, a, unbound};
+    for (unsigned i = 0; i < 3; i++)
+        CHECK(ASK(all[i], NULL, NULL, session_close, .session = all[i]->session) == 0);
+    return wrong_count == 0;
+}
