@@ -84,10 +84,12 @@ static void print_releases(const struct msg_status_r *s)
         note_release(&r, m.release, m.level_max);
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         note_release(&r, t.release, t.level_max);
+    bool is_unfinished =
+        r.level_max > s->level || (s->level >= LEVEL_FROZEN && s->client_level < LEVEL_FROZEN);
     (void)printf("release  %.*s%s%.*s   level %u%s\n", (int)r.first.size,
                  (const char *)r.first.data, r.other.size ? " and " : "", (int)r.other.size,
                  (const char *)r.other.data, s->level,
-                 r.level_max > s->level ? "   an upgrade is not finished; see: cairn upgrade" : "");
+                 is_unfinished ? "   an upgrade is not finished; see: cairn upgrade" : "");
 }
 
 static void print_status(const struct msg_status_r *s, const struct health_report *r)

@@ -21,7 +21,7 @@ struct running {
 };
 
 struct survey {
-    unsigned level, count;
+    unsigned level, client_level, count;
     struct running *all;
 };
 
@@ -71,7 +71,9 @@ static int take_survey(struct blocking_client *client, struct survey *ret, struc
         result = admin_sessions(client, &session_bytes, &list, why);
     if (result == 0) {
         size_t most = status.metas.count + status.targets.count + list.sessions.count;
-        *ret = (struct survey){.level = status.level, .all = xcalloc(most + 1, sizeof *ret->all)};
+        *ret = (struct survey){.level = status.level,
+                               .client_level = status.client_level,
+                               .all = xcalloc(most + 1, sizeof *ret->all)};
         add_servers(ret, &status);
         add_mounts(ret, list.sessions.raw);
     }
@@ -121,6 +123,11 @@ static void print_behind(const struct survey *s, unsigned level)
         (void)putchar('\n');
 }
 
+static bool admits_old_clients(const struct survey *s, unsigned level)
+{
+    return level >= LEVEL_FROZEN && s->client_level < LEVEL_FROZEN;
+}
+
 static void print_survey(const struct survey *s)
 {
     unsigned level = level_of_servers(s, false);
@@ -130,7 +137,13 @@ static void print_survey(const struct survey *s)
     (void)print_count(s, false, level);
     (void)printf(".\n");
     print_behind(s, level);
-    if (level == s->level)
+    if (s->client_level != 0)
+        (void)printf("Clients below level %u are refused.\n", s->client_level);
+    if (level == s->level && admits_old_clients(s, level))
+        (void)printf("Clones and snapshots are off while clients below level %d may connect. "
+                     "Upgrade all mounts, then: cairn upgrade finish\n",
+                     LEVEL_FROZEN);
+    else if (level == s->level)
         (void)printf("No server knows a higher level: there is nothing to finish.\n");
     else if (servers_behind == 0)
         (void)printf("Older mounts keep working. Next: cairn upgrade finish\n");
@@ -146,35 +159,62 @@ static json_t *survey_json(const struct survey *s)
                                         "release", p->level_max ? p->release : NULL, "level_max",
                                         p->level_max ? json_integer(p->level_max) : json_null()));
     }
-    return json_pack("{s:i s:i s:o s:o}", "version", 1, "level", (int)s->level, "servers", servers,
-                     "mounts", mounts);
+    return json_pack("{s:i s:i s:i s:o s:o}", "version", 1, "level", (int)s->level, "client_level",
+                     (int)s->client_level, "servers", servers, "mounts", mounts);
+}
+
+static int confirm_finish(const struct survey *s, unsigned level, bool is_confirmed)
+{
+    char question[200];
+    if (level == s->level)
+        (void)snprintf(question, sizeof question,
+                       "Refuse mounts and tools below level %d from now on?", LEVEL_FROZEN);
+    else
+        (void)snprintf(
+            question, sizeof question,
+            "Raise the level from %u to %u? Older releases cannot be servers afterwards%s.",
+            s->level, level,
+            admits_old_clients(s, level) ? ", nor clients, unless one is connected now" : "");
+    return confirm_or_refuse(is_confirmed, question);
+}
+
+/* F19: an older client would write into frozen chunks. */
+static int raise_client_level(struct blocking_client *client, unsigned level)
+{
+    struct err_text why = {""};
+    (void)fflush(stdout);
+    if (admin_do(client,
+                 MESSAGE(level_raise, .level = (uint16_t)level, .client_level = LEVEL_FROZEN),
+                 &why) != 0)
+        return complain_text(
+            EXIT_PARTIAL,
+            "clones and snapshots stay off: %s\n"
+            "  upgrade or unmount old clients, then run this again; to list them: cairn upgrade",
+            why.text);
+    (void)printf("Clones and snapshots work now. Clients below level %d are refused.\n",
+                 LEVEL_FROZEN);
+    return EXIT_GOOD;
 }
 
 static int finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
 {
     unsigned level = level_of_servers(s, true);
     struct err_text why = {""};
-    char question[160];
-    if (level == s->level && level_of_servers(s, false) > level) {
+    bool rises = level > s->level;
+    if (!rises && level_of_servers(s, false) > level) {
         print_behind(s, level + 1);
         return complain_text(EXIT_REFUSED, "the level is not raised: upgrade all servers first");
     }
-    if (level == s->level) {
-        (void)printf("The cluster is at level %u already.\n", level);
-        return EXIT_GOOD;
-    }
-    (void)snprintf(question, sizeof question,
-                   "Raise the level from %u to %u? Older releases cannot be servers afterwards.",
-                   s->level, level);
-    int code = confirm_or_refuse(is_confirmed, question);
+    int code =
+        rises || admits_old_clients(s, level) ? confirm_finish(s, level, is_confirmed) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
-    int status = admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why);
+    int status = rises ? admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why) : 0;
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "the level is not raised: %s",
                              why.text);
-    (void)printf("The cluster is at level %u now.\n", level);
-    return EXIT_GOOD;
+    (void)printf("The cluster is at level %u %s.\n", level, rises ? "now" : "already");
+    return admits_old_clients(s, level) ? raise_client_level(client, level) : EXIT_GOOD;
 }
 
 static int run_upgrade(const struct arguments *a)
