@@ -51,6 +51,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/retire.c \
     %D%/cmd/scrub.c \
     %D%/cmd/server.c \
+    %D%/cmd/snapshot.c \
     %D%/cmd/status.c \
     %D%/cmd/top.c \
     %D%/cmd/trash.c \
@@ -107,6 +108,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/quotas.c %D%/report/quotas.h \
     %D%/report/server_text.c %D%/report/server_text.h \
     %D%/report/sessions.c %D%/report/sessions.h \
+    %D%/report/snapshots.c %D%/report/snapshots.h \
     %D%/report/survey.c %D%/report/survey.h \
     %D%/report/take_out.c %D%/report/take_out.h \
     %D%/trash/listing.c %D%/trash/listing.h \

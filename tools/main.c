@@ -62,6 +62,14 @@ static const struct command *const quota_commands[] = {
     NULL,
 };
 
+static const struct command *const snapshot_commands[] = {
+    &command_snapshot_create,
+    &command_snapshot_ls,
+    &command_snapshot_rm,
+    &command_snapshot_schedule,
+    NULL,
+};
+
 static const struct command *const cluster_commands[] = {
     &command_cluster_init,
     NULL,
@@ -164,6 +172,12 @@ static const struct command quota_group = {
     .subcommands = quota_commands,
 };
 
+static const struct command snapshot_group = {
+    .name = "snapshot",
+    .summary = "keep directories as they were at one moment",
+    .subcommands = snapshot_commands,
+};
+
 static const struct command damage_group = {
     .name = "damage",
     .summary = "find files that have lost data",
@@ -189,15 +203,43 @@ static const struct command offsite_group = {
 };
 
 static const struct command *const commands[] = {
-    &dev_group,     &cluster_group,  &command_token,  &command_join,
-    &client_group,  &key_group,      &command_status, &command_health,
-    &command_top,   &command_web,    &server_group,   &target_group,
-    &job_group,     &config_group,   &meta_group,     &command_upgrade,
-    &command_fsck,  &command_scrub,  &damage_group,   &file_group,
-    &command_mount, &command_umount, &command_ls,     &command_stat,
-    &command_du,    &command_cat,    &command_mkdir,  &command_rm,
-    &command_mv,    &trash_group,    &quota_group,    &replicas_group,
-    &command_cp,    &command_sync,   &offsite_group,  NULL,
+    &dev_group,
+    &cluster_group,
+    &command_token,
+    &command_join,
+    &client_group,
+    &key_group,
+    &command_status,
+    &command_health,
+    &command_top,
+    &command_web,
+    &server_group,
+    &target_group,
+    &job_group,
+    &config_group,
+    &meta_group,
+    &command_upgrade,
+    &command_fsck,
+    &command_scrub,
+    &damage_group,
+    &file_group,
+    &command_mount,
+    &command_umount,
+    &command_ls,
+    &command_stat,
+    &command_du,
+    &command_cat,
+    &command_mkdir,
+    &command_rm,
+    &command_mv,
+    &trash_group,
+    &snapshot_group,
+    &quota_group,
+    &replicas_group,
+    &command_cp,
+    &command_sync,
+    &offsite_group,
+    NULL,
 };
 
 int main(int argc, char **argv)

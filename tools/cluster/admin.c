@@ -8,27 +8,57 @@
 #include <unistd.h>
 
 #include "common/base/conf.h"
+#include "common/net/loop.h"
 #include "tools/cli/wait_notice.h"
 
 #include "common/base/banned.h"
 
-int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
-              struct bytes *out, struct err_text *why)
+enum {
+    TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
+    TRY_FOR_MS = 60000,  /* the session of a killed mount lasts 30 s */
+};
+
+static int ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
+               struct bytes *out, struct err_text *why)
 {
     uint16_t got = 0;
     struct bytes body = {0};
     message_encode(&body, message);
     why->text[0] = '\0';
     bytes_clear(out);
-    wait_notice_begin();
     int status = blocking_leader_call(b, message.code, bytes_slice(&body), &got, out, why);
-    wait_notice_end();
     bytes_release(&body);
     if (status == 0 && got != wanted)
         status = err_set(ERR_PROTOCOL, why, "unexpected reply: does it run another version?");
     if (status != 0 && why->text[0] == '\0')
         (void)err_set((enum err) - status, why, "%s", err_text(status));
     return status;
+}
+
+int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
+              struct bytes *out, struct err_text *why)
+{
+    wait_notice_begin();
+    int status = ask(b, message, wanted, out, why);
+    wait_notice_end();
+    return status;
+}
+
+/* Without the notice, which would blame the leader for the wait. */
+int admin_ask_paused(struct blocking_client *b, struct wire_message message, uint16_t wanted,
+                     struct bytes *out, struct err_text *why)
+{
+    uint64_t end_ms = loop_now_ms() + TRY_FOR_MS;
+    for (;;) {
+        uint64_t next_ms = loop_now_ms() + TRY_EVERY_MS;
+        int status = ask(b, message, wanted, out, why);
+        bool may_pass = status == -ERR_LOCKED || status == -ERR_BUSY || status == -ERR_TIMEOUT;
+        if (!may_pass || next_ms >= end_ms)
+            return status;
+        (void)fprintf(stderr, "cairn: all clients must take part; %s; trying again\n", why->text);
+        for (uint64_t now_ms; (now_ms = loop_now_ms()) < next_ms;)
+            (void)usleep((useconds_t)(next_ms - now_ms < 500 ? next_ms - now_ms : 500) * 1000);
+    }
 }
 
 int admin_do(struct blocking_client *b, struct wire_message message, struct err_text *why)

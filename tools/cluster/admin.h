@@ -14,6 +14,10 @@ int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t w
               struct bytes *out, struct err_text *why);
 /* The same for a request whose reply is done_r. */
 int admin_do(struct blocking_client *b, struct wire_message message, struct err_text *why);
+/* admin_ask for a request that needs a pause of all clients. It tries for a minute, and says so on
+ * standard error. -ERR_LOCKED: `why` names a client that does not take part. */
+int admin_ask_paused(struct blocking_client *b, struct wire_message message, uint16_t wanted,
+                     struct bytes *out, struct err_text *why);
 
 /* These fetch the jobs, the sessions, and the plan of a drain. The lists in the result point into
  * `out`, which the caller releases. */

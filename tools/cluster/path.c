@@ -288,6 +288,31 @@ int places_each(const struct arguments *a, unsigned first, place_fn *each, void 
     return worst == EXIT_GOOD && status != 0 ? complain(status, "closing") : worst;
 }
 
+int place_refuse_snapped(const char *path)
+{
+    return complain_text(EXIT_REFUSED,
+                         "%s belongs to a snapshot, and this command works only on live files\n"
+                         "  see: cairn snapshot --help",
+                         path);
+}
+
+int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir)
+{
+    struct blocking_client *b;
+    struct wire_attr attr;
+    int code = connect_to(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    (void)blocking_stop(b);
+    if (status != 0 || !S_ISDIR(attr.mode))
+        return complain(status ? status : -ERR_NOT_DIR, "%s", path);
+    if (inode_is_snapped(attr.inode))
+        return place_refuse_snapped(path);
+    *ret_dir = attr.inode;
+    return EXIT_GOOD;
+}
+
 const struct client_caller *caller_self(void)
 {
     static struct client_caller caller;

@@ -41,6 +41,11 @@ int places_parse(const struct arguments *a, unsigned first, struct place **ret_p
  * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
+/* Says that the command does not work in SNAP_DIR. Returns the exit code. */
+int place_refuse_snapped(const char *path);
+/* Resolves a directory outside snapshots, with a session that ends at once. Prints any error, and
+ * returns an exit code. */
+int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir);
 /* The credentials of this process, for all its requests. */
 const struct client_caller *caller_self(void);
 

@@ -10,6 +10,8 @@
 #include "tools/cmd/commands.h"
 #include "tools/trash/top.h"
 
+#define IN_SNAPSHOT (-ERR_REFUSED) /* a snapshot has no sums */
+
 struct listing {
     json_t *list; /* NULL: lines of text */
     bool has_head;
@@ -28,6 +30,8 @@ static void print_line(struct listing *l, const char *path, const struct client_
 
 static int show(struct listing *l, const char *path, int status, struct client_usage u)
 {
+    if (status == IN_SNAPSHOT)
+        return place_refuse_snapped(path);
     if (status == -ERR_NOT_SUPPORTED || (status == 0 && !u.is_complete))
         return complain_text(EXIT_REFUSED,
                              "%s: the cluster has no sums yet; it counts its files in the "
@@ -51,7 +55,8 @@ static int du_each(void *arg, struct blocking_client *b, const char *path)
     struct client_usage u = {.bytes = 0};
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status == 0)
-        status = blocking_usage(b, caller_self(), attr.inode, &u);
+        status = inode_is_snapped(attr.inode) ? IN_SNAPSHOT
+                                              : blocking_usage(b, caller_self(), attr.inode, &u);
     return show(arg, path, status, u);
 }
 
@@ -66,7 +71,9 @@ static int ask_mount(const char *word, struct client_usage *ret)
     int status = trash_top_in_mount(word, &top);
     if (status != 0)
         return status;
-    status = trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
+    status = inode_is_snapped(top.inode)
+                 ? IN_SNAPSHOT
+                 : trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
     if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
         *ret = (struct client_usage){
             .is_complete = r.is_complete, .bytes = r.bytes, .files = r.files, .dirs = r.dirs};

@@ -3,11 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/conf.h"
 #include "common/base/escape.h"
-#include "common/net/loop.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
@@ -16,63 +14,11 @@
 #include "tools/report/quotas.h"
 #include "tools/trash/top.h"
 
-enum {
-    TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
-    TRY_FOR_MS = 60000,  /* the session of a killed mount lasts 30 s */
-};
-
 #define NO_SUMS                                                                  \
     "the cluster has no sums yet; it counts its files in the background after: " \
     "cairn upgrade finish"
 
 /* ---- set, rm ---- */
-
-static int resolve(const char *cluster, const char *path, uint64_t *ret_dir)
-{
-    struct blocking_client *b;
-    struct wire_attr attr;
-    int code = connect_to(cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = blocking_resolve(b, caller_self(), path, &attr);
-    (void)blocking_stop(b);
-    if (status != 0 || !S_ISDIR(attr.mode))
-        return complain(status ? status : -ERR_NOT_DIR, "%s", path);
-    *ret_dir = attr.inode;
-    return EXIT_GOOD;
-}
-
-/* Not by admin_do, which would blame the leader for the wait. */
-static int send_once(struct blocking_client *b, const struct msg_quota_set *set,
-                     struct err_text *why)
-{
-    struct bytes body = {0}, out = {0};
-    uint16_t code;
-    why->text[0] = '\0';
-    encode_quota_set(&body, set);
-    int status = blocking_leader_call(b, MSG_quota_set, bytes_slice(&body), &code, &out, why);
-    bytes_release(&body);
-    bytes_release(&out);
-    if (status != 0 && why->text[0] == '\0')
-        (void)err_set((enum err) - status, why, "%s", err_text(status));
-    return status;
-}
-
-static int send_set(struct blocking_client *b, const struct msg_quota_set *set,
-                    struct err_text *why)
-{
-    uint64_t end_ms = loop_now_ms() + TRY_FOR_MS;
-    for (;;) {
-        uint64_t next_ms = loop_now_ms() + TRY_EVERY_MS;
-        int status = send_once(b, set, why);
-        bool may_pass = status == -ERR_LOCKED || status == -ERR_BUSY || status == -ERR_TIMEOUT;
-        if (!may_pass || next_ms >= end_ms)
-            return status;
-        (void)fprintf(stderr, "cairn: all clients must take part; %s; trying again\n", why->text);
-        for (uint64_t now_ms; (now_ms = loop_now_ms()) < next_ms;)
-            (void)usleep((useconds_t)(next_ms - now_ms < 500 ? next_ms - now_ms : 500) * 1000);
-    }
-}
 
 static void say_use(struct blocking_client *b, const char *path, uint64_t dir)
 {
@@ -104,12 +50,14 @@ static int change_at(const char *cluster, const char *path, struct msg_quota_set
     struct err_text why = {""};
     size_t size = strlen(path);
     set.path = slice_str(path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
-    int code = resolve(cluster, path, &set.dir);
+    int code = place_live_dir(cluster, path, &set.dir);
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &b);
     if (code != EXIT_GOOD)
         return code;
-    int status = send_set(b, &set, &why);
+    struct bytes out = {0};
+    int status = admin_ask_paused(b, MESSAGE_OF(quota_set, &set), MSG_done_r, &out, &why);
+    bytes_release(&out);
     if (status == 0)
         say_use(b, path, set.dir);
     (void)blocking_stop(b);
@@ -283,6 +231,10 @@ static int fetch_in_mount(const char *word, struct bytes *rows)
     if (status == -ERR_CROSS_DEVICE)
         return complain_text(EXIT_USAGE,
                              "%s is not in a mount\n  to list all quotas: cairn quota ls", word);
+    if (status == 0 && inode_is_snapped(top.inode)) {
+        trash_top_close(&top);
+        return place_refuse_snapped(word);
+    }
     if (status == 0) {
         status = fetch_near(&top, rows);
         trash_top_close(&top);

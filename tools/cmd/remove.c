@@ -52,6 +52,8 @@ static int find(const struct arguments *a, const struct ends *e, const struct pl
         status = -ERR_NOT_DIR;
     if (status != 0)
         return complain(status, "%s", place->path);
+    if (inode_is_snapped(end->there))
+        return place_refuse_snapped(place->path);
     if (S_ISDIR(end->mode) && !option_given(a, "recursive"))
         return complain_text(EXIT_ERROR, "%s is a directory\n  try: cairn rm -r", place->path);
     run->count++;

@@ -72,6 +72,8 @@ static int set_path(struct blocking_client *b, const struct change *c, const cha
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status != 0)
         return complain(status, "%s", path);
+    if (inode_is_snapped(attr.inode))
+        return place_refuse_snapped(path);
     bool needs_job = S_ISDIR(attr.mode) && c->is_recursive;
     if (!needs_job)
         status = blocking_set_copies(b, caller_self(), attr.inode, c->copies, &why);

@@ -95,8 +95,12 @@ static int whole_path(bool is_remote, const char *word, char ret[PATH_MAX])
     return 0;
 }
 
-static int exit_of_open(int status, const char *word)
+static int exit_of_open(int status, const char *word, struct trash_top *t)
 {
+    if (status == 0 && inode_is_snapped(t->inode)) {
+        trash_top_close(t);
+        return place_refuse_snapped(word);
+    }
     if (status == -ERR_CROSS_DEVICE)
         return complain_text(EXIT_USAGE,
                              "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
@@ -108,7 +112,7 @@ int trash_top_at(struct blocking_client *client, const char *word, struct trash_
 {
     char path[PATH_MAX];
     int status = whole_path(client != NULL, word, path);
-    return exit_of_open(status ? status : open_top(client, path, 0, ret), word);
+    return exit_of_open(status ? status : open_top(client, path, 0, ret), word, ret);
 }
 
 int trash_top_in_mount(const char *word, struct trash_top *ret)
@@ -140,7 +144,9 @@ int trash_top_above(struct blocking_client *client, const char *word, struct tra
     if (status != 0)
         return complain(status, "%s", word);
     if (open_top(client, path, place_wants_dir(word) ? 0 : O_NOFOLLOW, &itself) != 0)
-        return exit_of_open(open_above(client, path, ret), word);
+        return exit_of_open(open_above(client, path, ret), word, ret);
+    if (inode_is_snapped(itself.inode))
+        return exit_of_open(0, word, &itself);
     if (itself.is_root || place_is_dots(itself.path) || open_above(client, itself.path, ret) != 0)
         *ret = itself;
     else

@@ -28,6 +28,7 @@ if is_from_level_1; then
     refuse "and no quotas" 7 'no sums yet' "$new" quota set cairn:/ --size 1T --cluster "$D"
 fi
 refuse "finish raises the level, and names the old mount" 6 "stay off.*${M:0:40}" "$new" upgrade finish --yes --cluster "$D"
+refuse "F19: there is no snapshot beside an old mount" 7 'upgrade finish' "$new" snapshot create "$second" early
 check "status says that a step is left" says 'not finished' "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 ! is_from_level_1 || refuse "an old mount does not reach the trash" 7 'past an old mount' "$new" trash ls "$M"
@@ -59,6 +60,7 @@ fi
 refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$second/limited/large" bs=1M count=2
 
 check "without the old mount the upgrade is finished" wait_for 60 says 'snapshots work now' "$new" upgrade finish --yes
+check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
 refuse "F19: an old mount is refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
 refuse "F19: so is an old tool" 0 'too old' sh -c "! '$old' cp '$0' cairn:/late --cluster '$D'"
 

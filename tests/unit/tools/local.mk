@@ -17,6 +17,7 @@ check_PROGRAMS += %D%/test-tools
     %D%/test_orders.c \
     %D%/test_progress.c \
     %D%/test_recover.c \
+    %D%/test_snapshots.c \
     %D%/test_text.c \
     %D%/test_tools.h \
     %D%/test_web.c

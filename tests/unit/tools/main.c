@@ -19,6 +19,7 @@ int main(int argc, char **argv)
                              {"tools/orders", NULL, NULL, NULL, NULL, tests_orders},
                              {"tools/progress", NULL, NULL, NULL, NULL, tests_progress},
                              {"tools/recover", NULL, NULL, NULL, NULL, tests_recover},
+                             {"tools/snapshots", NULL, NULL, NULL, NULL, tests_snapshots},
                              {"tools/text", NULL, NULL, NULL, NULL, tests_text},
                              {"tools/web", NULL, NULL, NULL, NULL, tests_web},
                              CU_SUITE_INFO_NULL};

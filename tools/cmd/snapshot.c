@@ -1,0 +1,325 @@
+/* cairn snapshot create, schedule, rm, ls. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/map.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/confirm.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/path.h"
+#include "tools/cmd/commands.h"
+#include "tools/report/snapshots.h"
+
+#include "common/base/banned.h"
+
+/* One run of a command. */
+struct order {
+    const struct arguments *a;
+    char cluster[CLUSTER_TEXT_MAX];
+    char path[PATH_MAX]; /* "" = none was given */
+    struct blocking_client *admin;
+    struct bytes reply; /* the last one */
+    struct err_text why;
+};
+typedef int order_fn(struct order *o); /* returns an exit code */
+
+static int failed(const struct order *o, int status)
+{
+    return complain_text((enum exit_code)exit_of(status), "%s: %s", *o->path ? o->path : o->cluster,
+                         o->why.text);
+}
+
+static int parse_path(struct order *o)
+{
+    struct place *place;
+    struct arguments first = *o->a;
+    first.word_count = 1;
+    int code = places_parse(&first, 0, &place, o->cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    if (!place->is_remote)
+        code = complain_text(EXIT_USAGE,
+                             "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                             first.words[0]);
+    memcpy(o->path, place->path, sizeof o->path);
+    for (size_t size = strlen(o->path); size > 1 && o->path[size - 1] == '/'; size--)
+        o->path[size - 1] = '\0';
+    free(place);
+    return code;
+}
+
+static int check_level(struct order *o)
+{
+    struct msg_status_r s;
+    int status = status_fetch(o->admin, &o->reply, &s, &o->why);
+    if (status != 0)
+        return complain(status, "no status from %s (%s)", o->cluster, o->why.text);
+    if (s.client_level < LEVEL_FROZEN)
+        return complain_text(EXIT_REFUSED,
+                             "snapshots are off, because older clients could change them\n"
+                             "  upgrade all servers and mounts, then: sudo cairn upgrade finish");
+    return EXIT_GOOD;
+}
+
+static int run_order(const struct arguments *a, order_fn *then)
+{
+    struct order o = {.a = a};
+    int code = a->word_count > 0 ? parse_path(&o) : cluster_of(a, o.cluster);
+    if (code == EXIT_GOOD)
+        code = connect_admin(o.cluster, &o.admin);
+    if (code != EXIT_GOOD)
+        return code;
+    code = check_level(&o);
+    if (code == EXIT_GOOD)
+        code = then(&o);
+    (void)blocking_stop(o.admin);
+    bytes_release(&o.reply);
+    return code;
+}
+
+/* Fetches the list, and finds the path's directory. That may have no snapshots. */
+static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64_t *dir)
+{
+    struct blocking_client *files;
+    struct wire_attr attr;
+    int status = snapshots_fetch(o->admin, &o->reply, list, &o->why);
+    if (status != 0 || !*o->path)
+        return status ? failed(o, status) : EXIT_GOOD;
+    int code = connect_to(o->cluster, &files);
+    if (code != EXIT_GOOD)
+        return code;
+    status = blocking_resolve(files, caller_self(), o->path, &attr);
+    (void)blocking_stop(files);
+    if (status == 0 && inode_is_snapped(attr.inode))
+        return complain_text(EXIT_USAGE, "%s: name the directory above " SNAP_DIR, o->path);
+    *dir = snapshots_find_dir(list, o->path, status == 0 ? attr.inode : 0);
+    if (*dir == 0 && status == 0)
+        *dir = attr.inode;
+    return *dir != 0 ? EXIT_GOOD : complain(status, "%s", o->path);
+}
+
+/* ---- create, schedule ---- */
+
+static struct slice shown_path(const struct order *o)
+{
+    size_t size = strlen(o->path);
+    return slice_str(o->path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
+}
+
+static int refused(const struct order *o, int status)
+{
+    switch (-status) {
+    case ERR_LOCKED:
+        return complain_text(
+            EXIT_REFUSED,
+            "%s: no snapshot was taken; %s\n  wake that client, or see: cairn client ls", o->path,
+            o->why.text);
+    case ERR_EXISTS:
+        return complain_text(
+            EXIT_ERROR, "%s: a snapshot of that name exists\n  see: cairn snapshot ls", o->path);
+    default:
+        return failed(o, status);
+    }
+}
+
+static bool is_below(struct slice path, const char *dir)
+{
+    size_t size = dir[1] ? strlen(dir) : 0;
+    return path.size > size + 1 && memcmp(path.data, dir, size) == 0 && path.data[size] == '/';
+}
+
+static void name_exports(struct order *o)
+{
+    struct msg_client_list_r list;
+    struct rec_client_info c;
+    struct map named; /* clients can share an export */
+    (void)fflush(stdout);
+    if (admin_ask(o->admin, MESSAGE(client_list), MSG_client_list_r, &o->reply, &o->why) != 0 ||
+        decode_client_list_r(bytes_slice(&o->reply), &list) != 0) {
+        text_print_line(stderr, "cairn: exports below it are left out; see: cairn client ls");
+        return;
+    }
+    map_init(&named, random_u64());
+    while (rec_client_info_next(&list.clients.raw, &c))
+        if (is_below(c.path, o->path) && !map_put_bytes(&named, c.path, o))
+            text_print_line(stderr,
+                            "cairn: the export %.*s is left out; it needs snapshots of its own",
+                            (int)c.path.size, (const char *)c.path.data);
+    map_release(&named);
+}
+
+static int create(struct order *o)
+{
+    char waited[TEXT_SIZE];
+    const char *name = o->a->words[1];
+    struct msg_paused_r r;
+    struct msg_snapshot_create m = {
+        .name = slice_str(name), .path = shown_path(o), .token = random_u64() | 1};
+    int code = place_live_dir(o->cluster, o->path, &m.dir);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = admin_ask_paused(o->admin, MESSAGE_OF(snapshot_create, &m), MSG_paused_r,
+                                  &o->reply, &o->why);
+    if (status == 0)
+        status = decode_paused_r(bytes_slice(&o->reply), &r);
+    if (status != 0)
+        return refused(o, status);
+    text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
+                    o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
+    name_exports(o);
+    return EXIT_GOOD;
+}
+
+static int run_create(const struct arguments *a)
+{
+    const char *name = a->words[1];
+    if (!*name || strlen(name) > SNAPSHOT_NAME_MAX || strchr(name, '/') || place_is_dots(name))
+        return complain_text(EXIT_USAGE, "the name of a snapshot is a file name of 1 to %d bytes",
+                             SNAPSHOT_NAME_MAX);
+    return run_order(a, create);
+}
+
+const struct command command_snapshot_create = {
+    .name = "create",
+    .run = run_create,
+    .usage = "DIRECTORY NAME",
+    .summary = "keep a directory as it is now, in DIRECTORY/" SNAP_DIR "/NAME",
+    .examples = "sudo cairn snapshot create cairn:/home before-upgrade\n",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER},
+};
+
+static int parse_schedule(const struct arguments *a, struct msg_snapshot_schedule *m)
+{
+    struct err_text why = {""};
+    unsigned hourly, daily, weekly;
+    if (option_number(a, "hourly", 0, 0, SCHEDULE_KEPT_MAX, &hourly, &why) != 0 ||
+        option_number(a, "daily", 0, 0, SCHEDULE_KEPT_MAX, &daily, &why) != 0 ||
+        option_number(a, "weekly", 0, 0, SCHEDULE_KEPT_MAX, &weekly, &why) != 0)
+        return complain_text(EXIT_USAGE, "%s", why.text);
+    unsigned kept = hourly + daily + weekly;
+    if (kept > SCHEDULE_KEPT_MAX || option_given(a, "off") != (kept == 0))
+        return complain_text(EXIT_USAGE,
+                             "keep 1 to %d snapshots, or give only --off\n"
+                             "  try: cairn snapshot schedule %s --hourly 24 --daily 7",
+                             SCHEDULE_KEPT_MAX, a->words[0]);
+    m->hourly = (uint16_t)hourly;
+    m->daily = (uint16_t)daily;
+    m->weekly = (uint16_t)weekly;
+    return EXIT_GOOD;
+}
+
+static int schedule(struct order *o)
+{
+    struct msg_snapshot_list_r list;
+    struct msg_snapshot_schedule m = {.path = shown_path(o)};
+    bool is_off = option_given(o->a, "off");
+    int code = parse_schedule(o->a, &m);
+    if (code == EXIT_GOOD)
+        code = is_off ? find_listed(o, &list, &m.dir) : place_live_dir(o->cluster, o->path, &m.dir);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = admin_do(o->admin, MESSAGE_OF(snapshot_schedule, &m), &o->why);
+    if (status != 0)
+        return refused(o, status);
+    if (is_off) {
+        text_print_line(stdout, "%s: no schedule; its snapshots stay", o->path);
+        return EXIT_GOOD;
+    }
+    text_print_line(stdout, "%s: keeps %u hourly, %u daily, %u weekly", o->path, m.hourly, m.daily,
+                    m.weekly);
+    name_exports(o);
+    return EXIT_GOOD;
+}
+
+static int run_schedule(const struct arguments *a)
+{
+    return run_order(a, schedule);
+}
+
+const struct command command_snapshot_schedule = {
+    .name = "schedule",
+    .run = run_schedule,
+    .usage = "DIRECTORY [--hourly N] [--daily N] [--weekly N] | DIRECTORY --off",
+    .summary = "take and remove snapshots by the clock; a count that is not named becomes 0",
+    .examples = "sudo cairn snapshot schedule cairn:/home --hourly 24 --daily 7 --weekly 4\n",
+    .words_min = 1,
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"hourly", 0, OPTION_VALUE, "N", "keep the first snapshot of N hours"},
+                {"daily", 0, OPTION_VALUE, "N", "keep the first snapshot of N days"},
+                {"weekly", 0, OPTION_VALUE, "N", "keep the first snapshot of N weeks"},
+                {"off", 0, OPTION_SWITCH, NULL, "end the schedule; its snapshots stay"}},
+};
+
+/* ---- rm, ls ---- */
+
+static int remove_named(struct order *o)
+{
+    const char *name = o->a->words[1];
+    struct msg_snapshot_list_r list = {.is_sweeping = 0};
+    struct rec_snapshot_info s;
+    uint64_t dir = 0, number = 0;
+    int code = find_listed(o, &list, &dir);
+    if (code != EXIT_GOOD)
+        return code;
+    while (rec_snapshot_info_next(&list.snapshots.raw, &s))
+        if (s.dir == dir && slice_equal(s.name, slice_str(name)))
+            number = s.number;
+    if (number == 0)
+        return complain_text(EXIT_NOT_FOUND, "%s has no snapshot %s\n  see: cairn snapshot ls",
+                             o->path, name);
+    code = confirm_or_refuse(option_given(o->a, "yes"), "Remove the snapshot for good?");
+    if (code != EXIT_GOOD)
+        return code;
+    int status = admin_do(o->admin, MESSAGE(snapshot_remove, .number = number), &o->why);
+    if (status != 0)
+        return failed(o, status);
+    text_print_line(stdout, "%s: the snapshot %s is removed", o->path, name);
+    return EXIT_GOOD;
+}
+
+static int run_rm(const struct arguments *a)
+{
+    return run_order(a, remove_named);
+}
+
+const struct command command_snapshot_rm = {
+    .name = "rm",
+    .run = run_rm,
+    .usage = "DIRECTORY NAME [--yes]",
+    .summary = "remove a snapshot for good",
+    .examples = "sudo cairn snapshot rm cairn:/home before-upgrade\n",
+    .words_min = 2,
+    .words_max = 2,
+    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+};
+
+static int show(struct order *o)
+{
+    struct msg_snapshot_list_r list;
+    uint64_t dir = 0;
+    int code = find_listed(o, &list, &dir);
+    if (code == EXIT_GOOD && o->a->is_json)
+        json_print(snapshots_json(&list, dir));
+    else if (code == EXIT_GOOD)
+        snapshots_print(stdout, &list, dir);
+    return code;
+}
+
+static int run_ls(const struct arguments *a)
+{
+    return run_order(a, show);
+}
+
+const struct command command_snapshot_ls = {
+    .name = "ls",
+    .run = run_ls,
+    .usage = "[DIRECTORY] [-o json]",
+    .summary = "list snapshots, the space that they hold, and schedules",
+    .examples = "sudo cairn snapshot ls\n",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};

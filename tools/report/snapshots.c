@@ -1,0 +1,140 @@
+/* The list of snapshots and schedules. */
+#include "tools/report/snapshots.h"
+
+#include <time.h>
+
+#include "common/base/escape.h"
+#include "tools/cli/text.h"
+
+#include "common/base/banned.h"
+
+int snapshots_fetch(struct blocking_client *b, struct bytes *out,
+                    struct msg_snapshot_list_r *ret_list, struct err_text *why)
+{
+    int status = admin_ask(b, MESSAGE(snapshot_list), MSG_snapshot_list_r, out, why);
+    return status ? status : decode_snapshot_list_r(bytes_slice(out), ret_list);
+}
+
+uint64_t snapshots_find_dir(const struct msg_snapshot_list_r *list, const char *path,
+                            uint64_t inode)
+{
+    struct rec_snapshot_dir d;
+    uint64_t named = 0;
+    unsigned count = 0;
+    for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);) {
+        if (d.dir == inode)
+            return inode;
+        if (slice_equal(d.path, slice_str(path))) {
+            named = d.dir;
+            count++;
+        }
+    }
+    return count == 1 ? named : 0;
+}
+
+static bool next_dir(struct slice *at, uint64_t only, struct rec_snapshot_dir *d)
+{
+    while (rec_snapshot_dir_next(at, d))
+        if (only == 0 || d->dir == only)
+            return true;
+    return false;
+}
+
+static bool next_snapshot(struct slice *at, uint64_t dir, struct rec_snapshot_info *s)
+{
+    while (rec_snapshot_info_next(at, s))
+        if (s->dir == dir)
+            return true;
+    return false;
+}
+
+static bool has_schedule(const struct rec_snapshot_dir *d)
+{
+    return d->hourly || d->daily || d->weekly;
+}
+
+/* In UTC, like the names of scheduled snapshots. */
+static const char *time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
+{
+    time_t seconds = (time_t)(time_ns / 1000000000);
+    struct tm tm;
+    return gmtime_r(&seconds, &tm) && strftime(ret_text, TEXT_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm)
+               ? ret_text
+               : "?";
+}
+
+/* Returns the bytes that its snapshots hold. */
+static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct slice snapshots)
+{
+    char path[4 * QUOTA_PATH_MAX + 1], name[4 * SNAPSHOT_NAME_MAX + 1];
+    char taken[TEXT_SIZE], held[TEXT_SIZE], frees[TEXT_SIZE];
+    struct rec_snapshot_info s;
+    uint64_t sum = 0;
+    (void)fputs(escape_text(d->path, path, sizeof path), out);
+    if (has_schedule(d))
+        (void)fprintf(out, "   keeps %u hourly, %u daily, %u weekly", d->hourly, d->daily,
+                      d->weekly);
+    (void)fprintf(out, "\n  %-20s  %10s  %10s  %s\n", "TAKEN", "HOLDS", "WITH OLDER", "NAME");
+    while (next_snapshot(&snapshots, d->dir, &s)) {
+        sum += s.held_bytes;
+        (void)fprintf(out, "  %-20s  %10s  %10s  %s\n", time_text(s.time_ns, taken),
+                      text_bytes(s.held_bytes, held), text_bytes(sum, frees),
+                      escape_text(s.name, name, sizeof name));
+    }
+    return sum;
+}
+
+void snapshots_print(FILE *out, const struct msg_snapshot_list_r *list, uint64_t only)
+{
+    struct rec_snapshot_dir d;
+    uint64_t held = 0;
+    bool has_some = false;
+    for (struct slice at = list->dirs.raw; next_dir(&at, only, &d); has_some = true)
+        held += print_dir(out, &d, list->snapshots.raw);
+    if (!has_some)
+        (void)fputs("There are no snapshots.\n", out);
+    if (held > 0)
+        (void)fputs(
+            "To free the space under WITH OLDER, remove that snapshot and all older ones.\n", out);
+    if (list->is_sweeping)
+        (void)fputs("The cluster is still freeing the space of removed snapshots.\n", out);
+}
+
+json_t *snapshots_json(const struct msg_snapshot_list_r *list, uint64_t only)
+{
+    char taken[TEXT_SIZE];
+    struct rec_snapshot_dir d;
+    struct rec_snapshot_info s;
+    json_t *snapshots = json_array(), *schedules = json_array();
+    for (struct slice dirs = list->dirs.raw; next_dir(&dirs, only, &d);) {
+        if (has_schedule(&d))
+            (void)json_array_append_new(
+                schedules, json_pack("{s:o s:i s:i s:i}", "path", json_of_slice(d.path), "hourly",
+                                     d.hourly, "daily", d.daily, "weekly", d.weekly));
+        for (struct slice at = list->snapshots.raw; next_snapshot(&at, d.dir, &s);)
+            (void)json_array_append_new(
+                snapshots,
+                json_pack("{s:o s:o s:s s:b s:o}", "path", json_of_slice(d.path), "name",
+                          json_of_slice(s.name), "time", time_text(s.time_ns, taken), "scheduled",
+                          s.is_scheduled, "held_bytes", json_of_number(s.held_bytes)));
+    }
+    return json_pack("{s:b s:o s:o}", "is_sweeping", list->is_sweeping, "snapshots", snapshots,
+                     "schedules", schedules);
+}
+
+json_t *snapshot_dirs_json(const struct msg_snapshot_list_r *list)
+{
+    struct rec_snapshot_dir d;
+    struct rec_snapshot_info s;
+    json_t *rows = json_array();
+    for (struct slice dirs = list->dirs.raw; rec_snapshot_dir_next(&dirs, &d);) {
+        uint64_t count = 0, held = 0;
+        for (struct slice at = list->snapshots.raw; next_snapshot(&at, d.dir, &s); count++)
+            held += s.held_bytes;
+        (void)json_array_append_new(rows,
+                                    json_pack("{s:o s:o s:o s:b}", "path", json_of_slice(d.path),
+                                              "count", json_of_number(count), "held_bytes",
+                                              json_of_number(held), "scheduled", has_schedule(&d)));
+    }
+    return rows;
+}

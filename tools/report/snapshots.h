@@ -1,0 +1,25 @@
+/* The list of snapshots and schedules, as text and as JSON. One thread. */
+#ifndef CAIRN_TOOLS_REPORT_SNAPSHOTS_H
+#define CAIRN_TOOLS_REPORT_SNAPSHOTS_H
+
+#include <stdio.h>
+
+#include "tools/cli/json.h"
+#include "tools/cluster/admin.h"
+
+/* Blocks; the errors of admin_ask. The lists point into `out`, which the caller releases. */
+int snapshots_fetch(struct blocking_client *b, struct bytes *out,
+                    struct msg_snapshot_list_r *ret_list, struct err_text *why);
+/* The directory that an operator means by `path`. `inode`: what the path leads to now, or 0. If
+ * that is not in the list, the path is taken as the list shows it, because the directory may have
+ * been moved. Returns 0 if none fits, or several. */
+uint64_t snapshots_find_dir(const struct msg_snapshot_list_r *list, const char *path,
+                            uint64_t inode);
+
+/* These two show one directory, or all if `only` is 0. The caller owns the JSON. */
+void snapshots_print(FILE *out, const struct msg_snapshot_list_r *list, uint64_t only);
+json_t *snapshots_json(const struct msg_snapshot_list_r *list, uint64_t only);
+/* An array with the sums of each directory, for the page. */
+json_t *snapshot_dirs_json(const struct msg_snapshot_list_r *list);
+
+#endif
