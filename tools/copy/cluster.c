@@ -387,7 +387,7 @@ static int cluster_look_again(struct side_file *f, struct entry *ret_now)
 {
     struct client_opened opened;
     *ret_now = f->opened;
-    if (f->reads <= 1)
+    if (f->reads <= 1 && !f->is_cloned)
         return 0;
     int status = open_inode(f->side, f->inode, OPEN_READ, &opened); /* no cache answers it */
     if (status != 0)
@@ -438,6 +438,18 @@ static void on_found(void *arg, int status, uint64_t offset)
     answered(a, status);
 }
 
+static int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size)
+{
+    struct answer a = ask(to->side);
+    client_clone(from->handle, to->handle, to->side->who, to->end, size, on_found, &a);
+    int status = wait_for(to->side, &a);
+    if (status == 0) {
+        from->is_cloned = true;
+        to->end += a.offset;
+    }
+    return status;
+}
+
 static int seek(struct side_file *f, uint64_t from, enum client_seek what, uint64_t *ret_offset)
 {
     struct answer a = ask(f->side);
@@ -473,7 +485,7 @@ static int extend(struct side_file *f, uint64_t size)
  * quota's last bytes, and none would complete. */
 static int cluster_reserve(struct side_file *f, uint64_t size)
 {
-    return f->has_quota && size > RESERVED_MIN ? extend(f, size) : 0;
+    return f->has_quota && size > RESERVED_MIN && size > f->end ? extend(f, size) : 0;
 }
 
 static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
@@ -534,6 +546,7 @@ static const struct side_ops ops = {
     .look_again = cluster_look_again,
     .read = cluster_read,
     .write = cluster_write,
+    .clone = cluster_clone,
     .next_data = cluster_next_data,
     .reserve = cluster_reserve,
     .room = cluster_room,

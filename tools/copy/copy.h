@@ -35,6 +35,8 @@ struct copy_options {
 #define COPY_DIFFERS (-ERR_CONFIG)
 /* Another source has just been copied to this name. */
 #define COPY_TWICE (-ERR_NOT_EMPTY_STATE)
+/* The directory cannot be removed: it has snapshots or a schedule. */
+#define COPY_HAS_SNAPSHOTS (-ERR_LOCKED)
 
 struct copy_counts {
     uint64_t files_found, files_done; /* with links and devices; done: failed ones, too */
@@ -235,7 +237,8 @@ int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *f
 int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block);
 /* COPY_CHANGED if the open source no longer matches its entry. */
 int copy_check_unchanged(const struct node *from);
-/* Copies entry->size bytes, and keeps holes. COPY_CHANGED: the source has become shorter. */
+/* Clones or copies entry->size bytes into a new file, and keeps holes. COPY_CHANGED: the source has
+ * become shorter. */
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
 /* Compares the first `size` bytes. It skips what is a hole in both files; a hole equals zeros.

@@ -144,16 +144,36 @@ static void help(void *arg)
         task_wake(s->owner);
 }
 
+/* Clones as much as the cluster allows; to->end tells how much. */
+static int clone_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
+                      uint64_t size)
+{
+    int status = 0;
+    if (!to->side->ops->clone || from->side->client != to->side->client || size < CLONE_BYTES_MIN)
+        return 0;
+    while (status == 0 && to->end < size)
+        status = c->over ? c->over : to->side->ops->clone(from, to, size - to->end);
+    c->counts.bytes_done += to->end;
+    return status == -ERR_NOT_SUPPORTED ? 0 : status;
+}
+
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry)
 {
+    int status = clone_data(c, from, to, entry->size);
+    uint64_t cloned = to->end;
+    if (status == 0 && to->side->ops->reserve)
+        status = to->side->ops->reserve(to, entry->size);
+    if (status != 0)
+        return status;
     struct span s = {.c = c,
                      .from = from,
                      .to = to,
                      .size = entry->size,
+                     .next = cloned,
                      .has_holes = entry->stored < entry->size,
                      .owner = task_self(c->tasks)};
-    uint64_t stretches = (entry->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
+    uint64_t stretches = (entry->size - cloned + CHUNK_SIZE - 1) / CHUNK_SIZE;
     for (; s.running + 1 < stretches && s.running + 1 < STRETCHES_AT_ONCE; s.running++)
         task_start(c->tasks, help, &s);
     copy_stretches(&s);

@@ -140,13 +140,14 @@ int ends_below(const struct ends *e, const struct end *end, const char *name, st
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-/* Whether `inode` is `end` itself or one of the directories that it lies in. */
+/* Whether `inode` is `end` itself or one of the directories that it lies in. No listing has
+ * SNAP_DIR, so a snapshot does not lie in its directory. */
 static int is_above(const struct ends *e, uint64_t inode, const struct end *end, bool *ret_is)
 {
     struct wire_attr attr = {.inode = S_ISDIR(end->mode) ? end->there : end->inode};
     int status = 0;
     *ret_is = inode == end->there || inode == attr.inode;
-    while (status == 0 && !*ret_is && attr.inode != ROOT_INODE) {
+    while (status == 0 && !*ret_is && attr.inode != ROOT_INODE && !inode_is_snap_dir(attr.inode)) {
         status = blocking_lookup(e->client, caller_self(), attr.inode, slice_str(".."), &attr);
         *ret_is = status == 0 && attr.inode == inode;
     }

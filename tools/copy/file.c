@@ -130,9 +130,7 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
 {
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
-    int status = ops->reserve ? ops->reserve(to->file, now->size) : 0;
-    if (status == 0)
-        status = copy_data(c, from, to->file, now);
+    int status = copy_data(c, from, to->file, now);
     if (status == 0)
         status = copy_check_unchanged(from_node);
     if (status == 0)

@@ -36,6 +36,13 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
     job_end(c, j, status == -ERR_NO_ENTRY ? 0 : status);
 }
 
+static bool has_snapshots(struct dir *d)
+{
+    struct entry found;
+    return d->side->client && d->side->ops->look(d, SNAP_DIR, &found) == 0 &&
+           inode_is_snap_dir(found.inode);
+}
+
 void remove_dir_end(struct bulk_copy *c, struct pair *p)
 {
     struct dir *above = p->parent->to;
@@ -48,6 +55,8 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
     if (!c->is_counting && status == 0) {
         status = above->side->ops->remove(above, p->to->name, true);
         p->parent->is_changed = true;
+        if (status == -ERR_NOT_EMPTY && has_snapshots(p->to))
+            status = COPY_HAS_SNAPSHOTS;
         if (status != 0)
             copy_fail(c, p->to, NULL, status);
     }

@@ -179,6 +179,8 @@ static const char *reason(int status)
         return "will not overwrite what was just copied there from another source";
     case -COPY_DIFFERS:
         return "the copy differs from its source";
+    case -COPY_HAS_SNAPSHOTS:
+        return "it has snapshots or a schedule; see: cairn snapshot ls";
     case ERR_CORRUPT:
         return "checksum mismatch on every copy; see: cairn damage ls";
     case ERR_LOST_CHUNK:

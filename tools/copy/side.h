@@ -67,6 +67,7 @@ struct side_file {
     struct entry opened;
     unsigned reads; /* of one piece each */
     bool is_unread; /* one of them failed */
+    bool is_cloned; /* it was the source of a clone */
 };
 
 /* The object of an operation on attributes: an open file, a name in a directory, or, with neither,
@@ -129,6 +130,9 @@ struct side_ops {
                 size_t *ret_size);
     /* Takes the reference. */
     int (*write)(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size);
+    /* Only within a cluster: appends up to `size` bytes of `from` at to->end, which it advances,
+     * and moves no data. Call it before `reserve`. -ERR_NOT_SUPPORTED: the caller must copy. */
+    int (*clone)(struct side_file *from, struct side_file *to, uint64_t size);
     /* The next range with data at or behind `offset`; *ret_begin is the size when none is left.
      * What is lost is data or an error, never a hole. */
     int (*next_data)(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
