@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/check/damage.c %D%/check/damage.h \
     %D%/check/disks.c %D%/check/disks.h \
     %D%/check/examine.c %D%/check/examine.h \
+    %D%/check/snapped.c %D%/check/snapped.h \
     %D%/check/spool.c %D%/check/spool.h \
     %D%/cli/command.c %D%/cli/command.h \
     %D%/cli/confirm.c %D%/cli/confirm.h \

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "tools/check/snapped.h"
 #include "tools/check/spool.h"
 #include "tools/cluster/admin.h"
 #include "tools/report/health.h"
@@ -23,7 +24,7 @@ struct shard_walk {
 
 static void doubt(struct shard_walk *w, size_t at)
 {
-    (void)map_put(w->doubtful, w->chunks[at].id.inode, w->doubtful);
+    (void)map_put(w->doubtful, w->chunks[at].file, w->doubtful);
 }
 
 /* Both lists are in the order of their ids. Returns how many named chunks are done. */
@@ -33,14 +34,15 @@ static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chun
     struct chunk_version version = {row->version_epoch, row->version_seq};
     for (; at < w->count && chunk_id_compare(&w->chunks[at].id, &row->id) < 0; at++)
         doubt(w, at);
-    if (at == w->count || !chunk_id_equal(&w->chunks[at].id, &row->id))
-        return at; /* newer than the dump, or dead */
-    if (is_first)
-        w->versions[at] = version;
-    if (row->suspect || row->length < w->chunks[at].length ||
-        chunk_version_compare(&version, &w->versions[at]) != 0)
-        doubt(w, at);
-    return at + 1;
+    /* None, if the chunk is dead or newer than the dump. Several, if it is shared (F17). */
+    for (; at < w->count && chunk_id_equal(&w->chunks[at].id, &row->id); at++) {
+        if (is_first)
+            w->versions[at] = version;
+        if (row->suspect || row->length < w->chunks[at].length ||
+            chunk_version_compare(&version, &w->versions[at]) != 0)
+            doubt(w, at);
+    }
+    return at;
 }
 
 static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, bool is_first)
@@ -97,6 +99,19 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *do
     return status;
 }
 
+/* Counts the file, and keeps its report if it is to be listed. */
+static void add_file(struct damage *found, const struct file_report *report)
+{
+    found->unchecked_count += report->is_unchecked;
+    found->damaged_count += report->lost_bytes > 0;
+    found->differing_count += report->lost_bytes == 0 && report->differs;
+    if (report->lost_bytes == 0 && !report->differs)
+        return;
+    struct file_report *kept = xmalloc(sizeof *kept);
+    *kept = *report;
+    (void)map_put(&found->files, report->inode, kept);
+}
+
 static int examine_all(struct disks *d, const struct map *doubtful, struct damage *found)
 {
     MAP_EACH(e, doubtful) {
@@ -106,14 +121,7 @@ static int examine_all(struct disks *d, const struct map *doubtful, struct damag
             continue;
         if (status != 0)
             return status;
-        found->unchecked_count += report.is_unchecked;
-        found->damaged_count += report.lost_bytes > 0;
-        found->differing_count += report.lost_bytes == 0 && report.differs;
-        if (report.lost_bytes == 0 && !report.differs)
-            continue;
-        struct file_report *kept = xmalloc(sizeof *kept);
-        *kept = report;
-        (void)map_put(&found->files, report.inode, kept);
+        add_file(found, &report);
     }
     return 0;
 }
@@ -126,6 +134,17 @@ static void add_name(void *arg, void *file, const char *path, bool is_removed)
         found->names = xrealloc(found->names, found->name_capacity * sizeof *found->names);
     }
     found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file, is_removed};
+}
+
+static void add_snapped(void *arg, const struct file_report *report, const char *path,
+                        bool is_first)
+{
+    struct damage *found = arg;
+    if (is_first)
+        add_file(found, report);
+    struct file_report *kept = map_get(&found->files, report->inode);
+    if (kept)
+        add_name(found, kept, path, false);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -148,6 +167,8 @@ int damage_find(struct disks *d, struct damage *found)
         status = examine_all(d, &doubtful, found);
     if (status == 0 && found->files.count > 0)
         status = spool_paths(&spool, &found->files, add_name, found, &d->why);
+    if (status == 0 && doubtful.count > 0)
+        status = snapped_examine(d, &spool, &doubtful, add_snapped, found);
     if (found->name_count > 0)
         qsort(found->names, found->name_count, sizeof *found->names, compare_names);
     map_release(&doubtful);

@@ -15,7 +15,7 @@ struct damaged_name {
 struct damage {
     uint64_t table_version; /* before the check began */
     uint64_t file_count;
-    uint64_t damaged_count;     /* files with lost bytes */
+    uint64_t damaged_count;     /* files with lost bytes; each snapshot counts its own */
     uint64_t differing_count;   /* other files whose copies contradict each other */
     uint64_t unchecked_count;   /* files with a chunk whose servers do not answer */
     struct damaged_name *names; /* of the first two kinds, ordered by path */

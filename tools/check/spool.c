@@ -59,12 +59,14 @@ static FILE *temporary_file(void)
 
 /* ---- fetching; ferror tells at the end whether all was written ---- */
 
-static void add_chunk(struct fetch *f, uint8_t copies, struct chunk_id id, uint32_t length)
+static void add_chunk(struct fetch *f, uint8_t copies, const struct rec_dump_chunk *r)
 {
+    struct chunk_id id = {r->origin ? r->origin : r->inode, r->index, r->generation};
     struct named_chunk c;
     memset(&c, 0, sizeof c); /* with its padding */
     c.id = id;
-    c.length = length;
+    c.file = r->inode;
+    c.length = r->length;
     c.shard = (uint16_t)ring_shard_of_chunk(id.inode, id.index, f->shard_count);
     c.copies = copies;
     (void)fwrite(&c, sizeof c, 1, f->chunks);
@@ -89,12 +91,14 @@ static int add_inode(struct fetch *f, const struct rec_dump_inode *i)
         return 0;
     f->spool->file_count++;
     if (i->first_generation != 0)
-        add_chunk(f, i->copies, (struct chunk_id){i->number, 0, i->first_generation},
-                  i->first_length);
+        add_chunk(f, i->copies,
+                  &(struct rec_dump_chunk){.inode = i->number,
+                                           .generation = i->first_generation,
+                                           .length = i->first_length,
+                                           .origin = i->first_origin});
     for (; f->next.inode != 0 && f->next.inode <= i->number; read_further(f))
         if (f->next.inode == i->number)
-            add_chunk(f, i->copies, (struct chunk_id){i->number, f->next.index, f->next.generation},
-                      f->next.length);
+            add_chunk(f, i->copies, &f->next);
     return 0;
 }
 
@@ -111,7 +115,10 @@ static int add_piece(void *arg, const struct msg_meta_dump_r *r, struct err_text
         (void)fwrite(name.name.data, 1, name.name.size, f->spool->names);
     }
     for (struct slice at = r->chunks.raw; rec_dump_chunk_next(&at, &chunk);)
-        (void)fwrite(&chunk, sizeof chunk, 1, f->further);
+        if (chunk.saved_copies != 0)
+            add_chunk(f, chunk.saved_copies, &chunk);
+        else
+            (void)fwrite(&chunk, sizeof chunk, 1, f->further);
     for (struct slice at = r->inodes.raw; rec_dump_inode_next(&at, &inode);)
         if (add_inode(f, &inode) != 0)
             return temporary_error(why);

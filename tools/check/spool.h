@@ -7,9 +7,10 @@
 
 #include "tools/check/disks.h"
 
-/* A chunk that a file has. */
+/* A chunk that a file has, now or in a snapshot. Many files can name one chunk. */
 struct named_chunk {
     struct chunk_id id;
+    uint64_t file;
     uint32_t length;
     uint16_t shard;
     uint8_t copies;

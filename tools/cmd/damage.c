@@ -27,6 +27,11 @@ static void print_path(const char *path)
     (void)printf("%*s  ", width < PATH_COLUMN ? PATH_COLUMN - width : 0, "");
 }
 
+static bool is_snapped(const struct damaged_name *name)
+{
+    return inode_is_snapped(name->file->inode);
+}
+
 /* ---- ls ---- */
 
 static void print_name(const struct damaged_name *name)
@@ -48,7 +53,9 @@ static void print_name(const struct damaged_name *name)
     else
         (void)printf("lost %s, first at %s", lost, text_bytes(f->first_lost, at));
     (void)printf("   changed %s%s%s\n", changed, f->may_return ? "   (not final)" : "",
-                 name->is_removed ? "   (in the trash)" : "");
+                 name->is_removed   ? "   (in the trash)"
+                 : is_snapped(name) ? "   (in a snapshot)"
+                                    : "");
 }
 
 static void print_json(const struct damage *found)
@@ -58,13 +65,14 @@ static void print_json(const struct damage *found)
         const struct file_report *f = found->names[i].file;
         json_array_append_new(
             list,
-            json_pack("{s:o s:o s:o s:o s:o s:o s:I s:b s:b s:b}", "path",
-                      json_of_text(found->names[i].path), "inode", json_of_number(f->inode), "size",
-                      json_of_number(f->size), "lost_bytes", json_of_number(f->lost_bytes),
-                      "first_lost", json_of_number(f->first_lost), "good_size",
-                      json_of_number(f->good_size), "mtime_ns", (json_int_t)f->mtime_ns, "final",
-                      !f->may_return, "copies_differ", f->differs, "in_trash",
-                      found->names[i].is_removed));
+            json_pack("{s:o s:o s:o s:o s:o s:o s:I s:b s:b s:b s:b}", "path",
+                      json_of_text(found->names[i].path), "inode",
+                      json_integer((json_int_t)f->inode), "size", json_of_number(f->size),
+                      "lost_bytes", json_of_number(f->lost_bytes), "first_lost",
+                      json_of_number(f->first_lost), "good_size", json_of_number(f->good_size),
+                      "mtime_ns", (json_int_t)f->mtime_ns, "final", !f->may_return, "copies_differ",
+                      f->differs, "in_trash", found->names[i].is_removed, "in_snapshot",
+                      is_snapped(&found->names[i])));
     }
     json_print(json_pack("{s:i s:o s:o s:o}", "version", 1, "files",
                          json_of_number(found->file_count), "unchecked",
@@ -74,9 +82,10 @@ static void print_json(const struct damage *found)
 static int summarize(const struct damage *found)
 {
     char all[TEXT_SIZE], some[TEXT_SIZE];
-    bool may_return = false, has_removed = false;
+    bool may_return = false, has_removed = false, has_snapped = false;
     for (size_t i = 0; i < found->name_count; i++) {
         may_return = may_return || found->names[i].file->may_return;
+        has_snapped = has_snapped || is_snapped(&found->names[i]);
         has_removed = has_removed || found->names[i].is_removed;
     }
     (void)fflush(stdout);
@@ -89,6 +98,9 @@ static int summarize(const struct damage *found)
     if (has_removed)
         (void)fprintf(stderr, "a damaged file counts while it can be restored; to give it up: "
                               "cairn trash purge cairn:/PATH\n");
+    if (has_snapped)
+        (void)fprintf(stderr, "a damaged file counts in each snapshot that has it; to give one up: "
+                              "cairn snapshot rm cairn:/DIRECTORY NAME\n");
     if (found->differing_count > 0)
         (void)fprintf(stderr, "copies that differ are a defect: keep the output of cairn file "
                               "locate, and report it; then rewrite the file\n");
@@ -110,7 +122,7 @@ static int list_damage(struct disks *d, const struct arguments *a)
         for (size_t i = 0; !a->is_json && i < found.name_count; i++)
             if (!option_given(a, "null"))
                 print_name(&found.names[i]);
-            else if (!found.names[i].is_removed)
+            else if (!found.names[i].is_removed && !is_snapped(&found.names[i]))
                 (void)printf("%s%c", found.names[i].path, 0);
         if (a->is_json)
             print_json(&found);
@@ -167,7 +179,7 @@ const struct command command_damage_ls = {
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"null", '0', OPTION_SWITCH, NULL,
-                 "only the paths outside the trash, each ended by a zero byte"},
+                 "only the paths of live files, each ended by a zero byte"},
                 {"if-due", 0, OPTION_SWITCH, NULL,
                  "only if the last check is a week old, or data may have been lost since"}},
 };
@@ -177,6 +189,8 @@ const struct command command_damage_ls = {
 /* Why the file must not be cut; NULL if it may be. */
 static const char *obstacle_of(const struct damaged_name *name)
 {
+    if (is_snapped(name))
+        return "a snapshot never changes; to give it up: cairn snapshot rm";
     return name->is_removed ? "it is in the trash; restore or purge it"
                             : file_cut_obstacle(name->file);
 }
@@ -218,7 +232,7 @@ static int settle(struct disks *d, struct damage *found)
 {
     for (size_t i = 0; i < found->name_count; i++) {
         struct file_report *f = found->names[i].file, now;
-        if (!f->may_return)
+        if (!f->may_return || is_snapped(&found->names[i]))
             continue;
         int status = examine_file(d, f->inode, &(struct examine_options){.waits = true}, &now);
         if (status != 0 && status != -ERR_NO_ENTRY)

@@ -44,7 +44,8 @@ static int run_daemon(const struct arguments *a, const char *config)
 static void tell_next(void)
 {
     (void)printf("No chunk is deleted until: cairn meta restore --finish\n"
-                 "First see which files are lost: cairn damage ls\n");
+                 "First see which files are lost: cairn damage ls\n"
+                 "It also lists snapshots whose chunks were freed after the backup.\n");
 }
 
 static int not_started(const struct err_text *why)

@@ -25,11 +25,11 @@ static const struct {
     char letter;
     const char *name;
 } tables[] = {
-    {'i', "inodes"},  {'D', "names"},    {'K', "chunks"},  {'L', "links"},    {'S', "sessions"},
-    {'U', "clients"}, {'W', "windows"},  {'A', "answers"}, {'H', "holds"},    {'O', "orphans"},
-    {'G', "deleted"}, {'T', "targets"},  {'R', "shards"},  {'M', "counters"}, {'J', "jobs"},
-    {'C', "policy"},  {'X', "removed"},  {'Y', "notes"},   {'V', "trash"},    {'f', "sums"},
-    {'g', "quotas"},  {'B', "removals"},
+    {'i', "inodes"},  {'D', "names"},    {'K', "chunks"},  {'L', "links"},     {'S', "sessions"},
+    {'U', "clients"}, {'W', "windows"},  {'A', "answers"}, {'H', "holds"},     {'O', "orphans"},
+    {'G', "deleted"}, {'T', "targets"},  {'R', "shards"},  {'M', "counters"},  {'J', "jobs"},
+    {'C', "policy"},  {'X', "removed"},  {'Y', "notes"},   {'V', "trash"},     {'f', "sums"},
+    {'g', "quotas"},  {'B', "removals"}, {'Z', "shared"},  {'1', "snapshots"}, {'5', "saved"},
 };
 enum { TABLE_COUNT = sizeof tables / sizeof tables[0] };
 

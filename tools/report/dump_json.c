@@ -103,6 +103,8 @@ static void print_chunk(FILE *out, const struct rec_dump_chunk *r)
     set(line, "generation", r->generation);
     set(line, "blocks", r->blocks);
     set(line, "length", r->length);
+    if (r->origin)
+        set(line, "origin", r->origin);
     print_line(out, line);
 }
 
@@ -141,6 +143,8 @@ static void print_inode(FILE *out, const struct rec_dump_inode *r)
         set(line, "first_blocks", r->first_blocks);
         set(line, "first_length", r->first_length);
     }
+    if (r->first_origin)
+        set(line, "first_origin", r->first_origin);
     print_line(out, line);
 }
 
