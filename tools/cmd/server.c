@@ -181,13 +181,16 @@ static int begin_maintenance(struct order *o, const struct arguments *a, uint64_
                                       .waits = option_given(a, "wait")};
     int status = maintenance_begin(o->client, &order, &why);
     if (status == -ERR_LOCKED || status == -ERR_REFUSED)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s must stay up: %s\n%s  to accept the outage: --force",
-                             o->set.text, why.text,
-                             status == -ERR_LOCKED ? "  to wait until it is safe: --wait\n"
-                             : o->status.trash_names > 0 && strstr(why.text, "replicas")
-                                 ? "  " TRASH_KEEPS_REPLICAS "\n"
-                                 : "");
+        return complain_text(
+            EXIT_REFUSED, "refused: %s must stay up: %s\n%s%s  to accept the outage: --force",
+            o->set.text, why.text,
+            status == -ERR_LOCKED ? "  to wait until it is safe: --wait\n"
+            : o->status.trash_names > 0 && strstr(why.text, "replicas") ? "  " TRASH_KEEPS_REPLICAS
+                                                                          "\n"
+                                                                        : "",
+            status == -ERR_REFUSED && o->status.snapshot_count > 0 && strstr(why.text, "replicas")
+                ? "  " SNAPSHOTS_KEEP_REPLICAS "\n"
+                : "");
     if (status != 0)
         return admin_refused(o, status, "go into maintenance", &why);
     (void)printf("%s is in maintenance%s%s: its copies are not rebuilt elsewhere meanwhile\n"

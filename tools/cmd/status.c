@@ -126,6 +126,9 @@ static void print_status(const struct msg_status_r *s, const struct health_repor
                  text_count(f->blocks_repaired, d));
     print_checked(s, r);
     print_trash(s);
+    if (s->snapshot_count > 0)
+        (void)printf("snapshot %s kept   %s held with all copies\n",
+                     text_count(s->snapshot_count, a), text_bytes(s->snapshot_bytes, b));
     (void)printf("clients  %u   deletes pending %llu\n", s->session_count,
                  (unsigned long long)s->deletes_pending);
     print_releases(s);

@@ -388,6 +388,7 @@ void health_judge(const struct msg_status_r *s, struct health_report *ret_report
     judge_awaited(s, r);
     health_judge_clocks(s, r);
     health_judge_quotas(s, r);
+    health_judge_snapshots(s, r);
     judge_targets(s, r);
     health_judge_copies(s, is_on_purpose, r);
 }

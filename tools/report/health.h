@@ -31,9 +31,10 @@ struct health_report {
 /* Builds the report from a status. A target that is in maintenance or drained raises no alarm. The
  * caller releases the report. */
 void health_judge(const struct msg_status_r *s, struct health_report *ret_report);
-/* The parts of health_judge about metaservers, and about quotas. */
+/* The parts of health_judge about metaservers, quotas and snapshots. */
 void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *report);
+void health_judge_snapshots(const struct msg_status_r *s, struct health_report *report);
 /* The part about a target that is down, failed, hung or slow. */
 void health_judge_absence(const struct msg_status_r *s, const struct rec_target_status *t,
                           struct health_report *report);

@@ -10,6 +10,8 @@
 #include "tools/cluster/targets.h"
 #include "tools/report/progress.h"
 
+#define SNAPSHOTS_KEEP_REPLICAS \
+    "files in snapshots keep their number of replicas; see: cairn snapshot ls"
 #define TRASH_KEEPS_REPLICAS \
     "files in the trash keep their number of replicas; to give them up: cairn trash purge PATH"
 

@@ -115,6 +115,16 @@ static void print_trash(FILE *out, const struct msg_status_r *s, const struct re
         (void)fprintf(out, "        " TRASH_KEEPS_REPLICAS "\n");
 }
 
+static void print_snapshots(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    char size[TEXT_SIZE];
+    if (s->snapshot_bytes > 0 && (c->check == JOB_CHECK_SPACE || c->check == JOB_CHECK_FULLEST))
+        (void)fprintf(out, "        snapshots hold %s; which to remove: cairn snapshot ls\n",
+                      text_bytes(s->snapshot_bytes, size));
+    if (s->snapshot_count > 0 && c->check == JOB_CHECK_COPIES)
+        (void)fprintf(out, "        " SNAPSHOTS_KEEP_REPLICAS "\n");
+}
+
 static void print_metas(FILE *out, const struct msg_status_r *s, const struct target_set *set)
 {
     char name[TARGET_NAME_MAX];
@@ -152,6 +162,7 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
             continue;
         print_fix(out, s, &c);
         print_trash(out, s, &c);
+        print_snapshots(out, s, &c);
     }
     print_metas(out, s, set);
 }

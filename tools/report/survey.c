@@ -127,6 +127,13 @@ static json_t *trash_json(const struct msg_status_r *s)
         s->trash_keep_ms == UINT64_MAX ? json_null() : json_of_number(s->trash_keep_ms));
 }
 
+static json_t *snapshot_sums_json(const struct msg_status_r *s)
+{
+    return json_pack("{s:o s:o s:o}", "count", json_of_number(s->snapshot_count), "held_bytes",
+                     json_of_number(s->snapshot_bytes), "schedules_late",
+                     json_of_number(s->schedules_late));
+}
+
 static json_t *status_json(const struct msg_status_r *s, const struct health_report *r)
 {
     char uuid[UUID_TEXT_SIZE];
@@ -164,5 +171,6 @@ json_t *survey_json(const struct survey *s)
     json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
     json_object_set_new(all, "trash", trash_json(&s->status));
+    json_object_set_new(all, "snapshots", snapshot_sums_json(&s->status));
     return all;
 }

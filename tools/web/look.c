@@ -8,6 +8,7 @@
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
 #include "tools/report/quotas.h"
+#include "tools/report/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -24,6 +25,8 @@ int look_fetch(struct blocking_client *client, const char *cluster, struct look 
         if (status == -ERR_NOT_SUPPORTED || status == -ERR_REFUSED)
             status = 0; /* an older leader has none, or keeps them from a key that watches */
     }
+    if (status == 0 && l->survey.status.snapshot_count > 0)
+        status = snapshots_fetch(client, &l->snapshot_bytes, &l->snapshot_list, why);
     if (status != 0) {
         look_destroy(l);
         return status;
@@ -46,6 +49,7 @@ void look_destroy(struct look *look)
     survey_release(&look->survey);
     bytes_release(&look->session_bytes);
     bytes_release(&look->quotas);
+    bytes_release(&look->snapshot_bytes);
     free(look->disks);
     free(look->sessions);
     free(look);

@@ -162,6 +162,11 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
            (double)s->trash_bytes);
     single(e, "trash_oldest_age_seconds", "gauge", "How far back the trash reaches.",
            (double)trash_age_ms(s) / 1000);
+    single(e, "snapshots", "gauge", "Snapshots of all directories.", s->snapshot_count);
+    single(e, "snapshot_held_bytes", "gauge", "Space that only snapshots use, with all copies.",
+           (double)s->snapshot_bytes);
+    single(e, "snapshot_schedules_late", "gauge", "Schedules whose last snapshot has failed.",
+           s->schedules_late);
     single(e, "metadata_bytes", "gauge", "Size of the metadata.", (double)s->metadata_bytes);
     single(e, "sessions", "gauge", "Mounts, and tools at work.", s->session_count);
     single(e, "pending_deletes", "gauge", "Deletions that chunkservers have still to do.",

@@ -7,6 +7,7 @@
 #include "tools/report/quotas.h"
 #include "tools/report/server_text.h"
 #include "tools/report/sessions.h"
+#include "tools/report/snapshots.h"
 #include "tools/web/replies.h"
 
 #include "common/base/banned.h"
@@ -100,12 +101,13 @@ static json_t *last_json(const struct watch *w, uint64_t now_ms)
     json_t *status = survey_json(&w->last->survey);
     json_object_del(status, "servers");
     json_object_del(status, "problems");
-    return json_pack("{s:o s:o s:o s:o s:o s:o s:o}", "growth", history_growth_json(&w->history),
-                     "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status,
-                     "backup_age_ms",
+    return json_pack("{s:o s:o s:o s:o s:o s:o s:o s:o}", "growth",
+                     history_growth_json(&w->history), "age_ms",
+                     json_of_number(now_ms - w->last->at_ms), "status", status, "backup_age_ms",
                      backup.is_written ? json_of_number(backup.age_ms) : json_null(), "servers",
                      servers_with_disks(w), "clients", clients_with_rates(w), "quotas",
-                     quotas_json(bytes_slice(&w->last->quotas)));
+                     quotas_json(bytes_slice(&w->last->quotas)), "snapshots",
+                     snapshot_dirs_json(&w->last->snapshot_list));
 }
 
 json_t *overview_json(const struct watch *w, uint64_t history_ms)

@@ -7,7 +7,7 @@ const PATIENCE_MS = 5000; // without a reply for so long, the figures count as o
 const TABLE_DISKS = 16;   // more disks are drawn as tiles
 // So many items of each list are shown until "Show all".
 const FIRST = {problems: 6, jobs: 4, servers: innerWidth > 640 ? 60 : 12, clients: 6, quotas: 6,
-               changes: 5};
+               snapshots: 6, changes: 5};
 
 const page = {
   data: null,        // the last overview
@@ -180,6 +180,7 @@ function capacity({status, servers, growth}) {
     bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
       row('', 'In the trash', `${bytes(status.trash.bytes)}, ${plural(status.trash.names, 'file')}`),
+      status.snapshots.count > 0 && row('', 'Held by snapshots', bytes(status.snapshots.held_bytes)),
       row('', 'Files', count(status.meta.files)),
       row('', 'Directories', count(status.meta.directories)),
       row('', growth ? `Trend of ${duration(growth.span_ms)}` : 'Trend', forecast(growth, room))));
@@ -278,7 +279,7 @@ function showDetails() {
     server && diskTable([server]));
 }
 
-// ---- clients, quotas, metaservers, safety, changes ----
+// ---- clients, quotas, snapshots, metaservers, safety, changes ----
 
 function clients(last) {
   const [shown, more] = firstOf('clients', [...last.clients].sort(
@@ -310,6 +311,15 @@ function quotas({quotas: all}) {
     of(bytes, one.bytes, one.bytes_max), of(count, one.files, one.files_max)]);
   return rows.length > 0 &&
     card('quotas', 'Quotas', `${count(all.length)}, the fullest first`, table(columns, rows), more);
+}
+
+function snapshots({snapshots: all}) {
+  const [shown, more] = firstOf('snapshots', [...all].sort((a, b) => b.held_bytes - a.held_bytes));
+  const columns = [['Directory', 'name'], ['Snapshots', 'number'], ['Held', 'number']];
+  const rows = shown.map(one => [
+    [one.path, one.scheduled && note('on a schedule')], count(one.count), bytes(one.held_bytes)]);
+  return rows.length > 0 &&
+    card('snapshots', 'Snapshots', `${count(sum(all, 'count'))} in all`, table(columns, rows), more);
 }
 
 function metaservers({metaservers: list, last}) {
@@ -389,7 +399,7 @@ function showFigures() {
       `The figures below are old: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
     jobs(last),
     h('div.load', capacity(last), graphs(data)),
-    h('div.columns', h('div', chunkservers(last), clients(last), quotas(last)),
+    h('div.columns', h('div', chunkservers(last), clients(last), quotas(last), snapshots(last)),
       h('div', metaservers(data), safety(last), isTall && changes(data))),
     !isTall && changes(data)]);
 }

@@ -326,6 +326,33 @@ static void a_disk_at_its_reserve_warns(void)
     expect_one(HEALTH_WARN, "NEARLY_FULL  c1 has little more than its reserve");
 }
 
+/* F15 */
+static void snapshots_that_hold_space_warn(void)
+{
+    healthy();
+    status.snapshot_count = 2;
+    status.snapshot_bytes = 500;
+    status.snapshot_path = slice_str("/home");
+    status.snapshot_oldest = slice_str("monday");
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    targets[0].figures.bytes_used = 950;
+    struct health_report r = judge();
+    CU_ASSERT(has_line(&r, "SNAPSHOTS_HOLD_SPACE  space is short, and snapshots hold 500 B, most "
+                           "of all those of /home, whose oldest is monday;"));
+    status.snapshot_bytes = 0;
+    expect_one(HEALTH_WARN, "NEARLY_FULL");
+}
+
+static void a_late_schedule_warns(void)
+{
+    healthy();
+    status.schedules_late = 1;
+    status.late_path = slice_str("/home");
+    status.late_why = slice_str("web1 is silent");
+    expect_one(HEALTH_WARN,
+               "SNAPSHOT_LATE  the scheduled snapshot of /home was not taken: web1 is silent;");
+}
+
 static void few_shards_are_told(void)
 {
     healthy();
@@ -545,6 +572,8 @@ static void old_backups_warn(void)
     T(one_voter_on_three_machines_is_an_alarm) \
     T(orders_are_no_alarm)                     \
     T(a_disk_at_its_reserve_warns)             \
+    T(snapshots_that_hold_space_warn)          \
+    T(a_late_schedule_warns)                   \
     T(few_shards_are_told)                     \
     T(blocked_jobs_warn)                       \
     T(checks_of_files_are_judged)              \

@@ -1,0 +1,55 @@
+/* The lines of health about snapshots. */
+#include <stdio.h>
+
+#include "common/base/escape.h"
+#include "tools/cli/text.h"
+#include "tools/report/health.h"
+
+#include "common/base/banned.h"
+
+enum { SHOWN_SIZE = 80 }; /* of a path or a name, so that the advice fits into the line */
+
+static bool is_space_short(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        if (t.state == TARGET_UP && t.admin != TARGET_DRAINING && health_is_full(&t.figures))
+            return true;
+    return s->slots_no_room > 0;
+}
+
+static void tell_space(const struct msg_status_r *s, struct health_report *r)
+{
+    char path[SHOWN_SIZE], name[SHOWN_SIZE], most[3 * SHOWN_SIZE] = "";
+    char text[HEALTH_LINE_MAX], size[TEXT_SIZE];
+    if (s->snapshot_path.size > 0)
+        (void)snprintf(most, sizeof most, ", most of all those of %s, whose oldest is %s",
+                       escape_text(s->snapshot_path, path, sizeof path),
+                       escape_text(s->snapshot_oldest, name, sizeof name));
+    (void)snprintf(text, sizeof text,
+                   "SNAPSHOTS_HOLD_SPACE  space is short, and snapshots hold %s%s; remove the "
+                   "oldest first; see: cairn snapshot ls",
+                   text_bytes(s->snapshot_bytes, size), most);
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
+static void tell_late(const struct msg_status_r *s, struct health_report *r)
+{
+    char path[SHOWN_SIZE], why[3 * SHOWN_SIZE], text[HEALTH_LINE_MAX], others[TEXT_SIZE] = "";
+    if (s->schedules_late > 1)
+        (void)snprintf(others, sizeof others, " and of %u more", s->schedules_late - 1);
+    (void)snprintf(text, sizeof text,
+                   "SNAPSHOT_LATE  the scheduled snapshot of %s%s was not taken%s%s; the leader "
+                   "tries again; see: cairn snapshot ls",
+                   s->late_path.size ? escape_text(s->late_path, path, sizeof path) : "a directory",
+                   others, s->late_why.size ? ": " : "", escape_text(s->late_why, why, sizeof why));
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
+void health_judge_snapshots(const struct msg_status_r *s, struct health_report *r)
+{
+    if (s->snapshot_count > 0 && s->snapshot_bytes > 0 && is_space_short(s))
+        tell_space(s, r);
+    if (s->schedules_late > 0)
+        tell_late(s, r);
+}
