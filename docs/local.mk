@@ -14,7 +14,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/monitoring.md %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/guide/semantics.md %D%/guide/troubleshooting.md \
     %D%/guide/install.md %D%/internals/leftovers.md \
-    %D%/guide/offsite.md \
+    %D%/guide/offsite.md %D%/guide/snapshots.md \
     %D%/guide/gateways.md \
     %D%/guide/containers.md %D%/guide/virtual-machines.md \
     %D%/reference/disk-formats.md %D%/reference/protocol.md \

@@ -94,5 +94,12 @@ wait "$holder"
 check "after the unlock SMB reads" smb "get locked /tmp/locked"
 check "and NFS locks" nfs lock /locked
 
+version() { smb "allinfo locked" | grep -oE '@GMT-[0-9.-]+' | sort | sed -n 1p | grep .; }
+check "a schedule" on n1 cairn snapshot schedule cairn:/shared --weekly 2
+check "SMB lists a previous version" wait_for 60 version
+on pc sh -c 'echo newer > /mnt/cairn/shared/locked'
+check "it can be fetched" smb "get $(version)/locked /tmp/previous"
+check "and has the old contents" on pc grep -x data /tmp/previous
+
 check "the mount is stopped" on gw systemctl stop mnt-cairn.mount
 check "and so are the gateways" on gw sh -c '! systemctl is-active smbd nfs-ganesha cairn-s3'
