@@ -1,8 +1,10 @@
 #!/bin/bash
-# The work of cairn-offsite.service: one snapshot of restic with two directories.
-#   cairn      all files, from a read-only mount
+# The work of cairn-offsite.service: one snapshot of restic with three directories.
+#   cairn      all files, from a snapshot of Cairn
+#   exports    the exports, which that leaves out, each from a snapshot of its own
 #   cluster    the key, a backup of the metadata, and the settings as text
 # Only a run that has read all files tags its snapshot "complete", tells health, and removes old snapshots.
+# With the word "clean" it only removes its snapshots of Cairn. The service runs that at each end.
 set -euf -o pipefail
 PATH=@bindir@:@sbindir@:$PATH
 fail() { echo "offsite: $*" >&2; exit 1; }
@@ -11,9 +13,27 @@ for program in restic cairn cairn-mount; do command -v $program > /dev/null || f
 export CAIRN_CLUSTER=/etc/cairn RESTIC_CACHE_DIR=$CACHE_DIRECTORY/restic
 cd "$CACHE_DIRECTORY"
 
+name=offsite-${HOSTNAME:0:56}
+remove_snapshots() {
+    local list line path code=0
+    list=$(cairn snapshot ls) || { [ $? = 7 ]; return; } # 7: the upgrade is not finished, so there are none
+    while IFS= read -r line; do
+        case $line in
+        /*) printf -v path %b "${line%   keeps * weekly}" ;;
+        *"B  $name") cairn snapshot rm --yes "cairn:$path" "$name" || code=1 ;;
+        esac
+    done <<< "$list"
+    return $code
+}
+if [ "${1:-}" = clean ]; then
+    remove_snapshots || fail "a snapshot $name may be left; see: cairn snapshot ls"
+    exit
+fi
+remove_snapshots || true # those of a run that has lost power
+
 restic unlock # only stale locks, as of a run that was killed
-rm -rf cluster
-mkdir -p cairn cluster
+rm -rf cluster exports
+mkdir -p live cairn cluster exports
 backup=$(cairn meta backup cluster)
 cp -L /etc/cairn/key /etc/cairn/metaservers cluster
 cairn config show > cluster/config.txt
@@ -22,18 +42,44 @@ cairn client ls > cluster/clients.txt
 # The cluster's id is the snapshots' host. So a new, empty cluster never pushes out those of a lost one.
 host=$(grep -oE 'cairn-[0-9a-f]{8}' <<< "$backup")
 
-cairn-mount /etc/cairn "$PWD/cairn" -o ro,name=offsite
-trap 'umount -l cairn' EXIT
+cairn-mount /etc/cairn "$PWD/live" -o ro,name=offsite
+bound=()
+trap 'for place in "${bound[@]}"; do umount -il "$place" || true; done; umount -l live' EXIT
+is_live=false
+bind_at() { mkdir -p "$2"; mount --bind "$1" "$2"; bound+=("$2"); }
+# These two take PATH and PLACE. restic finds unchanged files by their paths, so the place is always the same.
+show_live() {
+    echo "offsite: there is no snapshot of /$1, so its copy is not of one moment" >&2
+    is_live=true
+    bind_at "live/$1" "$2"
+}
+show() { if cairn snapshot create "cairn:/$1" "$name"; then bind_at "live/$1/.snap/$name" "$2"; else show_live "$@"; fi; }
+# Only its inode number tells an export that was moved, or has no client.
+find_exports() {
+    LC_ALL=C find live -type d -inum +$((2 ** 48 - 1)) -prune -printf '%P\0' > exports.list 2> errors ||
+        { [ -s errors ] && ! grep -v 'No such file or directory$' errors >&2; }
+}
+if find_exports; then show "" cairn; else show_live "" cairn; fi
+if ! $is_live; then # else they are in it
+    mapfile -d '' exports < exports.list
+    for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
+fi
+
+# Each snapshot has other inode numbers. Without them restic ignores ctime, too, and misses a change that keeps size and mtime.
+# So it reads all files once in 30 days.
+compare=--ignore-inode
+[ -n "$(find read-all -mtime -30 2> /dev/null)" ] || compare=--force
 exec 3< cairn
 code=0
 # shellcheck disable=SC2086
-{ restic backup --host "$host" ${BACKUP_OPTIONS:-} cairn cluster 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
+{ restic backup --host "$host" $compare ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
 [ cairn -ef /dev/fd/3 ] || fail "the mount has ended meanwhile, so files may be missing; run it again"
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
-if [ $code = 3 ] && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi
+if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi
 [ $code = 0 ] || fail "there is no complete copy: restic has ended with $code; see the lines above"
 
 restic tag --host "$host" --add complete latest
+[ $compare != --force ] || touch read-all
 cairn offsite done
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086

@@ -15,6 +15,7 @@ configure() {
 }
 restic() { on "$1" sh -ac '. /etc/cairn/offsite.env && exec restic "$@"' sh "${@:2}"; }
 copy() { on "$1" systemctl start cairn-offsite || ! on "$1" journalctl -n 14 -u cairn-offsite; }
+has_no_snapshots() { on n1 cairn snapshot ls | grep 'no snapshots'; }
 fails() { ! "$@"; }
 complete() { restic "$1" snapshots --json --tag complete | grep -oE '"short_id":"\w+"' | cut -d'"' -f4; }
 has_age() { # COUNT of such metrics
@@ -38,6 +39,8 @@ on n1 systemctl start cairn-web
 check "without a repository the service fails" fails copy n1
 check "and the cluster knows of no copy" wait_for 30 has_age 0
 check "restic init" restic n1 init
+check "an export that was moved, and has no client" on n1 sh -c 'cairn client add tenant --only /tenant && cairn client rm tenant &&
+    cd /mnt/cairn && echo inside > tenant/file && mv tenant moved'
 check "the timer" on n1 systemctl enable --now cairn-offsite.timer
 on n1 sh -c 'mkdir /mnt/cairn/busy && cd /mnt/cairn/busy && touch $(seq 3000)'
 on n1 perl -e 'chdir "/mnt/cairn/busy"; for ($n = 3000; !-e "/tmp/stop"; $n++) { rename $n, $n + 1 }' &
@@ -45,7 +48,9 @@ busy=$!
 check "a copy, while files come and go" copy n1
 on n1 touch /tmp/stop
 wait $busy
-check "restic has missed one of them" on n1 grep "no such file" /var/cache/cairn-offsite/errors
+check "it shows one moment" test "$(restic n1 ls latest /cairn/busy | grep -c '^/cairn/busy/')" = 3000
+check "it has the export" test "$(restic n1 dump latest /exports/cairn/moved/file)" = inside
+check "the service has removed its snapshots" has_no_snapshots
 check "the cluster knows its age" wait_for 30 has_age 1
 echo later > "$work/files/later"
 check "files change" put_files
@@ -57,6 +62,7 @@ on n1 sh -c 'yes doomed | head -c 100000 > /mnt/cairn/damaged && sync /mnt/cairn
 for host in n1 n2; do on $host sh -c 'grep -rlZ doomed /var/lib/cairn/chunks | xargs -0 shred -x -n 1'; done
 check "with a damaged file the service fails" fails copy n1
 check "and names the file" on n1 sh -c 'journalctl -u cairn-offsite | grep "damaged: input/output error"'
+check "a failed run removes its snapshots, too" has_no_snapshots
 check "the good snapshot is still the only complete one" test "$(complete n1)" = "$good"
 check "cairn offsite off" on n1 cairn offsite off
 check "ends the watch" wait_for 30 has_age 0
