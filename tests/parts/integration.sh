@@ -3,7 +3,7 @@
 # These are all that the quick check runs, always under ASan. The others run on the release build, and in `soak` under ASan.
 few="t0003 t0042 t0001 t0002 t0004 t0007 t0031 t0034 t0035"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053"
+longest="t0145 t0144 t0094 t0050 t0091 t0043 t0093 t0014 t0021 t0023 t0025 t0037 t0039 t0052 t0053 t0173 t0179"
 
 for script in $(for number in $longest $few t0; do ls tests/integration/*/"$number"*.sh; done | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")

@@ -1,0 +1,45 @@
+#!/bin/bash
+# A late copier overwrites nothing (F1). A lost block stays lost in a thaw, and the rest of its chunk can be written (F6).
+# `cairn damage ls` names each clone and snapshot of a damaged chunk (F17).
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0174-thaw-faults
+traced=1
+. "$here/snapshots.sh"
+start --chunk 3
+"$cairn" config set down_out 10m > /dev/null
+if command -v strace > /dev/null; then
+    step "a write passes a stalled copier, and stays when that goes on" thaws stall_copier
+else
+    skip "a stalled copier" "needs strace"
+fi
+
+head -c 2M /dev/urandom > "$work/data"
+mkdir "$M/d"
+for name in rotten gone old sound; do put "$work/data" "$M/d/$name"; done
+check "clones and a snapshot" eval 'cp "$M"/d/{rotten,gone,sound} "$M" && sync "$M"/{rotten,gone,sound} && take d monday'
+rotten=$(copies_of d/rotten) gone=$(copies_of d/gone; copies_of d/old)
+rm "$M/d/old" && purge_trash
+cluster_down
+for file in $rotten; do printf ROTTEN | dd of="$file" bs=1 seek=$((4096 + 2 * 4096)) conv=notrunc status=none; done
+# shellcheck disable=SC2086 # a word for each file
+rm -r $gone "$D"/c?/data/index
+cluster_up
+check "all are in sync after the start" wait_for 60 all_copies
+refuse "the scrub tells of damage" 1 "damaged" "$cairn" scrub --wait
+"$cairn" damage ls > "$work/list" 2>&1
+for name in {,/d}/{rotten,gone} /d/.snap/monday/{rotten,gone,old}; do check "$name is listed" grep "^$name " "$work/list"; done
+check "no sound file is" eval '! grep -E "/(sound|stalled)" "$work/list"'
+
+is_lost() { refuse "$1" 1 "Input/output error" dd if="$M/$2" of=/dev/null bs=4k skip=2 count=1 iflag=direct; }
+check "a write beside the lost block" mark 3 "$work/data" "$M/rotten"
+is_lost "leaves it lost" rotten
+check "a write over it" mark 2 "$work/data" "$M/rotten"
+check "makes the clone whole" holds "$work/data" rotten
+is_lost "but not its source" d/rotten
+is_lost "nor the snapshot" d/.snap/monday/rotten
+
+check "all are in sync before the cut" wait_for 60 all_copies
+refuse "damage truncate cannot mend all" 6 "2 files were cut" "$cairn" damage truncate --yes
+check "it cuts source and clone, and no snapshot" equal "$(stat -c %s "$M"/{,d/,d/.snap/monday/}gone | xargs)" "0 0 2097152"
+check "no damage is left without snapshot and source" eval 'drop d monday && rm "$M/d/rotten" && purge_trash && wait_for 60 "$cairn" damage ls'
+check "the metadata is sound" "$cairn" fsck

@@ -1,0 +1,43 @@
+#!/bin/bash
+# F7, F8: a backup names chunks that were thawed and deleted since. After a restore each file has its newer chunk, and never half a
+# copy. A snapshot that the lost history has removed shows its own bytes or an error.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0177-restore
+traced=1
+. "$here/snapshots.sh"
+command -v strace > /dev/null || { skip "half a thaw" "needs strace"; exit 0; }
+start --chunk 2
+head -c 8M /dev/urandom > "$work/old" && cp "$work/old" "$work/new" && mark 1 "$work/new"
+mkdir "$M"/{later,removed,kept,planned}
+for name in later/{thawed,half} removed/{written,idle} kept/file source; do put "$work/old" "$M/$name"; done
+check "a clone and two snapshots" eval 'cp "$M/source" "$M/clone" && sync "$M/clone" && take removed s && take kept s'
+mapfile -t deleted < <(for name in later/{thawed,half} removed/written source; do copies_of "$name"; done)
+check "a backup" "$cairn" meta backup "$work/backup"
+
+check "files thaw under a later snapshot, which is removed" eval 'take later s && mark 1 "$M"/later/* && drop later s'
+check "a snapshot is removed, and then its file is written" eval 'drop removed s && mark 1 "$M/removed/written"'
+check "source and clone thaw, and a file whose snapshot stays" mark 1 "$M"/{source,clone,kept/file}
+check "the old chunks are deleted" wait_for 60 are_gone "${deleted[@]}"
+check "another snapshot" take later again
+unsupervise "$M"
+step "a thaw is left half done" thaws leave_half later/half
+umount -l "$M"
+lose_metadata
+"$cairn" dev start c1 c2 > /dev/null
+restore
+
+for name in later/{thawed,half} removed/written source clone; do check "$name has its newer chunk" holds "$work/new" "$name"; done
+check "a file whose old chunk is there is whole" eval 'holds "$work/old" kept/file || holds "$work/new" kept/file'
+refuse "the removed snapshot shows no newer bytes" 2 "Input/output error" cmp "$work/old" "$M/removed/.snap/s/written"
+refuse "its loss is listed" 1 "^/removed/.snap/s/written " "$cairn" damage ls
+cp "$M/kept/file" "$work/kept"
+check "files can be written" mark 2 "$work"/{new,kept} "$M"/{later/half,removed/idle,kept/file}
+check "no chunk of the lost history shows in them" eval 'holds "$work/new" later/half && holds "$work/kept" kept/file'
+for name in removed/.snap/s/idle kept/.snap/s/file; do check "$name is as it was" holds "$work/old" "$name"; done
+
+check "a schedule" "$cairn" snapshot schedule cairn:/planned --daily 1
+check "rests while deletes are held" eval '! wait_for 3 eval "snapshots_of planned | grep auto"'
+check "the restore is finished" "$cairn" meta restore --finish
+check "then the schedule runs" wait_for 90 eval 'snapshots_of planned | grep auto'
+check "no damage is left without the removed snapshot" eval 'drop removed s && wait_for 60 "$cairn" damage ls'
+check "the metadata is sound" "$cairn" fsck

@@ -1,0 +1,147 @@
+"""Interrupts a thaw at a chosen moment. strace slows the chunkservers' writes and flushes, and shows how far they are."""
+import contextlib, fcntl, glob, os, re, signal, struct, subprocess
+
+from chunk_files import HEADER, Chunk
+from cluster import wait_for
+from frozen import BLOCK, FIRST, MIB, WORK, ask, chunk_pattern, clone, copies_of, opened, patched, put, read, run_step, stored, write
+
+SIZE = 8 * MIB
+AT, NEW = SIZE - BLOCK, bytes(BLOCK)  # the write that thaws. A copier comes there last
+DELAY_US = 100000
+EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587d, 2
+pids = {row['name']: row['pid'] for row in ask('dev', 'status')}
+servers = [name for name in pids if name[0] == 'c']
+
+
+def until(condition):
+    assert wait_for(60, condition, 0.01)
+
+
+@contextlib.contextmanager
+def slow_disks():
+    slow = 'pwrite64,pwritev,fdatasync,syncfs'
+    tracers = [subprocess.Popen(['strace', '-qqfyz', '-s0', '-p', str(pids[name]), '-o', f'{WORK}/{name}.trace', '-e', f'trace=pread64,preadv2,{slow}',
+                                 '-e', f'inject={slow}:delay_enter={DELAY_US}']) for name in servers]
+    try:
+        until(lambda: not any(b'TracerPid:\t0\n' in read(path) for name in servers for path in glob.glob(f'/proc/{pids[name]}/task/*/status')))
+        yield
+    finally:
+        for tracer in tracers:
+            tracer.kill()
+            tracer.wait()
+
+
+def trace(server):
+    return read(f'{WORK}/{server}.trace').decode()
+
+
+class Thaw:
+    """A program that writes to a frozen file, and syncs it."""
+
+    def __init__(self, name):
+        self.pattern = chunk_pattern(f'{FIRST}/{name}')
+        self.old = set(glob.glob(self.pattern))
+        self.writer = subprocess.Popen(['dd', 'if=/dev/zero', f'of={FIRST}/{name}', f'bs={BLOCK}', f'seek={AT // BLOCK}', 'count=1',
+                                        'conv=notrunc,fsync', 'status=none'])
+
+    def copies(self):
+        return set(glob.glob(self.pattern)) - self.old
+
+    def reach(self, size):
+        """Returns the name of the new chunk."""
+        until(lambda: any(os.path.getsize(path) >= HEADER + size for path in self.copies()))
+        return os.path.basename(min(self.copies()))
+
+
+def make_clone(name):
+    data = put(f'{FIRST}/{name}.source', put(f'{WORK}/{name}', os.urandom(SIZE)))
+    clone(f'{FIRST}/{name}.source', f'{FIRST}/{name}')
+    return data
+
+
+# ---- power cuts ----
+
+def cut_power():
+    with opened(f'{WORK}/disk', os.O_RDONLY) as fd:
+        fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack('I', WITHOUT_FLUSH))
+    for pid in filter(None, pids.values()):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+
+def cut_in_copy(moment):
+    make_clone(moment)
+    with slow_disks():
+        thaw = Thaw(moment)
+        chunk = thaw.reach({'begun': 0, 'half': SIZE // 2, 'copied': SIZE, 'flushed': SIZE}[moment])
+        if moment == 'flushed':
+            os.kill(pids['m1'], signal.SIGSTOP)
+            until(lambda: all(re.search(rf'fdatasync\(.*/{chunk}>|syncfs\(', trace(server)) for server in servers))
+        cut_power()
+
+
+def cut_after_write(moment):
+    make_clone(moment)
+    fd = os.open(f'{FIRST}/{moment}', os.O_RDWR)
+    write(fd, NEW, AT)
+    assert copies_of(fd), 'the write has not waited for its thaw'
+    if moment == 'synced':
+        os.fsync(fd)
+    cut_power()
+
+
+def cut_after_clone(moment):
+    """Only the clone is synced."""
+    write(os.open(f'{FIRST}/{moment}.source', os.O_RDWR | os.O_CREAT), put(f'{WORK}/{moment}', os.urandom(SIZE)))
+    clone(f'{FIRST}/{moment}.source', f'{FIRST}/{moment}')
+    cut_power()
+
+
+def cut(moment):
+    {'committed': cut_after_write, 'synced': cut_after_write, 'cloned': cut_after_clone}.get(moment, cut_in_copy)(moment)
+
+
+def is_whole(moment):
+    old, seen = read(f'{WORK}/{moment}'), read(f'{FIRST}/{moment}')
+    new = patched(old, AT, NEW)
+    assert seen in {'synced': [new], 'cloned': [old]}.get(moment, [old, new])
+    put(f'{FIRST}/{moment}', b'again')
+    assert stored(moment) == patched(seen, 0, b'again')
+    assert stored(f'{moment}.source') == old
+
+
+# ---- other faults ----
+
+def stall_copier():
+    new = patched(make_clone('stalled'), AT, NEW)
+    source = os.path.basename(min(copies_of(f'{FIRST}/stalled.source')))
+    with slow_disks():
+        thaw = Thaw('stalled')
+        half = thaw.reach(MIB)
+        copier = max(servers, key=lambda server: trace(server).count(f'/{source}>'))
+        assert f'/{source}>' in trace(copier)
+        os.kill(pids[copier], signal.SIGSTOP)
+        until(lambda: 'stopped by SIGSTOP' in trace(copier))  # or the signal could end with the tracer
+    try:
+        assert thaw.writer.wait(timeout=200) == 0
+    finally:
+        os.kill(pids[copier], signal.SIGCONT)
+
+    def own_copies():
+        return [Chunk(path).bytes[HEADER:HEADER + SIZE] for path in thaw.copies() if os.path.basename(path) == newest]
+
+    newest = max(map(os.path.basename, thaw.copies()), key=lambda name: int(name.split('.')[2], 16))
+    assert newest != half, 'two copiers have had the same chunk'
+    assert wait_for(120, lambda: ask('status')['replicas']['under'] == 0 and own_copies() == [new, new])
+    assert stored('stalled') == new
+
+
+def leave_half(name):
+    """Kills the mount and the chunkservers."""
+    with slow_disks():
+        Thaw(name).reach(MIB)
+        for process in 'mount', *servers:
+            os.kill(pids[process], signal.SIGKILL)
+
+
+run_step(globals())
