@@ -191,6 +191,14 @@ def set_quota(e):
     command(e, 'quota', 'set', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4)
 
 
+def snapshot(e):
+    """The workloads below it must thaw, and must not notice."""
+    path, name = f'cairn:/{e.chance.choice(["", e.chance.choice(DIRECTORIES)])}', f'event-{e.seed}'
+    command(e, 'snapshot', 'create', path, name)
+    e.hold()
+    e.site.admin.cairn('snapshot', 'rm', path, name, '--yes')
+
+
 def fsck(e):
     done = command(e, 'fsck')
     if done.returncode != 0 and 'finding' in done.stdout:
@@ -210,5 +218,6 @@ ACTIONS = [
     Row(scrub),
     Row(backup),
     Row(set_quota),
+    Row(snapshot, 3, is_gentle=True),
     Row(fsck),
 ]

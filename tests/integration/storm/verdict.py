@@ -97,6 +97,15 @@ def trash_kept(s):
             journal.finding(line)
 
 
+def snapshots_go(s):
+    """a snapshot can be taken, and removing all leaves no saved row"""
+    must(s, 'snapshot', 'create', 'cairn:/', 'last')
+    must(s, 'fsck')
+    for snapshot in s.site.ask('snapshot', 'ls')['snapshots']:
+        must(s, 'snapshot', 'rm', f'cairn:{snapshot["path"]}', snapshot['name'], '--yes')
+    expect('no saved row', lambda: (s.site.ask('fsck') or {}).get('saved_rows') == 0)
+
+
 def files_below(s, directory):
     """The status of each file, and the number of directories."""
     walk = list(os.walk(f'{s.site.admin.mount}/{directory}'))
@@ -162,6 +171,7 @@ def space_returns(s):
     must(s, 'trash', 'purge', 'cairn:/', '--yes')
     uncommitted_max = UNCOMMITTED_MAX * logs(s, META).count('session.expired')
     expect('the chunks are deleted', lambda: len(left()) <= uncommitted_max, lambda: left()[:9])
+    expect('no shared chunk', lambda: (s.site.ask('fsck') or {}).get('shared_chunks') == 0)
     must(s, 'fsck')
     expect('healthy and empty', lambda: is_healthy(s), s.site.health)
 
@@ -201,4 +211,4 @@ def logs_are_clean(s):
 
 CHECKS = [sessions_stay, heals, works, jobs_end, data_is_there, trash_kept, logs_are_clean]
 # These remove files. After a finding they do not run, so that the disks show its cause.
-LAST_CHECKS = [copies_are_equal, sums_are_right, metadata_is_whole, space_returns, nothing_has_grown, logs_are_clean]
+LAST_CHECKS = [snapshots_go, copies_are_equal, sums_are_right, metadata_is_whole, space_returns, nothing_has_grown, logs_are_clean]

@@ -640,6 +640,137 @@ class Mirror(Workload):
             self.judge(self.path(client))
 
 
+class Clones(Workload):
+    """Files are cloned, overwritten in place and removed, each step on either host."""
+    SIZE, SECTOR, FILES_MAX = (1 << 20) + 700, 512, 6
+    pause_s = 0.7
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.model = {}  # name -> the digests that it may have, and since when. After a failed write it has two, and is not written again
+        self.host = self.top = None
+
+    @staticmethod
+    def digest(data):
+        return None if data is None else hashlib.sha1(data).hexdigest()
+
+    def judge(self, path, digests, since):
+        data = read(path, self.top)
+        if self.digest(data) not in digests:
+            self.finding(f'{path} on {self.host} is', 'missing' if data is None else f'wrong: {len(data)} bytes, {data.count(0)} zeros', since=since)
+            raise Expected
+        return data
+
+    @contextlib.contextmanager
+    def new_file(self, digests):
+        name = f'{self.chance.getrandbits(48):x}'
+        with opened(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, self.top) as fd:
+            yield fd
+            os.fsync(fd)
+        os.fsync(self.top)
+        self.model[name] = digests, self.step_begun.value
+
+    def clone_path(self, path, digests):
+        with opened(path, os.O_RDONLY, self.top) as source, self.new_file(digests) as fd:
+            while os.copy_file_range(source, fd, self.SIZE):
+                pass
+
+    def create(self, _):
+        data = self.chance.randbytes(self.SIZE)
+        with self.new_file({self.digest(data)}) as fd:
+            write(fd, data)
+
+    def clone(self, name):
+        self.clone_path(name, self.model[name][0])
+
+    def overwrite(self, name):
+        digests, since = self.model[name]
+        old, sector = self.judge(name, digests, since), self.chance.randbytes(self.SECTOR)
+        at = self.chance.randrange(self.SIZE // self.SECTOR) * self.SECTOR
+        new = {self.digest(old[:at] + sector + old[at + self.SECTOR:])}
+        with opened(name, os.O_WRONLY, self.top) as fd:
+            self.model[name] = digests | new, since
+            must_fit(os.pwrite(fd, sector, at), sector)
+            self.chance.choice([os.fsync, os.fdatasync])(fd)
+        self.model[name] = new, self.step_begun.value
+
+    def remove(self, name):
+        self.judge(name, *self.model[name])
+        del self.model[name]
+        if self.chance.randrange(4):  # or the trash would keep each reference
+            with opened(name, os.O_WRONLY | os.O_TRUNC, self.top):
+                pass
+        os.unlink(name, dir_fd=self.top)
+
+    STEPS = clone, overwrite, overwrite
+
+    def step(self):
+        sure = [name for name, (digests, _) in self.model.items() if len(digests) == 1]
+        step, name = (self.chance.choice(self.STEPS), self.chance.choice(sure)) if sure else (Clones.create, None)
+        if len(sure) > self.FILES_MAX:
+            step = Clones.remove
+        self.host = self.chance.choice(self.site.clients)
+        self.doing = f'{step.__name__} {name} on {self.host}'
+        with opened(self.path(self.host), os.O_RDONLY) as self.top:
+            step(self, name)
+
+    def everything(self):
+        return self.model
+
+    def verify(self, client):
+        self.host = client
+        with opened(self.path(client), os.O_RDONLY) as self.top:
+            for path, known in self.everything().items():
+                with contextlib.suppress(Expected):
+                    self.judge(path, *known)
+
+    def tidy(self):
+        for name in set(os.listdir(self.path(self.site.admin))) - self.model.keys():
+            os.unlink(self.path(self.site.admin, name))
+
+
+class Snapshots(Clones):
+    """The same under snapshots. The oldest stay to the end. Only synced files are compared: a snapshot is as durable as a close."""
+    OLD_COUNT, SNAPSHOTS_MAX = 3, 6
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.snapshots, self.number = {}, 0  # number -> the model of that moment
+
+    def tool(self, verb, *words):
+        """A fault may stop any pause. verdict.snapshots_go takes one without faults, and removes what failed commands have left."""
+        if self.site.admin.cairn('snapshot', verb, f'cairn:/{self.directory}', *words).returncode != 0:
+            raise Expected
+
+    def snapshot(self, _):
+        if len(self.snapshots) == self.SNAPSHOTS_MAX:
+            number = self.chance.choice(list(self.snapshots)[self.OLD_COUNT:])
+            del self.snapshots[number]
+            self.tool('rm', number, '--yes')
+        else:
+            self.number += 1
+            self.tool('create', self.number)
+            self.snapshots[self.number] = dict(self.model)
+
+    def everything(self):
+        return self.model | {f'.snap/{number}/{name}': known for number, model in self.snapshots.items() for name, known in model.items()}
+
+    def put_back(self, _):
+        path, (digests, since) = self.chance.choice(list(self.everything().items()))
+        self.judge(path, digests, since)
+        if len(digests) == 1:
+            self.clone_path(path, digests)
+
+    STEPS = *Clones.STEPS, *Clones.STEPS, put_back, snapshot
+
+    def step(self):
+        """The second step is a snapshot, so one is older than all faults."""
+        if self.model and not self.snapshots:
+            self.snapshot(None)
+        else:
+            super().step()
+
+
 # The class, its directory, and the number of its client if it keeps to one.
 WORKLOADS = [
     (Files, 'a'),
@@ -655,5 +786,7 @@ WORKLOADS = [
     (Counter, 'counter', 0),
     (Counter, 'counter', 1),
     (Mirror, 'mirror'),
+    (Clones, 'clones'),
+    (Snapshots, 'snapshots'),
 ]
 DIRECTORIES = sorted({row[1] for row in WORKLOADS})
