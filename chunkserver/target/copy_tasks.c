@@ -67,15 +67,15 @@ static void on_copied(void *arg, int status, uint64_t bytes)
 
 static void start(struct taken_task *c)
 {
-    struct copier_order order = {
-        .id = c->ask.id,
-        .new_id = {c->ask.id.inode, c->ask.id.index, c->ask.new_generation},
-        .copies = c->ask.copies,
-        .new_copies = c->ask.new_copies,
-        .length = c->ask.length,
-        .bucket = &c->cs->copy_tasks.bucket,
-        .done = on_copied,
-        .arg = c};
+    struct copier_order order = {.id = c->ask.id,
+                                 .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
+                                            c->ask.id.index, c->ask.new_generation},
+                                 .copies = c->ask.copies,
+                                 .new_copies = c->ask.new_copies,
+                                 .length = c->ask.length,
+                                 .bucket = &c->cs->copy_tasks.bucket,
+                                 .done = on_copied,
+                                 .arg = c};
     c->cs->copy_tasks.running++;
     c->copier = copier_create(c->cs, &order);
 }

@@ -205,21 +205,6 @@ static int fetch_slots(struct disks *d, uint64_t inode, uint32_t first, uint32_t
     return status ? status : decode_meta_chunks_r(bytes_slice(answer), ret);
 }
 
-/* The end of a thaw drops a chunk, and does not raise the generation. -ERR_STALE: the file no
- * longer has this chunk. */
-static int confirm_slot(struct disks *d, uint64_t inode, const struct chunk_id *id)
-{
-    struct bytes answer = {0};
-    struct msg_meta_chunks_r r;
-    struct rec_chunk_slot slot;
-    struct chunk_id now = {0};
-    int status = fetch_slots(d, inode, id->index, 1, &answer, &r);
-    if (status == 0 && rec_chunk_slot_next(&r.chunks.raw, &slot))
-        now = slot_chunk(inode, &slot);
-    bytes_release(&answer);
-    return status == 0 && !chunk_id_equal(&now, id) ? -ERR_STALE : status;
-}
-
 struct examination {
     const struct examine_options *options;
     struct file_report report;
@@ -244,9 +229,7 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
         int status = disks_persist(d, check_chunk, &check);
         if (status != 0 && status != -ERR_UNAVAILABLE)
             return status;
-        status = is_flawless(&check.report) ? 0 : confirm_slot(d, x->report.inode, &id);
-        if (status != 0)
-            return status;
+
         file_report_add(&x->report, &check.report, is_final(d, &check.report));
         if (x->options->each)
             x->options->each(x->options->arg, &check.report);
