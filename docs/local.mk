@@ -13,7 +13,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/deploy.md %D%/guide/operations.md %D%/guide/performance.md %D%/guide/security.md \
     %D%/guide/monitoring.md %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/guide/semantics.md %D%/guide/troubleshooting.md \
-    %D%/guide/install.md %D%/internals/leftovers.md \
+    %D%/guide/install.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
     %D%/guide/offsite.md %D%/guide/snapshots.md \
     %D%/guide/gateways.md \
     %D%/guide/containers.md %D%/guide/virtual-machines.md \
