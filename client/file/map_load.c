@@ -90,6 +90,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0)
         status = chunk_map_add(&load->map, &r.chunks);
     uint32_t next = load->map.count != 0 ? load->map.slots[load->map.count - 1].index + 1 : 0;
+    next = r.resume != 0 ? r.resume : next;
     if (status == 0 && !r.end && next <= load->next)
         status = -ERR_PROTOCOL; /* no progress */
     load->next = next;

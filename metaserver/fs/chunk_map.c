@@ -185,19 +185,19 @@ void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
     chunk_put(o, i, slot);
 }
 
-bool chunks_may_be_shared(struct fs *fs, const struct inode *i)
+bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
 {
-    const struct history_state *h = &fs->state.history;
-    struct slot_walk walk = {.view = &fs->writer, .inode = i};
+
+    struct slot_walk walk = {.view = v, .inode = i};
     struct rec_chunk_slot slot;
     struct shared z;
     if (i->chunk_total == 0 || h->client_level < LEVEL_FROZEN)
         return false;
     for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++)
-        if (slot_is_frozen(i, &slot) && shared_get(walk.view, slot_chunk(i->number, &slot), &z) &&
+        if (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
             z.slots + z.saved > 1)
             return true;
-    return cover_reader(walk.view, h, cover_of(walk.view, h, i), i->history.born) != 0;
+    return cover_reader(v, h, cover_of(v, h, i), i->history.born) != 0;
 }
 
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
@@ -238,28 +238,33 @@ void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t co
 }
 
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
-                struct bytes *list, uint32_t *ret_count, bool *ret_end)
+                struct bytes *list, struct msg_meta_chunks_r *ret)
 {
     struct slot_walk walk = {.view = v, .inode = i, .next = first};
     struct rec_chunk_slot slot;
-    uint32_t count = 0, fence = has_slot_rows(i) ? fence_index(v, i->number) : UINT32_MAX;
+    uint32_t holes = 0, fence = has_slot_rows(i) ? fence_index(v, i->number) : UINT32_MAX;
     int status;
-    *ret_end = true;
+    *ret = (struct msg_meta_chunks_r){
+        .end = true, .copies = i->copies, .generation = i->chunk_generation};
     while ((status = slot_walk_next(&walk, &slot)) == 0) {
-        if (slot.index >= fence || (v->as_of != 0 && chunk_part(i, slot.index) == 0))
+        if (slot.index >= fence)
             break;
+        if (v->as_of != 0 && chunk_part(i, slot.index) == 0)
+            break;
+        if (ret->chunks.count == count_max || holes == count_max) {
+            ret->end = false;
+            ret->resume = holes > 0 ? slot.index : 0;
+            break;
+        }
+        holes += slot.generation == 0;
         if (slot.generation == 0)
             continue;
         if (v->as_of != 0)
             slot.origin = slot_chunk(i->number, &slot).inode;
-        if (count == count_max) {
-            *ret_end = false;
-            break;
-        }
         put_rec_chunk_slot(list, &slot);
-        count++;
+        ret->chunks.count++;
     }
-    *ret_count = count;
+    ret->chunks.raw = bytes_slice(list);
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 

@@ -93,7 +93,7 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
                uint64_t index, struct bytes *out)
 {
     struct bytes list = {0};
-    bool end;
+    struct msg_meta_chunks_r first;
     struct msg_meta_open_r reply = {.attr = quota_attr(v, i),
                                     .created = created,
                                     .chunk_total = i->chunk_total,
@@ -101,9 +101,9 @@ int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *
                                     .is_unclean = s->expired_index > i->data_version};
     if (v->as_of == 0 && !inode_is_due(v, &s->history, i))
         reply.writable_epoch = s->history.epoch;
-    int status = chunks_list(v, i, 0, FS_OPEN_CHUNKS_MAX, &list, &reply.chunks.count, &end);
+    int status = chunks_list(v, i, 0, FS_OPEN_CHUNKS_MAX, &list, &first);
     if (status == 0) {
-        reply.chunks.raw = bytes_slice(&list);
+        reply.chunks = first.chunks;
         encode_meta_open_r(out, &reply);
     }
     bytes_release(&list);
@@ -160,21 +160,15 @@ int query_meta_chunks(struct query *q, const struct msg_meta_chunks *m)
     struct inode i;
     struct bytes list = {0};
     struct msg_meta_chunks_r reply = {0};
-    bool end;
     int status = view_enter(q->view, m->caller.session, m->inode, &i);
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i.mode) || m->count_max == 0)
         return -ERR_INVALID;
     uint32_t count_max = m->count_max < FS_CHUNKS_MAX ? m->count_max : FS_CHUNKS_MAX;
-    status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply.chunks.count, &end);
-    if (status == 0) {
-        reply.chunks.raw = bytes_slice(&list);
-        reply.end = end;
-        reply.copies = i.copies;
-        reply.generation = i.chunk_generation;
+    status = chunks_list(q->view, &i, m->first_index, count_max, &list, &reply);
+    if (status == 0)
         encode_meta_chunks_r(q->out, &reply);
-    }
     bytes_release(&list);
     return status;
 }
@@ -220,7 +214,7 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
     struct rec_chunk_slot slot;
-    if (shared_exists(v, *id))
+    if (shared_or_fenced(v, *id))
         return 0;
     int status = inode_get(v, id->inode, &i);
     if (status == 0 && !S_ISREG(i.mode))

@@ -98,6 +98,14 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
            fence_index(v, i->number) == UINT32_MAX;
 }
 
+/* A client can put any inode of the export behind a snapshot's prefix. */
+static bool is_covered(struct op *o, uint64_t inode, uint64_t snapshot)
+{
+    struct inode i;
+    return snapshot == 0 || inode_get(o->view, inode, &i) != 0 ||
+           cover_of(o->view, &o->fs->state.history, &i).newest >= snapshot;
+}
+
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
                        struct clone *c)
 {
@@ -107,7 +115,10 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
     if (status != 0)
         return status;
     status = read_source(o->view, m, c);
+    uint64_t snapshot = o->view->as_of;
     view_leave(o->view);
+    if (status == 0 && !is_covered(o, c->source.number, snapshot))
+        status = -ERR_STALE_HANDLE;
     if (status != 0)
         return status;
     if (c->end <= m->offset || c->source.copies != i->copies ||

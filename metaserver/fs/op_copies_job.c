@@ -10,6 +10,9 @@
 
 #include "common/base/banned.h"
 
+/* S35: copies_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
+enum { SHARED_CHUNKS_MAX = 131072 };
+
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret)
 {
     struct inode i;
@@ -74,6 +77,9 @@ static struct job *job_and_file(struct op *o, uint32_t number, uint64_t inode,
     *ret_status = inode_for(o, j, inode, ret_inode);
     if (*ret_status == 0 && (!S_ISREG(ret_inode->mode) || ret_inode->copies == j->of_copies.copies))
         *ret_status = -ERR_INVALID;
+    if (*ret_status == 0 && ret_inode->chunk_total > SHARED_CHUNKS_MAX &&
+        chunks_may_be_shared(o->view, &o->fs->state.history, ret_inode))
+        *ret_status = -ERR_FILE_TOO_BIG;
     return *ret_status == 0 ? j : NULL;
 }
 

@@ -23,12 +23,24 @@ bool locks_are_sane(struct slice row)
 
 /* ---- conflicts ---- */
 
+/* Files in a snapshot have locks, too: a database takes them to read. */
+static int check_file(struct fs_view *v, const struct fs_lock *wanted)
+{
+    struct inode i;
+    int status =
+        wanted->lock.type == LOCK_NONE ? 0 : view_enter(v, wanted->session, wanted->inode, &i);
+    view_leave(v);
+    return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
+}
+
 int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock *ret)
 {
     struct slice key, value;
     struct row_key from = key_of_u64('F', wanted->inode);
     if (wanted->lock.type == LOCK_NONE)
         return -ERR_NO_ENTRY;
+    if (inode_is_snapped(wanted->inode) && check_file(v, wanted) != 0)
+        return -ERR_STALE_HANDLE; /* F18: it may be in another export */
     int status = row_seek(v, from, from.size, &key, &value);
     bool is_found = false;
     for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
@@ -50,21 +62,10 @@ bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other
            lock_conflicts(&wanted->lock, &other->lock, wanted->session == other->session);
 }
 
-/* Files in a snapshot have locks, too: a database takes them to read. */
-static int check_file(struct fs_view *v, const struct fs_lock *wanted)
-{
-    struct inode i;
-    int status =
-        wanted->lock.type == LOCK_NONE ? 0 : view_enter(v, wanted->session, wanted->inode, &i);
-    view_leave(v);
-    return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
-}
-
 int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
 {
     struct fs_lock other, wanted = FS_LOCK_OF(m);
-    if (inode_is_snapped(m->inode) && check_file(q->view, &wanted) != 0)
-        return -ERR_STALE_HANDLE;
+
     int status = lock_is_sane(&wanted.lock) ? fs_find_lock(q->view, &wanted, &other) : -ERR_INVALID;
     if (status && status != -ERR_NO_ENTRY)
         return status;

@@ -59,6 +59,13 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
 }
 
+/* Freezes and thaws before a move raise the generation, too. Then only the table shows it. */
+static bool may_be_moved(const struct fs_found *chunk, const struct inode *i)
+{
+    return is_of_a_move(i, chunk->id.generation) ||
+           (chunk->copies != i->copies && chunk->id.generation > i->chunk_generation);
+}
+
 static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
                           const struct rec_chunk_slot *slot)
 {
@@ -98,8 +105,8 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
         struct fs_found one = chunks[n];
         one.has_old = has_old;
         one.is_in_backup = is_slot_chunk(&one, &i, &slot);
-        bool is_successor = (is_of_a_move(&i, one.id.generation) || may_be_thawed(&one, &i)) &&
-                            one.length >= slot.length;
+        bool is_successor =
+            (may_be_moved(&one, &i) || may_be_thawed(&one, &i)) && one.length >= slot.length;
         bool is_news = slot.generation != 0 && (one.is_in_backup ? one.is_newer : is_successor);
         one.is_origin = !is_news && shared_exists(v, one.id);
         if (is_news || one.is_origin)
@@ -160,7 +167,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     for (size_t at = 0, n; at < count; at += n) {
         const struct fs_found *first = chunks + at;
         n = run_length(first, count - at, by_move);
-        if (first->is_in_backup || !is_of_a_move(i, first->id.generation) || !replaces(i, first, n))
+        if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
             continue;
         chunks_replace(o, i, first->id.generation);
         copies_set(o->fs, i, first->copies);
@@ -200,7 +207,9 @@ size_t restore_follow_file(struct op *o, const struct fs_found *chunks, size_t c
     restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
     for (size_t k = 0; k < n; k++)
         is_written |= chunks[k].is_in_backup;
+    const struct inode before = i;
     bool has_moved = follow_move(o, &i, chunks, n);
+    is_written |= has_moved && !is_of_a_move(&before, i.chunk_generation - 1);
     is_written |= !has_moved && follow_thaws(o, &i, chunks, n);
     if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
         inode_contents_changed(o, &i);

@@ -43,6 +43,15 @@ bool shared_exists(struct fs_view *v, struct chunk_id id)
     return row_get(v, key_of_shared(id), &value) != -ERR_NO_ENTRY;
 }
 
+bool shared_or_fenced(struct fs_view *v, struct chunk_id id)
+{
+    struct rec_chunk_slot slot;
+    struct slice value;
+    return shared_exists(v, id) ||
+           (id.index != 0 && row_get(v, key_of_chunk(id.inode, id.index), &value) == 0 &&
+            slot_unpack(value, &slot) == 0 && slot.origin == 0 && slot.generation == id.generation);
+}
+
 uint64_t shared_held_bytes(const struct shared *z)
 {
     return z->slots == 0 ? (uint64_t)z->blocks * BLOCK_SIZE * z->copies : 0;

@@ -18,6 +18,9 @@ struct shared {
 int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */
 bool shared_get(struct fs_view *v, struct chunk_id id, struct shared *ret);
 bool shared_exists(struct fs_view *v, struct chunk_id id);
+/* True also if a row K names the chunk. Behind a fence that row is no slot, but a snapshot may
+ * still read it (F4). */
+bool shared_or_fenced(struct fs_view *v, struct chunk_id id);
 /* With all copies; 0 while a file has the chunk. */
 uint64_t shared_held_bytes(const struct shared *z);
 

@@ -330,7 +330,7 @@ void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot);
 /* Drops the slot's reference, and gives it the file's own chunk of this generation. */
 void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation);
 /* True if a clone or a snapshot may have some of the file's chunks. Looks at the first ones. */
-bool chunks_may_be_shared(struct fs *fs, const struct inode *i);
+bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
  * with `may_add`. Ignores a chunk of another generation. */
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
@@ -340,9 +340,9 @@ uint64_t blocks_of(uint64_t size);
 /* Drops all slots >= first; their chunks become garbage, now or by a sweep. True when there was
  * one. */
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first);
-/* The slots from `first` on, at most count_max, appended to `list` as records. */
+/* The slots from `first` on, at most count_max, as a reply that borrows from `list`. */
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
-                struct bytes *list, uint32_t *ret_count, bool *ret_end);
+                struct bytes *list, struct msg_meta_chunks_r *ret);
 /* Truncates or extends a file, and drops the chunks beyond the new end. Unless the file only grows,
  * its generation rises, so that a late write cannot bring them back (D12). */
 void file_resize(struct op *o, struct inode *i, uint64_t size);

@@ -193,7 +193,7 @@ void trash_count(struct fs *fs, struct inode *i)
         return;
     i->trash.bytes = i->blocks * BLOCK_SIZE * i->copies;
     fs->state.trash.bytes += i->trash.bytes;
-    i->trash.is_shared = chunks_may_be_shared(fs, i);
+    i->trash.is_shared = chunks_may_be_shared(&fs->writer, &fs->state.history, i);
     fs->state.trash.shared_bytes += i->trash.is_shared ? i->trash.bytes : 0;
     ++*counter_of(fs, i);
 }

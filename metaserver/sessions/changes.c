@@ -88,7 +88,7 @@ static void on_applied(void *arg, int status, uint64_t index)
         status = -ERR_NOT_LEADER; /* outcome unknown: the client resends it to the next leader */
     else if (status == -ERR_NO_SPACE)
         status = -ERR_BUSY; /* it may be a repeat: changes_refuse judges the retry */
-    if (is_same_term && p->pinned && status == 0)
+    if (is_same_term && p->pinned && status == 0 && !p->steps->only_reads_pinned)
         delegs_drop_pin(m, p->pinned); /* a job's copy of the file is out of date now */
     if (is_same_term && p->pinned)
         delegs_unpin(m, p->pinned);

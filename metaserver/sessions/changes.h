@@ -17,7 +17,8 @@ struct change_steps {
                  struct err_text *why);
     /* The change has succeeded in the term in which it came, and `reply` is about to leave. */
     void (*applied)(struct metaserver *m, struct rpc_request *request, struct slice reply);
-    bool is_batch; /* of write-behind: it may take several log entries */
+    bool is_batch;          /* of write-behind: it may take several log entries */
+    bool only_reads_pinned; /* a job may go on copying that file */
 };
 void changes_submit(struct metaserver *m, struct rpc_request *take_request,
                     const struct change_steps *steps);

@@ -26,7 +26,7 @@ static int pin_source(struct metaserver *m, const struct rpc_request *request, u
 
 void freezing_on_clone(struct metaserver *m, struct rpc_request *take_request)
 {
-    static const struct change_steps steps = {.check = pin_source};
+    static const struct change_steps steps = {.check = pin_source, .only_reads_pinned = true};
     struct msg_meta_clone ask;
     if (fs_client_level(m->fs) < LEVEL_FROZEN || decode_meta_clone(take_request->body, &ask) != 0 ||
         ask.source == 0)

@@ -164,6 +164,21 @@ static bool excuse_sleepers(struct metaserver *m)
     return p->missing == 0;
 }
 
+/* F11: another mount may have moved a sleeper's file into the snapshot's directory since. While
+ * such a change is on its way through the log, a stake anywhere counts. */
+static bool do_excuses_hold(struct metaserver *m)
+{
+    const struct pausing *p = &m->sessions->pausing;
+    bool may_move = changes_is_pending(m, MSG_meta_rename) || changes_is_pending(m, MSG_meta_link);
+    struct stake_search search = {
+        .m = m, .dir = may_move ? ROOT_INODE : p->dir, .is_snapshot = true};
+    size_t cursor = 0;
+    for (uint64_t s; p->command->holds_writes && (s = pause_each(&p->pause, &cursor)) != 0;)
+        if (sessions_is_asleep(m, s) && has_stake(&search, s))
+            return false;
+    return true;
+}
+
 /* ---- the driver ---- */
 
 void pausing_go_on(struct metaserver *m)
@@ -175,7 +190,7 @@ void pausing_go_on(struct metaserver *m)
             p->prepared_ms = loop_now_ms();
             announce(m);
         } else if (duty == PAUSE_COMMIT) {
-            p->command->propose(m, bytes_slice(&p->body), true);
+            p->command->propose(m, bytes_slice(&p->body), do_excuses_hold(m));
         } else if (!excuse_sleepers(m)) {
             int status = name_obstacles(m, true, &why);
             end(m, status ? status : name_obstacles(m, false, &why), why.text);

@@ -263,6 +263,7 @@ static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
         status = fetch_slots(d, inode, next, SLOTS_AT_A_TIME, &answer, &r);
         if (status == 0)
             status = examine_slots(d, &r, x, &next);
+        next = r.resume != 0 ? r.resume : next;
     }
     bytes_release(&answer);
     if (status != 0 || (x->report.lost_bytes == 0 && !x->report.differs))
