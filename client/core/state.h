@@ -292,7 +292,7 @@ struct client_file {
     struct wire_attr attr;   /* the newest attributes from the leader */
     bool is_opened;          /* by a reply of the leader */
     bool is_gone;            /* a successor has not found it at the leader: its handles fail */
-    bool may_lack_slots;     /* a clone has had no reply, and may take effect */
+    bool may_lack_slots;     /* it may have changed unseen, as by a clone without a reply */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;

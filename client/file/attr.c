@@ -53,8 +53,8 @@ void file_send_setattr(struct client *c, const struct client_caller *who, uint64
                                                                    .mtime_ns = set->mtime_ns,
                                                                    .by_handle = by_handle});
     op->call.deadline_ms = deadline_ms;
-    /* D40: the end of a flush. In the next session another mount may be writing the file. */
-    op->call.ends_with_session = (set->valid & SETATTR_GENERATION) && file && file->dirty;
+    /* D40: in the next session another mount may be writing the file. */
+    op->call.ends_with_session = (set->valid & SETATTR_GENERATION) && client_is_mount(c);
     meta_op_start(op, META_CHANGE, MSG_meta_setattr);
 }
 

@@ -18,6 +18,7 @@ struct clone {
     struct client_file *from, *to; /* references */
     struct client_caller who;
     uint64_t offset, size, pause_ms, lock_losses;
+    uint64_t version; /* of the target after the last try; 0 before the first */
     struct loop_timer timer;
     client_clone_fn *done;
     void *arg;
@@ -41,6 +42,9 @@ void clone_begin(struct resize *r)
     const struct clone *k = r->arg;
     if (resize_has_lost_deleg(r))
         resize_finish(r, -ERR_ASK_AGAIN, NULL);
+    else if (k->version != 0 &&
+             k->version != r->f->attr.version) /* the caller may be killed, and others at work */
+        resize_finish(r, -ERR_NOT_SUPPORTED, NULL);
     else
         slots_request(r,
                       MESSAGE(meta_clone, .caller = meta_caller(&r->who), .inode = r->f->inode,
@@ -68,6 +72,7 @@ static void on_tried(void *arg, int status)
         return;
     }
     list_append(&k->to->data->clones, &k->node);
+    k->version = k->to->attr.version;
     loop_timer_start_ms(&k->timer, k->pause_ms);
     k->pause_ms *= 2;
 }

@@ -329,6 +329,7 @@ enum resize_kind {
     RESIZE_RENEW, /* an unclean file is about to change: it gets a new chunk generation */
     RESIZE_THAW,  /* a frozen chunk is about to change */
     RESIZE_CLONE,
+    RESIZE_MAP, /* only loads the chunk map */
 };
 
 /* A change of size, or of a range to zeros: flush, zero, tell the leader. */

@@ -510,8 +510,9 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
     unsigned count = 0;
     uint64_t now_ms = loop_now_ms();
     LIST_EACH_OF(struct file_deleg, t, &c->delegs.used, node) {
+        const struct client_file *f = file_find(c, t->inode);
         if (t->deleg.hold != DELEG_MODE_WRITE || now_ms < t->deleg.served_ms + idle_ms ||
-            file_find(c, t->inode))
+            (f && file_size(f) > CHUNK_SIZE))
             continue;
         ask_back(t);
         loop_timer_start_ms(&t->timer, ++count); /* one request in a millisecond */

@@ -67,7 +67,8 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 /* Returns all delegations: the lease number has changed, or the leader no longer hears this
  * client. */
 void delegs_recall_all(struct client *c, bool was_silent);
-/* Starts to return the write delegations of some files that are closed, and unused for so long. */
+/* Starts to return the write delegations of some files that were not used for so long. Not of a
+ * large open one: its program may be reading the page cache. */
 void delegs_return_idle(struct client *c, uint64_t idle_ms);
 bool delegs_hold_nothing(const struct client *c);
 /* Call it before a keep-alive's reply extends the leases. */

@@ -42,7 +42,7 @@ static inline void file_note_writable(const struct client_file *f, uint64_t epoc
 /* F18: true if the file's snapshot is gone, and a later one has got its inode numbers. */
 static inline bool file_is_superseded(const struct client_file *f, const struct wire_attr *attr)
 {
-    return inode_is_snapped(f->inode) && f->attr.inode != 0 && f->attr.version != attr->version;
+    return inode_is_snapped(f->inode) && f->attr.version != 0 && f->attr.version != attr->version;
 }
 /* A client without delegations can hear of a change before it knows the new chunks. */
 static inline bool file_map_is_old(const struct client_file *f)

@@ -92,6 +92,8 @@ static int check_snapshot(const struct data_call *call)
 {
     const struct participant *p = &call->f->c->pause;
     bool has_begun = call->progress.steps_done > 0 && p->voted != PAUSE_PREPARE;
+    if (!client_is_mount(call->f->c) && call->f->may_lack_slots && call->f->c->session.id == 0)
+        return GATE_WAIT; /* a tool learns the epoch with its next session */
     return participant_holds_writes(p) && !has_begun ? GATE_WAIT : 0;
 }
 
@@ -107,15 +109,16 @@ static int check_epoch(const struct data_call *call)
                : 0;
 }
 
-/* A truncate by name has no map yet, and any other call has one. */
+/* A truncate by name has no map yet. After a clone without a reply the map may lack slots; the
+ * renewal has settled that. */
 static int check_map(const struct data_call *call)
 {
-    return chunk_map_is_loaded(file_map(call->f)) ? 0 : GATE_WAIT;
+    return chunk_map_is_loaded(file_map(call->f)) && !call->f->may_lack_slots ? 0 : GATE_WAIT;
 }
 
 static void load_map(const struct data_call *call)
 {
-    start_resize_for(call, resize_new(call->f->data, RESIZE_GAP, &(struct client_caller){0}));
+    start_resize_for(call, resize_new(call->f->data, RESIZE_MAP, &(struct client_caller){0}));
 }
 
 static bool has_frozen(const struct client_file *f, uint64_t from, uint64_t end,
@@ -260,6 +263,7 @@ static int wait_for(const struct data_call *call, const struct gate_step *step)
     close_gate(fd);
     if (step->start) {
         copy->progress.steps_done = (unsigned)(step - steps) + 1;
+        copy->progress.give_up_ms = 0;
         step->start(call); /* may end at once, and run the copy */
         return GATE_WAIT;
     }

@@ -33,9 +33,14 @@ void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
     }
 }
 
+/* F13: a thaw changes no byte, and may take longer than the pause. */
 static bool is_changing(const struct client_file *f)
 {
-    return f->dirty || (f->data && !list_empty(&f->data->resizes));
+    if (f->data)
+        LIST_EACH_OF(const struct resize, r, &f->data->resizes, node)
+            if (r->kind != RESIZE_THAW)
+                return true;
+    return f->dirty;
 }
 
 static enum backlog backlog_of(const struct client *c)

@@ -241,8 +241,11 @@ static struct segment *segment_new(struct read *r, uint64_t offset, uint64_t siz
 /* [offset, end) is not buffered here and lies in one window. */
 static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t generous_end)
 {
-    if (!file_locate(r->f, offset).exists) {
+    struct chunk_place place = file_locate(r->f, offset);
+    if (!place.exists ||
+        file_is_frozen_at(r->f, place)) /* a writer would have made another chunk */
         r->is_map_old = r->is_map_old || file_map_is_old(r->f);
+    if (!place.exists) {
         (void)segment_new(r, offset, end - offset);
         return;
     }

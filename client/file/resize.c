@@ -118,7 +118,7 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0)
         delegs_set_unclean(r->f->c, r->f->inode, false);
-    resize_finish(r, status, attr);
+    resize_finish(r, status != 0 && resize_has_lost_deleg(r) ? -ERR_ASK_AGAIN : status, attr);
 }
 
 static void on_committed(void *arg, int status)
@@ -493,7 +493,7 @@ static void zero_begin(struct resize *r)
 {
     uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
     r->gap_from = UINT64_MAX;
-    if (!chunk_map_is_loaded(file_map(r->f))) { /* truncate by name: it need not be open */
+    if (r->kind == RESIZE_MAP) {
         r->at_leader = true;
         file_refresh(r->f, r->deadline_ms, on_map_loaded, r);
         return;
@@ -517,9 +517,8 @@ static void on_map_loaded(void *arg, int status)
         return;
     r->status = status;
     if (status == 0)
-        zero_begin(r);
-    else
-        tell_leader(r);
+        r->f->may_lack_slots = false;
+    tell_leader(r);
 }
 
 static void on_flushed(void *arg, int status)

@@ -74,10 +74,11 @@ static void begin(struct put *p)
         .done = on_written,
     };
     p->is_writing = true;
+    p->io.inode = p->io.id.inode;
     if (file->data)
-        p->io.inode = p->io.id.inode;
-    chunk_io_start(&p->io);
-    else on_written(&p->io, 0);
+        chunk_io_start(&p->io);
+    else
+        on_written(&p->io, 0);
 }
 
 /* ---- numbers ---- */

@@ -99,10 +99,12 @@ int chunk_map_add(struct chunk_map *map, const struct wire_list *slots);
 /* Takes the slots that a thaw or a clone has set, and the file's generation after it.
  * -ERR_PROTOCOL. */
 int chunk_map_update(struct chunk_map *map, const struct wire_list *slots, uint32_t generation);
-/* F2: true if slots that the leader has read at this generation may lack such an update. */
+/* F2: true if slots that the leader has read at this generation may lack a thaw that the map has.
+ */
 static inline bool chunk_map_is_newer(const struct chunk_map *map, uint32_t generation)
 {
-    return chunk_map_is_loaded(map) && map->updated_generation > generation;
+    return chunk_map_is_loaded(map) &&
+           (map->updated_generation > generation || map->generation > generation);
 }
 /* Loads `map` with `take_whole`, all slots of the file at the attributes `as_of`. Uncommitted slots
  * stay. So do larger lengths if the file `is_dirty`: the leader has not heard of all writes. */

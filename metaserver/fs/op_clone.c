@@ -44,12 +44,15 @@ int op_meta_thaw(struct op *o, const struct msg_meta_thaw *m)
     if (status || o->check_only)
         return status;
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
-    if (has_slot && slot_is_frozen(&i, &slot) && m->is_copied &&
-        m->generation == i.chunk_generation)
+    bool is_current = m->generation == i.chunk_generation;
+    bool is_thawed = has_slot && slot_is_frozen(&i, &slot) && m->is_copied && is_current;
+    if (is_thawed)
         slot_replace(o, &i, &slot, m->generation);
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, copy, i.copies);
     inode_renew(o, &i);
+    if (is_thawed && slot_is_frozen(&i, &slot)) /* a snapshot during the thaw has the old chunk */
+        i.history.frozen_below = slot.generation;
     return put_and_reply(o, &i, &slot, has_slot);
 }
 
