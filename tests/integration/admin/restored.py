@@ -6,6 +6,7 @@ COUNT = int(os.environ.get('FILES', 120))
 names = [f'{"one" if i % 4 == 3 else "two"}/f{i}' for i in range(COUNT)]
 removed, appended, replaced = names[0:8], names[8:16], names[16:24]
 overwritten = names[25:29]
+shortened = replaced[:4]  # the others look as if they were thawed (F7)
 moved = [f'{top}/f{i}' for top in ('more', 'back') for i in range(6)]
 
 
@@ -15,8 +16,8 @@ def content(name, life=0):
 
 
 def rewritten(name):
-    """With the same size, and other bytes."""
-    return content(name)[::-1]
+    """With other bytes, and mostly the same size."""
+    return content(name)[name in shortened:][::-1]
 
 
 def write(name, data, mode='wb'):
@@ -77,8 +78,8 @@ def newer_are_listed():
         command = re.search('list them: (find MOUNT .*)', file.read())[1].replace('MOUNT', '.').split()
     listed = {name[2:] for name in subprocess.run(command, cwd=mount, check=True, capture_output=True, text=True).stdout.split()}
     listed &= {*names, *moved, 'often', 'empty'} - {*appended}  # those were written in the backup's own second
-    assert listed == {*overwritten, *moved, 'often'}, listed
-    for name in overwritten + ['often']:
+    assert listed == {*overwritten, *replaced[4:], *moved, 'often'}, listed
+    for name in overwritten + replaced[4:] + ['often']:
         assert read(name) == rewritten(name), name
 
 
@@ -90,7 +91,7 @@ def of_first_backup():
         assert os.getxattr(f'{mount}/{name}', 'user.cairn.replicas') == (b'3' if 'more' in name else b'2'), name
     assert read('more/sparse') == b'\0' * 5 + b'piece' + bytes((130 << 20) - 10) + b'piece' + bytes((70 << 20) - 5)
     assert not os.path.exists(f'{mount}/later')
-    for name in removed + replaced:
+    for name in removed + shortened:
         assert isinstance(read(name), OSError), name
 
 

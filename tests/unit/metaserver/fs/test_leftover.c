@@ -88,7 +88,7 @@ static void a_removal_takes_steps(void)
     (void)make_file("g", 10);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT(&m), ROOT_INODE, S("f")), 0);
     CU_ASSERT_EQUAL(status_of(&m).garbage_count, 1 + LEFTOVER_ROWS);
-    CU_ASSERT_EQUAL(fs_find_chunk(m.view, &(struct chunk_id){file, 4999, 1}), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 4999, &(struct chunk_id){0}), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(dumped_chunks(), 9);
     sweep_all();
     CU_ASSERT_EQUAL(status_of(&m).garbage_count, 5000);
@@ -104,7 +104,7 @@ static void a_truncate_shows_at_once(void)
     CU_ASSERT_EQUAL(attr_of(&m, file).blocks, 10 * CHUNK_BLOCK_COUNT);
     CU_ASSERT_EQUAL(dumped_chunks(), 9);
     resize(&m, file, 5000ull * CHUNK_SIZE);
-    CU_ASSERT_EQUAL(fs_find_chunk(m.view, &(struct chunk_id){file, 4999, 1}), -ERR_NO_ENTRY);
+    CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 4999, &(struct chunk_id){0}), -ERR_NO_ENTRY);
     struct wire_attr a = attr_of(&m, file);
     CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .inode = file, .copies = 2), 0);
     CU_ASSERT_EQUAL(APPLY(&m, copies_begin, 1, file, a.chunk_generation, a.data_version),

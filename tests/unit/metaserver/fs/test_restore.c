@@ -160,9 +160,20 @@ static void other_chunks_are_not_taken(void)
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 9)), 1);
     CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10)), 1);
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, SECOND, 10)), 1);
-    /* It was truncated and written again; and then moved. */
-    CU_ASSERT_EQUAL(AFTER(NEW(0, 2, 4096), NEW(1, 2, 10)), 1);
-    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), 1);
+}
+
+#define THAWED(index, generation, length) FOUND(index, generation, length, 1, true)
+
+/* F7. A file that was truncated and written again looks the same, so each counts as written. */
+static void thawed_chunks_are_found(void)
+{
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 10), THAWED(1, 6, 10), THAWED(1, 9, 5)), 6);
+    CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), THAWED(1, 3, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), THAWED(1, 3, 9)), 1);
+    /* It was frozen, and then moved. */
+    CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST + 1, 4096), NEW(1, FIRST + 1, 10)), FIRST + 1);
+    CU_ASSERT(restored.written_count == 1 && !(after.mode & S_ISUID));
 }
 
 /* D4: no file has other bytes than at the backup, and the same ctime. */
@@ -186,6 +197,7 @@ static void newer_bytes_show_in_the_times(void)
 CU_TestInfo restore_tests[] = {{"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
                                {"moved_files_are_found", moved_files_are_found},
                                {"other_chunks_are_not_taken", other_chunks_are_not_taken},
+                               {"thawed_chunks_are_found", thawed_chunks_are_found},
                                {"lost_chunks_are_dead", lost_chunks_are_dead},
                                {"the_newest_table_starts_cold", the_newest_table_starts_cold},
                                CU_TEST_INFO_NULL};

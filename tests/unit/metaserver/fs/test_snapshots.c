@@ -236,6 +236,17 @@ static void remove_name(const struct spot *s)
                                  : APPLY(&m, meta_unlink, ROOT, s->dir, S(s->name)));
 }
 
+static void remove_leaf(void)
+{
+    struct spot s = {.attr.inode = ROOT_INODE};
+    while (!directory_is_empty(m.view, s.attr.inode)) {
+        s.dir = s.attr.inode;
+        for (s.name[0] = 'a'; (s.attr = find(s.dir, s.name)).inode == 0;)
+            s.name[0]++;
+    }
+    remove_name(&s);
+}
+
 static void clone_into(uint64_t inode, uint64_t top)
 {
     struct wire_attr from = any_spot(top).attr;
@@ -295,11 +306,8 @@ static void run_seed(uint64_t seed)
     }
     for (struct kept *k = kept; k < kept + KEPT; k++)
         drop(k);
-    while (!directory_is_empty(m.view, ROOT_INODE)) {
-        struct spot s = any_spot(ROOT_INODE);
-        remove_name(&s);
-        (void)APPLY(&m, meta_rename, ROOT, s.dir, S(s.name), inode_of(s.dir).parent, S(s.name));
-    }
+    while (!directory_is_empty(m.view, ROOT_INODE))
+        remove_leaf();
     expect_nothing_left();
     end();
 }
