@@ -359,6 +359,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
                          &(struct mount_options){.mount_point = p->mount_point,
                                                  .mount_flags = flags,
                                                  .flags = p->options.flags,
+                                                 .live_inodes = p->options.live_inodes,
                                                  .ledger = p->estate.ledger,
                                                  .anchor = &p->estate.anchor,
                                                  .served = p->is_successor ? inherit_device(p) : 0,

@@ -368,6 +368,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->ledger = options->ledger;
     m->loop = client_loop(client);
     m->flags = options->flags;
+    m->live_inodes = options->live_inodes;
     m->on_ready = options->on_ready;
     m->on_remount = options->on_remount;
     m->on_end = options->on_end;

@@ -42,7 +42,7 @@ cairn client ls > cluster/clients.txt
 # The cluster's id is the snapshots' host. So a new, empty cluster never pushes out those of a lost one.
 host=$(grep -oE 'cairn-[0-9a-f]{8}' <<< "$backup")
 
-cairn-mount /etc/cairn "$PWD/live" -o ro,name=offsite
+cairn-mount /etc/cairn "$PWD/live" -o ro,live_inodes,name=offsite
 bound=()
 trap 'for place in "${bound[@]}"; do umount -il "$place" || true; done; umount -l live' EXIT
 is_live=false
@@ -65,21 +65,16 @@ if ! $is_live; then # else they are in it
     for path in "${exports[@]}"; do show "$path" "exports/cairn/$path"; done
 fi
 
-# Each snapshot has other inode numbers. Without them restic ignores ctime, too, and misses a change that keeps size and mtime.
-# So it reads all files once in 30 days.
-compare=--ignore-inode
-[ -n "$(find read-all -mtime -30 2> /dev/null)" ] || compare=--force
 exec 3< cairn
 code=0
 # shellcheck disable=SC2086
-{ restic backup --host "$host" $compare ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
+{ restic backup --host "$host" ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
 [ cairn -ef /dev/fd/3 ] || fail "the mount has ended meanwhile, so files may be missing; run it again"
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
 if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi
 [ $code = 0 ] || fail "there is no complete copy: restic has ended with $code; see the lines above"
 
 restic tag --host "$host" --add complete latest
-[ $compare != --force ] || touch read-all
 cairn offsite done
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086

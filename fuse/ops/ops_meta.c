@@ -147,6 +147,7 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0) {
         struct stat st = convert_stat(attr);
+        st.st_ino = request_shown_inode(request_mount(req), attr->inode);
         fuse_reply_attr(req, &st, client_valid_ms(c, 0, attr->inode) / 1000.0);
     } else {
         fuse_reply_err(req, err_errno(status));

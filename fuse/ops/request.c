@@ -126,12 +126,19 @@ void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
     request_end_status(arg, status);
 }
 
+uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
+{
+    bool is_plain = m->live_inodes && inode_is_snapped(inode) && !inode_is_snap_dir(inode);
+    return is_plain ? number_of_inode(inode) : inode;
+}
+
 /* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode
  * by a new name. */
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms)
 {
     struct fuse_entry_param entry = convert_entry(attr, valid_ms);
+    entry.attr.st_ino = request_shown_inode(m, attr->inode);
     client_attr_replaced(m->client, attr->inode);
     if ((attr->extras & ATTR_HAS_ACL) || ledger_find(m->ledger, KEPT_ACL, attr->inode, NULL))
         entry.attr_timeout = 0;

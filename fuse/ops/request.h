@@ -58,6 +58,8 @@ fuse_req_t request_end(struct request *r);
 void request_end_status(struct request *r, int status);
 /* It ends with ESTALE, upon which the kernel may ask again (estale.h). */
 void request_note_refusal(struct request *r);
+/* The st_ino of an inode. */
+uint64_t request_shown_inode(const struct mount *m, uint64_t inode);
 /* Lets the request wait for an invalidation, at most `limit_ms` unless that is 0. Then then(r)
  * runs; the mount may have ended by then. If the invalidation was cancelled, the request has
  * already failed, and then(r) only cleans up, as after an interrupt. */

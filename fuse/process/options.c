@@ -29,6 +29,7 @@ const char options_usage[] =
     "  --replace               let the installed program take over; files stay open\n"
     "  -o ro                   mount read-only\n"
     "  -o noatime              do not update access times\n"
+    "  -o live_inodes          show equal inode numbers in all snapshots, for backups\n"
     "  -o sync_metadata        make each metadata change durable before the call returns\n"
     "  -o timeout=60s          fail a call that reaches no server for this long\n"
     "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
@@ -169,9 +170,8 @@ static int set_word(struct mount_args *o, const char *word, struct err_text *why
         bool *flag;
         bool value;
     } flags[] = {
-        {"sync_metadata", &o->sync_metadata, true},
-        {"nonempty", &o->nonempty, true},
-        {"allow_other", &o->allow_other, true},
+        {"sync_metadata", &o->sync_metadata, true}, {"nonempty", &o->nonempty, true},
+        {"live_inodes", &o->live_inodes, true},     {"allow_other", &o->allow_other, true},
         {"no_allow_other", &o->allow_other, false},
     };
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)

@@ -21,7 +21,7 @@ struct mount_args {
     enum log_level log_level;
     bool foreground, help, version;
     bool replaces; /* then there is no cluster, and perhaps no mount point */
-    bool nonempty, allow_other, sync_metadata;
+    bool nonempty, allow_other, sync_metadata, live_inodes;
     unsigned long flags;                    /* MS_RDONLY and so on, with MS_REMOUNT */
     const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
     unsigned timeout_ms;                    /* 0 = the client's default */

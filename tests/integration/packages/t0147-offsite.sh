@@ -54,7 +54,12 @@ check "the service has removed its snapshots" has_no_snapshots
 check "the cluster knows its age" wait_for 30 has_age 1
 echo later > "$work/files/later"
 check "files change" put_files
+on n1 sh -c 'cd /mnt/cairn && cairn client add again --only /again && echo before > again/file && touch -d @5 again/file' > /dev/null
 check "a second copy" copy n1
+on n1 sh -c 'cd /mnt/cairn && echo behind > again/file && touch -d @5 again/file'
+check "a third copy" copy n1
+check "has a change that kept size and mtime" test "$(restic n1 dump latest /exports/cairn/again/file)" = behind
+check "and has skipped the unchanged files" on n1 sh -c 'journalctl -u cairn-offsite | grep Files: | tail -1 | grep -E "[0-9]{3} unmodified"'
 good=$(complete n1)
 check "only that one is kept" test "$(wc -w <<< "$good")" = 1
 
