@@ -114,6 +114,8 @@ uint8_t client_copies(const struct client *c);
 
 /* True if this host's key allows only reading. */
 bool client_is_read_only(const struct client *c);
+/* True if the client's key is bound to an export. Its top is ROOT_INODE then. */
+bool client_is_bound(const struct client *c);
 /* True if this host's key squashes root. The leader then checks each caller itself. */
 bool client_is_squashed(const struct client *c);
 

@@ -10,6 +10,11 @@ bool client_is_squashed(const struct client *c)
     return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
 }
 
+bool client_is_bound(const struct client *c)
+{
+    return c->session.root != 0;
+}
+
 bool client_is_read_only(const struct client *c)
 {
     return (c->session.rights & CLIENT_READ_ONLY) != 0;

@@ -81,7 +81,7 @@ int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
     if (status != -ERR_NO_ENTRY)
         return status ? status : -ERR_EXISTS;
     if (slice_equal(name, slice_str(SNAP_DIR)) && lane_of(v, parent) >= 0)
-        return -ERR_READ_ONLY;
+        return -ERR_PERMISSION;
     if (place >= first_cookie(name) + COLLISIONS_MAX)
         return -ERR_NO_SPACE;
     *ret_cookie = place;

@@ -99,10 +99,30 @@ static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
     return status == 0 ? ops->enter(to, j->target, &p->now, &p->to) : status;
 }
 
+/* True for an export at the target, below a directory whose source is in a snapshot. That the
+ * snapshot lacks its files says nothing of them. */
+static bool is_beyond_snapshot(const struct copy_job *j)
+{
+    const struct pair *p = j->in;
+    if (!p->parent || !p->to || !p->to->side->client || client_is_bound(p->to->side->client) ||
+        !S_ISDIR(j->to.mode) || export_of(j->to.inode) == export_of(p->to->inode))
+        return false;
+    while (p && !p->from)
+        p = p->parent;
+    return p && p->from->side->client && inode_is_snapped(p->from->inode);
+}
+
 static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *from = j->in->from;
     int status = 0;
+    if (c->options.mirrors && is_beyond_snapshot(j)) {
+        if (!c->is_counting || c->options.dry_run)
+            copy_note(c, j->in->to, j->target,
+                      "is an export, which the snapshot does not have: left as it is");
+        j->in->has_excluded = true;
+        return -ERR_CANCELLED;
+    }
     if (from && j->from.mode != 0)
         status = *j->name ? from->side->ops->enter(from, j->name, &p->like, &p->from) : 0;
     if (status != 0)

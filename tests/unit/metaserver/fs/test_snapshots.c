@@ -372,7 +372,7 @@ static void others_pay_nothing(void)
               saved_inode(key) == dir);
     CU_ASSERT_EQUAL(row_next(m.view, key_of_table(TABLE_SAVED), 1, &key, &value), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(APPLY(&m, meta_rmdir, ROOT, ROOT_INODE, S("d")), -ERR_NOT_EMPTY);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, dir, S(SNAP_DIR), 0755), -ERR_READ_ONLY);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, dir, S(SNAP_DIR), 0755), -ERR_PERMISSION);
     end();
 }
 
