@@ -235,6 +235,14 @@ int daemons_setup_with_faults(void)
     return set_up(true);
 }
 
+int daemons_setup_at_level_2(void)
+{
+    CHECK(setenv("CAIRN_FAULTS_LEVEL", "2", 1) == 0);
+    int status = set_up(true);
+    CHECK(unsetenv("CAIRN_FAULTS_LEVEL") == 0);
+    return status;
+}
+
 /* What the daemons met is in their logs: shown when one of them says so. */
 static void look_into_log(unsigned which)
 {

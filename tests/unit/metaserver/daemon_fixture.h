@@ -17,6 +17,8 @@ enum { METAS = 3, CALL_MS = 10000 };
 int daemons_setup(void);
 /* The same with metaserver-with-faults, whose disks and clocks daemons_faults misleads. */
 int daemons_setup_with_faults(void);
+/* The same, founded at level 2. A cluster that is founded at level 3 refuses older clients. */
+int daemons_setup_at_level_2(void);
 struct faults *daemons_faults(unsigned which);
 int daemons_teardown(void);
 /* Number of the leader, 0 .. METAS - 1, as `status` says; waits for one. */
@@ -103,6 +105,6 @@ void stall_is_no_silence(void);
 extern CU_TestInfo daemon_job_tests[], daemon_client_tests[], daemon_lock_tests[],
     daemon_move_tests[], daemon_target_tests[], daemon_expiry_tests[], daemon_space_tests[],
     daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[], daemon_trash_tests[],
-    daemon_quota_tests[];
+    daemon_quota_tests[], daemon_old_client_tests[];
 
 #endif

@@ -44,7 +44,8 @@ check_PROGRAMS += %D%/test-metaserver-faults %D%/metaserver-with-faults
 %C%_test_metaserver_faults_LDADD = $(TEST_LIBS) metaserver/store/libmetastore.a metaserver/raft/libraft.a \
     metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)
 %C%_metaserver_with_faults_SOURCES = $(metaserver_cairn_metaserver_SOURCES) \
-    %D%/faults.c %D%/faults.h %D%/faults_lmdb.c
+    %D%/faults.c %D%/faults.h %D%/faults_level.c %D%/faults_lmdb.c
+%C%_metaserver_with_faults_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=this_program
 %C%_metaserver_with_faults_LDADD = $(metaserver_cairn_metaserver_LDADD) -ldl
 
 check_PROGRAMS += %D%/test-metaserver-jobs

@@ -114,7 +114,8 @@ static void a_restore_waits_for_the_writer(void)
     leave();
 }
 
+CU_TestInfo daemon_old_client_tests[] = {{"old_clients_add_nothing", old_clients_add_nothing},
+                                         CU_TEST_INFO_NULL};
+
 CU_TestInfo daemon_quota_tests[] = {
-    {"old_clients_add_nothing", old_clients_add_nothing},
-    {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer},
-    CU_TEST_INFO_NULL};
+    {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer}, CU_TEST_INFO_NULL};
