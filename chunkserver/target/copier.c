@@ -385,15 +385,15 @@ static uint64_t session_of(const struct chunkserver *cs)
     return ALLOWLIST_SERVERS | cs->target;
 }
 
-/* F1: a change without a reply may still be on its way. If a retry completed the thaw, that change
- * could land on the client's writes: the head remembers only the last operation ids. */
+/* D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
+ * change could land on a client's writes: the head remembers only the last operation ids. */
 static void write_failed(struct copier *c, int status, bool is_remote)
 {
-    bool may_come_late = !is_remote && c->step != COPY_SYNC;
+    bool may_come_late = !is_remote && status != -ERR_UNREACHABLE && c->step != COPY_SYNC;
     bool is_final = is_remote && (err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK);
     if (c->ask.is_thaw && status != -ERR_NO_SPACE)
         status = -ERR_UNAVAILABLE; /* the client must not blame the old chunk */
-    if (is_final || (c->ask.is_thaw && may_come_late))
+    if (is_final || may_come_late)
         end(c, status);
     else
         again(c, status);

@@ -20,7 +20,7 @@ struct copier_order {
     uint32_t length;            /* at most so many bytes are copied; up to CHUNK_SIZE */
     uint32_t known_length;      /* a shorter copy has lost its end; up to `length` */
     bool keeps_damage;          /* losses are copied, if no server can undo them */
-    bool is_thaw;               /* a client writes to the new chunk next */
+    bool is_thaw;               /* a client gets the error */
     struct bucket *bucket;      /* limits the rate; borrowed until the end. NULL = no limit */
     copier_done_fn *done;
     void *arg;

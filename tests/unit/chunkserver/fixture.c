@@ -389,3 +389,25 @@ bool copies_equal(unsigned a, unsigned b, const struct chunk_id *id)
     free(right);
     return equal;
 }
+
+static struct chunkserver *cutting;
+
+static bool has_cut_writer(void)
+{
+    if (!cutting)
+        return true;
+    LIST_EACH_OF(const struct pending, p, &cutting->pendings, node) {
+        if (p->rpc && p->rpc->code == MSG_chunk_write) {
+            rpc_server_disconnect(cutting->server, p->rpc->remote->connection);
+            cutting = NULL;
+            return true;
+        }
+    }
+    return false;
+}
+
+void server_cut_writer(unsigned server)
+{
+    cutting = f.servers[server];
+    CU_ASSERT_TRUE(run_until(has_cut_writer, 10000));
+}

@@ -75,6 +75,8 @@ void fixture_teardown(void);
 
 void server_start(unsigned i);
 void server_kill(unsigned i); /* as kill -9 */
+/* Waits until the server has an unanswered write, and closes its connection. */
+void server_cut_writer(unsigned server);
 void server_stop(unsigned i); /* as SIGTERM */
 
 typedef bool condition_fn(void);

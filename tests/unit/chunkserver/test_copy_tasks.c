@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/prng.h"
 #include "common/ring/ring.h"
+#include "tests/unit/chunkserver/hold.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "common/base/banned.h"
 
@@ -192,6 +193,19 @@ static void old_answers_copy_nothing(void)
     expect_copies(SIZE);
 }
 
+/* D12: the first write could arrive after the file has switched to the new chunk. */
+static void task_repeats_no_unanswered_write(void)
+{
+    begin();
+    f.leader.copies = NEW;
+    unsigned head = member_at(shard, 0);
+    void *held = chunk_hold(chunkserver_store(f.servers[head]), &new_id);
+    give(5, &old_id, SIZE);
+    server_cut_writer(head);
+    chunk_release(chunkserver_store(f.servers[head]), held);
+    CU_ASSERT_EQUAL(ended(), -ERR_CLOSED);
+}
+
 static bool is_under_way(void)
 {
     return length_at(source) > 0;
@@ -274,10 +288,11 @@ static void dead_head_is_waited_for(void)
 
 static unsigned holder;
 
-/* The second piece is sent when the first has been acknowledged, and not before. */
+/* The second piece is acknowledged, too, and the third waits for the rate: no write is in flight.
+ */
 static bool holder_has_acknowledged(void)
 {
-    return length_at(holder) > MIB;
+    return length_at(holder) > MIB && list_empty(&f.servers[holder]->pendings);
 }
 
 /* P1: the only server of the new chain has a power cut in the middle, and comes back without what
@@ -321,18 +336,20 @@ static void rate_is_kept(void)
     expect_copies(SIZE);
 }
 
-CU_TestInfo copy_task_tests[] = {{"copied_to_every_server", copied_to_every_server},
-                                 {"length_is_copied", length_is_copied},
-                                 {"hole_at_the_end_is_copied", hole_at_the_end_is_copied},
-                                 {"small_holes_stay", small_holes_stay},
-                                 {"empty_chunks_exist", empty_chunks_exist},
-                                 {"reservations_are_copied", reservations_are_copied},
-                                 {"old_answers_copy_nothing", old_answers_copy_nothing},
-                                 {"given_up", given_up},
-                                 {"rot_is_not_copied", rot_is_not_copied},
-                                 {"lost_block_is_told", lost_block_is_told},
-                                 {"lost_chunk_is_told", lost_chunk_is_told},
-                                 {"dead_head_is_waited_for", dead_head_is_waited_for},
-                                 {"unsynced_is_written_again", unsynced_is_written_again},
-                                 {"rate_is_kept", rate_is_kept},
-                                 CU_TEST_INFO_NULL};
+CU_TestInfo copy_task_tests[] = {
+    {"copied_to_every_server", copied_to_every_server},
+    {"length_is_copied", length_is_copied},
+    {"hole_at_the_end_is_copied", hole_at_the_end_is_copied},
+    {"small_holes_stay", small_holes_stay},
+    {"empty_chunks_exist", empty_chunks_exist},
+    {"reservations_are_copied", reservations_are_copied},
+    {"old_answers_copy_nothing", old_answers_copy_nothing},
+    {"task_repeats_no_unanswered_write", task_repeats_no_unanswered_write},
+    {"given_up", given_up},
+    {"rot_is_not_copied", rot_is_not_copied},
+    {"lost_block_is_told", lost_block_is_told},
+    {"lost_chunk_is_told", lost_chunk_is_told},
+    {"dead_head_is_waited_for", dead_head_is_waited_for},
+    {"unsynced_is_written_again", unsynced_is_written_again},
+    {"rate_is_kept", rate_is_kept},
+    CU_TEST_INFO_NULL};

@@ -234,20 +234,6 @@ static void thaw_waits_for_absent_servers(void)
 
 /* ---- thaws that the new head holds up ---- */
 
-static uint64_t copier_connection;
-
-static bool head_has_a_write(void)
-{
-    const struct chunkserver *head = f.servers[member_at(new_shard, 0)];
-    LIST_EACH_OF(const struct pending, p, &head->pendings, node) {
-        if (p->rpc && p->rpc->code == MSG_chunk_write) {
-            copier_connection = p->rpc->remote->connection;
-            return true;
-        }
-    }
-    return false;
-}
-
 static void *hold_new_chunk(void)
 {
     const struct chunk_id id = new_id();
@@ -261,8 +247,7 @@ static void thaw_repeats_no_unanswered_write(void)
     begin(LEVEL_FROZEN);
     void *held = hold_new_chunk();
     send_thaw(&a);
-    CU_ASSERT_TRUE(run_until(head_has_a_write, 10000));
-    rpc_server_disconnect(f.servers[member_at(new_shard, 0)]->server, copier_connection);
+    server_cut_writer(member_at(new_shard, 0));
     chunk_release(store_at(new_shard, 0), held);
     client_await(&a);
     CU_ASSERT_EQUAL(a.status, -ERR_UNAVAILABLE);
