@@ -161,3 +161,29 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
     bytes_release(&snapshots);
     return q->view->failure;
 }
+
+/* ---- what a snapshot leaves out ---- */
+
+enum { FIND_READS_MAX = 4096 }; /* for one reply, without its path */
+
+/* No row lists the exports. The root of each is among the first inodes with its prefix. */
+int query_export_find(struct query *q, const struct msg_export_find *m)
+{
+    struct fs_quota found = {.dir = 0};
+    struct inode i;
+    unsigned path_reads = 0;
+    uint64_t at = fs_next_inode(q->view, m->from ? m->from : inode_with_prefix(0, 1));
+    for (uint64_t reads = 0; at != 0 && found.dir == 0 && reads < FIND_READS_MAX; reads++) {
+        bool is_root = inode_get(q->view, at, &i) == 0 && S_ISDIR(i.mode) && i.nlink > 0 &&
+                       export_of(i.parent) != export_of(at);
+        if (is_root && fs_counts_below(q->view, i.parent, m->dir, &reads))
+            found.dir = at;
+        uint64_t last = is_root ? inode_with_prefix(UINT64_MAX, export_of(at)) : at;
+        at = last < UINT64_MAX ? fs_next_inode(q->view, last + 1) : 0;
+    }
+    if (found.dir != 0)
+        (void)fs_quota_find_path(q->view, &found, &path_reads);
+    encode_export_find_r(q->out,
+                         &(struct msg_export_find_r){.path = slice_str(found.path), .next = at});
+    return q->view->failure;
+}

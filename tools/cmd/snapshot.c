@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/text.h"
@@ -123,30 +122,22 @@ static int refused(const struct order *o, int status)
     }
 }
 
-static bool is_below(struct slice path, const char *dir)
+static void name_exports(struct order *o, uint64_t dir)
 {
-    size_t size = dir[1] ? strlen(dir) : 0;
-    return path.size > size + 1 && memcmp(path.data, dir, size) == 0 && path.data[size] == '/';
-}
-
-static void name_exports(struct order *o)
-{
-    struct msg_client_list_r list;
-    struct rec_client_info c;
-    struct map named; /* clients can share an export */
+    struct msg_export_find_r r = {.next = 0};
     (void)fflush(stdout);
-    if (admin_ask(o->admin, MESSAGE(client_list), MSG_client_list_r, &o->reply, &o->why) != 0 ||
-        decode_client_list_r(bytes_slice(&o->reply), &list) != 0) {
-        text_print_line(stderr, "cairn: exports below it are left out; see: cairn client ls");
-        return;
-    }
-    map_init(&named, random_u64());
-    while (rec_client_info_next(&list.clients.raw, &c))
-        if (is_below(c.path, o->path) && !map_put_bytes(&named, c.path, o))
+    do {
+        if (admin_ask(o->admin, MESSAGE(export_find, .dir = dir, .from = r.next), MSG_export_find_r,
+                      &o->reply, &o->why) != 0 ||
+            decode_export_find_r(bytes_slice(&o->reply), &r) != 0) {
+            text_print_line(stderr, "cairn: exports below it are left out; see: cairn client ls");
+            return;
+        }
+        if (r.path.size > 0)
             text_print_line(stderr,
                             "cairn: the export %.*s is left out; it needs snapshots of its own",
-                            (int)c.path.size, (const char *)c.path.data);
-    map_release(&named);
+                            (int)r.path.size, (const char *)r.path.data);
+    } while (r.next != 0);
 }
 
 static int create(struct order *o)
@@ -167,7 +158,7 @@ static int create(struct order *o)
         return refused(o, status);
     text_print_line(stdout, "%s/" SNAP_DIR "/%s: taken; writers waited %s",
                     o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
-    name_exports(o);
+    name_exports(o, m.dir);
     return EXIT_GOOD;
 }
 
@@ -230,7 +221,7 @@ static int schedule(struct order *o)
     }
     text_print_line(stdout, "%s: keeps %u hourly, %u daily, %u weekly", o->path, m.hourly, m.daily,
                     m.weekly);
-    name_exports(o);
+    name_exports(o, m.dir);
     return EXIT_GOOD;
 }
 

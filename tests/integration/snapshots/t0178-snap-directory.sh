@@ -67,6 +67,10 @@ restore_around() { "$cairn" sync cairn:/tenants/.snap/around cairn:/tenants 2>&1
 check "putting it back spares the export" eval 'restore_around && holds "$work/data" tenants/web/file'
 mkdir "$M/tenants/newer" && mv "$M/tenants/web" "$M/tenants/newer"
 check "also in a newer directory" eval 'restore_around && holds "$work/data" tenants/newer/web/file'
+"$cairn" client add former --only /tenants/newer/former > /dev/null && "$cairn" client rm former > /dev/null
+"$cairn" client add beside --only /tenants/beside > /dev/null
+check "exports are named, also if they were moved or have no client" \
+    equal "$(take tenants/newer moved 2>&1 | grep -oP 'the export \K\S+' | xargs)" "/tenants/newer/web /tenants/newer/former"
 mv "$M/tenants/newer/web" "$M/tenants"
 check "a snapshot of the export" take tenants/web own
 check "its client sees only that" equal "$(ls "$bound/.snap")" own
